@@ -11,6 +11,7 @@ use strongroom_operations::source::add::Addition;
 use strongroom_operations::source::remove::Removal;
 use strongroom_operations::source::set::{ConnectionUpdate, SourceChange, SourceUpdate, StandbyUpdate};
 use strongroom_operations::source::thresholds::ThresholdChange;
+use strongroom_operations::source::time_zone::TimeZoneChange;
 use strongroom_operations::source::{self, NewSource, Registration};
 
 use super::confirm::confirm;
@@ -37,6 +38,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
     let (name, output) = (&options.name, &app.output);
     let addition = Addition::plan(&app, &new, &(&options.terms).into())?;
     let thresholds = ThresholdChange::on_this_host(&app, name, &options.thresholds, true)?;
+    let zone = TimeZoneChange::on_this_host(&app, name, options.time_zone.as_deref(), true)?;
     let (url, policy) = (&addition.url, summary(&addition.policy));
     if options.asked.plan {
         output.result(format!("Would register {url} as {name}, with backups {policy}."));
@@ -45,7 +47,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
             changes.map(|(key, after)| KeyChange { key: key.to_owned(), before: "-".to_owned(), after: after.clone() });
         let change = SourceChange {
             source: name.clone(),
-            changes: changes.into_iter().chain(thresholds.changes).collect(),
+            changes: changes.into_iter().chain(thresholds.changes).chain(zone.changes).collect(),
             residency: None,
             done: false,
             has_connection: true,
@@ -54,6 +56,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     thresholds.save()?;
+    zone.save()?;
     let Registration { source, jurisdiction } = addition.apply(&app, &new)?;
     let place = jurisdiction.map(|name| format!(", in jurisdiction {name}")).unwrap_or_default();
     output.say(format!("Registered {url} as {name}{place}."));
@@ -87,8 +90,13 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
     let password_file = options.standby_password_file.as_deref();
     let standby = options.standby_url.as_deref().map(|url| StandbyUpdate { url, password_file });
     let ask: Approve<'_> = &|plans: &[ResidencyPlan]| approve(output, plans, options.yes);
-    let update =
-        SourceUpdate { connection: &update, standby, terms: &(&options.terms).into(), thresholds: &options.thresholds };
+    let update = SourceUpdate {
+        connection: &update,
+        standby,
+        terms: &(&options.terms).into(),
+        thresholds: &options.thresholds,
+        time_zone: options.time_zone.as_deref(),
+    };
     let change = source::set::set_all(&app, name, &update, (!options.asked.plan).then_some(ask))?;
     if change.changes.is_empty() {
         output.result(format!("The source {name} already has these settings."));

@@ -11,6 +11,7 @@
 //!   DIR/sources/<source>/ledger …    the source checkpoint
 //!   DIR/sources/standby/             the restore targets of sources that can fail over to this host; encrypted
 //!   DIR/sources/thresholds/          the sources' thresholds for suspect snapshots; encrypted
+//!   DIR/sources/time-zones/          the zones of the sources' zoneless times; encrypted
 //!   DIR/cache/<source>/              index and local snapshot cache; disposable
 //!   DIR/residency/                   its jurisdiction, and its sources' residency policies
 //!   DIR/spool/<source>/              packs and manifests that await upload

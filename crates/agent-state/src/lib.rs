@@ -7,6 +7,6 @@ pub mod host_key;
 pub mod folder;
 pub mod history;
 pub mod standby;
-mod thresholds;
+mod source_settings;
 pub mod report;
 mod codes;

@@ -17,6 +17,7 @@ use strongroom_operations::source::registration::{self, Draft};
 use strongroom_operations::source::remove::Removal;
 use strongroom_operations::source::standby::TargetChange;
 use strongroom_operations::source::thresholds::ThresholdChange;
+use strongroom_operations::source::time_zone::TimeZoneChange;
 use strongroom_operations::source::{self};
 use strongroom_residency::messages::Change;
 
@@ -45,6 +46,7 @@ pub(super) enum Action {
     Forget(AgentFolder, SourceId),
     StandbyTarget(Box<TargetChange>),
     Thresholds(Box<ThresholdChange>),
+    TimeZone(Box<TimeZoneChange>),
     Failover(SettingsReport),
     Notifications(Vec<RouteChange>),
 }
@@ -75,6 +77,7 @@ impl Action {
             Self::RemoveSource(name) => Removal::plan(client, &name)?.apply(client),
             Self::Forget(folder, source) => registration::forget(&folder, source),
             Self::StandbyTarget(change) => change.save(),
+            Self::TimeZone(change) => change.save(),
             Self::Thresholds(change) => change.save(),
             Self::Failover(mut settings) => settings.apply(&mut open()?),
             Self::Notifications(changes) => strongroom_notify::save(client, &changes),

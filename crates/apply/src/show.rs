@@ -15,6 +15,7 @@ use strongroom_operations::failover::settings::SettingsUpdate;
 use strongroom_operations::policy::{Terms, fitting_cadence, stored};
 use strongroom_operations::source::connection::derived_host_group;
 use strongroom_operations::source::standby;
+use strongroom_operations::source::time_zone;
 use strongroom_operations::{Client, profiles};
 
 use crate::file::{DefaultEntry, Document, NotificationsEntry, RecipientsEntry, SiteEntry, SourceEntry, Texts};
@@ -83,6 +84,7 @@ fn add_cluster(client: &Client, local: Option<&LocalAgent>, document: &mut Docum
             && let Some(target) = standby::saved(&local.folder, &name)?
         {
             entry.thresholds = thresholds(local, &name)?;
+            entry.time_zone = time_zone::saved(&local.folder, &name)?;
             entry.standby_url = Some(client.redact(&target.url));
             entry.standby_password_file = target.password_file.as_ref().map(PathBuf::from);
             entry.profile = Some(target.profile.clone()).filter(|profile| profile != profiles::AUTO);
@@ -110,6 +112,7 @@ fn with_connection(
         password_file: facts.password_file.as_ref().map(PathBuf::from),
         profile: Some(facts.profile.clone()).filter(|profile| profile != profiles::AUTO),
         thresholds: thresholds(local, &source.name)?,
+        time_zone: time_zone::saved(&local.folder, &source.name)?,
         host_group: facts.host_group.filter(|group| Some(*group) != derived).map(|group| group.to_string()),
         ..entry
     })

@@ -22,6 +22,7 @@ use strongroom_operations::source::connection::{Connection, ConnectionChange, Co
 use strongroom_operations::source::registration::{self, Draft, describe};
 use strongroom_operations::source::standby::TargetChange;
 use strongroom_operations::source::thresholds::{self, ThresholdChange};
+use strongroom_operations::source::time_zone::{self, TimeZoneChange};
 use strongroom_operations::{Client, profiles, secret};
 use strongroom_proto::common::v1::{JobKind, JobRequest};
 use strongroom_proto::operators::v1::{AgentRow, SourceRow};
@@ -105,7 +106,7 @@ impl Planner<'_> {
             self.standby_target(&local.folder, name, entry, &own)?;
             let (details, known) = (Details::of(self.file, name, entry, &own), local.take(|it| it.name == *name));
             let is_here = known.is_some() || entry.agent.as_ref() == Some(&own) || entry.has_standby(&own);
-            self.thresholds(is_here.then_some(&local.folder), name, entry)?;
+            self.host_settings(is_here.then_some(&local.folder), name, entry)?;
             let planned = match known {
                 Some(known) => self.connection(&local, known, &details),
                 None if entry.agent.as_ref() == Some(&own) => self.new_on_host(&details),
@@ -134,14 +135,21 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Validates an entry's thresholds, and plans them if `folder`, this host's agent, has the source or is its standby.
-    fn thresholds(&mut self, folder: Option<&AgentFolder>, name: &str, entry: &SourceEntry) -> Result<(), Failure> {
+    /// Validates an entry's thresholds and time zone, and plans them if the agent in `folder` has the source or is its standby.
+    fn host_settings(&mut self, folder: Option<&AgentFolder>, name: &str, entry: &SourceEntry) -> Result<(), Failure> {
         let rules = entry.thresholds.as_ref().map(Texts::to_vec).unwrap_or_default();
         thresholds::parse(&rules).map_err(|failure| self.file.at(&["sources", name, "thresholds"], failure))?;
         let change = folder.map(|folder| ThresholdChange::plan(folder, name, &rules)).transpose()?;
         if let Some(change) = change.filter(|change| !change.changes.is_empty()) {
             self.plan.push("change", format!("thresholds of {name}"), change.changes.clone());
             self.plan.actions.push(Action::Thresholds(Box::new(change)));
+        }
+        let zone = entry.time_zone.as_deref();
+        time_zone::parse(zone).map_err(|failure| self.file.at(&["sources", name, "time_zone"], failure))?;
+        let change = folder.map(|folder| TimeZoneChange::plan(folder, name, zone)).transpose()?;
+        if let Some(change) = change.filter(|change| !change.changes.is_empty()) {
+            self.plan.push("change", format!("time zone of {name}"), change.changes.clone());
+            self.plan.actions.push(Action::TimeZone(Box::new(change)));
         }
         Ok(())
     }
@@ -230,7 +238,7 @@ impl Planner<'_> {
                 self.standby_target(&local.folder, name, entry, own)?;
                 folder = (own == agent.name || entry.has_standby(own)).then_some(&local.folder);
             }
-            self.thresholds(folder, name, entry)?;
+            self.host_settings(folder, name, entry)?;
             // While a move is unfinished, the new agent may have no state for the source yet.
             let is_settled = current.as_ref().is_none_or(|(row, _)| row.move_state.is_none());
             let local = local.as_mut().filter(|local| is_settled && local.folder.agent().to_string() == agent.agent);

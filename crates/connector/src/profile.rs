@@ -10,6 +10,7 @@ use strongroom_core::time::WallTime;
 use watch::Watch;
 
 use crate::source::{Finding, RowTap, Severity, SourceClass};
+use crate::time_zone::SourceZone;
 
 /// Names that one finding lists.
 const NAMES_MAX: usize = 200;
@@ -45,6 +46,19 @@ impl AppliedProfile {
         }
         this.findings.extend(this.selection_findings());
         this
+    }
+
+    /// Reads zoneless modification times in a zone, instead of UTC.
+    #[must_use]
+    pub fn in_zone(mut self, zone: Option<&SourceZone>) -> Self {
+        self.watches.iter_mut().for_each(|watch| watch.zone = zone.cloned());
+        self
+    }
+
+    /// Whether the profile has a rule that interprets the times in records.
+    pub fn reads_times(&self) -> bool {
+        let has_limit = self.selection.classes().any(|it| it.facts.updated.is_some() && it.facts.stale_after.is_some());
+        has_limit || !self.profile.changes.is_empty() || self.profile.records.iter().any(|it| it.modified.is_some())
     }
 
     fn watch(&mut self, at: usize, class: &SourceClass) -> Watch {

@@ -2,6 +2,7 @@
 
 mod details;
 mod entries;
+mod last_edits;
 mod lost;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -12,10 +13,12 @@ use serde::Serialize;
 use strongroom_backup::changes::{ChangeLog, ClockHistory, LogEntry};
 use strongroom_backup::profile::current_profile_of;
 use strongroom_backup::view::{SnapshotView, ViewError};
+use strongroom_connector::time_zone::{POSITION_KEY, SourceZone};
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::input::{Moment, parse_moment};
 use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::profile::Profile;
 use strongroom_core::time::{Interval, WallTime, parse_seconds};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
@@ -243,11 +246,21 @@ fn read_source(
     let (snapshot, what) =
         (reader.decryptor().snapshot(manifests, manifest)?, || format!("can't read the changes of {name}"));
     let view = snapshot.view()?;
-    let profile = current_profile_of(&view).attempt(what)?.unwrap_or_default();
+    let (profile, are_last_edits) = log_profile(&view).attempt(what)?;
     let logs = ChangeLog::of_profile(&view, &profile).attempt(what)?;
     check_logs(client, &name, &logs, filter)?;
     let (period, classes) = (collector.period, collector.resolve(&view, filter.classes));
-    let selection = EntrySelection { source: &name, profile: &profile, clock: &clock, period, filter, classes };
+    let zone = time_zone(client, &reader, manifest)?;
+    let selection = EntrySelection {
+        source: &name,
+        profile: &profile,
+        clock: &clock,
+        zone,
+        are_last_edits,
+        period,
+        filter,
+        classes,
+    };
     if let Some((restored, _)) = rollback {
         let earlier = reader.decryptor().snapshot(manifests, restored)?;
         for log in &logs {
@@ -270,8 +283,10 @@ fn read_source(
     details::complete(&view, &profile, &logs, &mut collector.timeline.changes).attempt(what)?;
     let horizon = WallTime(manifest.head().started.0.saturating_add(ZONE_HINT_US));
     if collector.timeline.changes.iter().any(|it| it.source == name && it.interval.lo > horizon) {
+        let zone = selection.zone.as_ref().map_or("UTC", SourceZone::name);
         client.warn(format!(
-            "{name} has changes that are later than its snapshot: it may store local times, which are read as UTC"
+            "{name} has changes that are later than its snapshot: it may store local times, which are read as {zone}. \
+             Name their zone with `strongroom source set {name} --time-zone ZONE`"
         ));
     }
     let ahead_us = clock.latest_ahead_us();
@@ -289,6 +304,34 @@ fn read_source(
         clock_ahead_ms: ahead_us.map(|ahead| ahead as f64 / 1_000.0),
     });
     Ok(())
+}
+
+/// The snapshot's profile, and whether the last edits of its records have to stand in for a change log.
+fn log_profile(view: &SnapshotView<'_, DepotStore>) -> Result<(Profile, bool), ViewError> {
+    let mut profile = current_profile_of(view)?.unwrap_or_default();
+    let lacks_log = ChangeLog::of_profile(view, &profile)?.is_empty();
+    if lacks_log {
+        last_edits::add_rules(&mut profile, view);
+    }
+    Ok((profile, lacks_log))
+}
+
+/// The zone of a source's zoneless times: its setting on its agent's host, and elsewhere that of its newest snapshot.
+fn time_zone(client: &Client, reader: &SnapshotReader, of: &VerifiedManifest) -> Result<Option<SourceZone>, Failure> {
+    let (source, agent) = (of.head().source, client.local_agent().ok().flatten());
+    let name = if let Some(saved) = agent.and_then(|it| it.time_zone(&it.source(source).ok()??.name).ok()) {
+        saved
+    } else {
+        let newest = reader.manifests().of_source(source).last().unwrap_or(of);
+        reader.decryptor().body(newest)?.source_position.remove(POSITION_KEY)
+    };
+    let find = |name: String| {
+        SourceZone::find(&name).ok_or_else(|| {
+            Failure::new(Code::Usage, format!("this host does not know the source's time zone, {name}"))
+                .advise("Install or update the package tzdata.")
+        })
+    };
+    name.map(find).transpose()
 }
 
 /// Refuses a source without a log, and warns of filters that its log can't match.

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::Value;
 use strongroom_connector::row::Row;
+use strongroom_connector::time_zone::SourceZone;
 use strongroom_core::profile::{ChangeRule, LogRule, Profile, RecordRule, TimeUnit, fits, names_class};
 use strongroom_core::record::{Cell, CellKind, ClassSchema, Codec, ColumnId};
 use strongroom_core::time::{Interval, WallTime};
@@ -123,6 +124,12 @@ where
     /// The time that a record states; `None` if it has none.
     pub fn time(&self, record: &[u8]) -> Result<Option<Interval>, ViewError> {
         Ok(self.text(record, &self.changes.time)?.and_then(|text| stated_time(&text, self.changes.unit)))
+    }
+
+    /// Converts the [`Self::time`] of a record to UTC, if the application wrote it without its zone.
+    pub fn to_utc(&self, record: &[u8], stated: Interval, zone: Option<&SourceZone>) -> Result<Interval, ViewError> {
+        let Some(zone) = zone.filter(|_| self.changes.unit.is_none()) else { return Ok(stated) };
+        Ok(self.text(record, &self.changes.time)?.map_or(stated, |text| zone.to_utc(&text, stated)))
     }
 
     /// The key of the record that an entry changed.
@@ -290,6 +297,9 @@ pub(super) fn column_field(rule: &LogRule, schema: &ClassSchema, member: &str) -
 
 /// The time that a text states, and the instant before the next one that it could state.
 pub(super) fn stated_time(text: &str, unit: Option<TimeUnit>) -> Option<Interval> {
+    // In any other unit, thirteen digits are not a time of this century.
+    let is_milliseconds = text.len() == 13 && text.bytes().all(|byte| byte.is_ascii_digit());
+    let unit = unit.or_else(|| is_milliseconds.then_some(TimeUnit::Milliseconds));
     let (time, resolution) = if let Some(unit) = unit {
         let step = if unit == TimeUnit::Seconds { SECOND_US } else { 1_000 };
         (text.parse::<i64>().ok()?.checked_mul(step)?, step)

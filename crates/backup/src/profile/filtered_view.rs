@@ -31,6 +31,10 @@ impl FilteredView {
         self.profile = Some(profile);
         self
     }
+
+    pub(super) const fn facts_mut(&mut self) -> &mut SourceMetadata {
+        &mut self.facts
+    }
 }
 
 /// Skips classes for which there is a reason, and which are not skipped for another.

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use strongroom_connector::profile::AppliedProfile;
-use strongroom_connector::source::{CaptureOptions, ConsistentView, Inspection, Source, SourceClass, SourceError};
+use strongroom_connector::source::{
+    CaptureOptions, ConsistentView, Finding, Inspection, Source, SourceClass, SourceError, SourceMetadata,
+};
+use strongroom_connector::time_zone::{POSITION_KEY, SourceZone};
 use strongroom_core::error::Code;
 use strongroom_core::profile::{Profile, Scope, unqualified};
 
@@ -30,6 +33,8 @@ pub struct ProfiledSource {
     inner: Box<dyn Source>,
     choice: ProfileChoice,
     is_masked: bool,
+    /// The zone of its zoneless times, or why that is unknown.
+    zone: Result<Option<SourceZone>, String>,
 }
 
 impl ProfiledSource {
@@ -37,8 +42,32 @@ impl ProfiledSource {
     pub fn new(inner: Box<dyn Source>, choice: ProfileChoice) -> Self {
         match choice {
             ProfileChoice::Masked(choice) => Self { is_masked: true, ..Self::new(inner, *choice) },
-            choice => Self { inner, choice, is_masked: false },
+            choice => Self { inner, choice, is_masked: false, zone: Ok(None) },
         }
+    }
+
+    /// Applies the saved name of the source's time zone. One that can't be used causes a warning, and stops no backup.
+    #[must_use]
+    pub fn in_zone(self, saved: Result<Option<String>, impl std::fmt::Display>) -> Self {
+        let find = |name: String| SourceZone::find(&name).ok_or_else(|| format!("this host's tzdata lacks {name}"));
+        Self { zone: saved.map_err(|error| error.to_string()).and_then(|name| name.map(find).transpose()), ..self }
+    }
+
+    /// Records the time zone, and warns if it has no effect.
+    fn record_zone(&self, facts: &mut SourceMetadata, profile: Option<&AppliedProfile>) {
+        let problem = match &self.zone {
+            Ok(None) => None,
+            Ok(Some(zone)) => {
+                facts.position.insert(POSITION_KEY.to_owned(), zone.name().to_owned());
+                let unused = "has no effect, because no profile names a change log or a modification time. Add one with \
+                              --profile, or remove the zone with --time-zone UTC";
+                (!profile.is_some_and(AppliedProfile::reads_times)).then(|| unused.to_owned())
+            }
+            Err(reason) => {
+                Some(format!("was not applied ({reason}): set it again with `strongroom source set --time-zone`"))
+            }
+        };
+        facts.findings.extend(problem.map(|message| Finding::warning("the source's time zone", message)));
     }
 
     /// The profile for these classes of a database, applied to them. A given profile that says how its product is
@@ -64,7 +93,8 @@ impl ProfiledSource {
             }
             ProfileChoice::Automatic => recognise(names)?,
         };
-        Ok(found.map(|(profile, scope)| Arc::new(AppliedProfile::new(profile, &scope, classes))))
+        let zone = self.zone.as_ref().ok().and_then(Option::as_ref);
+        Ok(found.map(|(profile, scope)| Arc::new(AppliedProfile::new(profile, &scope, classes).in_zone(zone))))
     }
 }
 
@@ -83,9 +113,13 @@ fn recognise<'a, I: Iterator<Item = &'a str>>(names: impl Fn() -> I) -> Result<O
 impl Source for ProfiledSource {
     fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
         let cut = self.inner.open(options)?;
-        let cut: Box<dyn ConsistentView> = match self.apply(&cut.facts().database, cut.classes())? {
-            Some(applied) => Box::new(FilteredView::new(cut, |class| applied.left_out(class)).under(applied)),
-            None => cut,
+        let applied = self.apply(&cut.facts().database, cut.classes())?;
+        let cut: Box<dyn ConsistentView> = if applied.is_none() && matches!(self.zone, Ok(None)) {
+            cut
+        } else {
+            let mut view = FilteredView::new(cut, |class| applied.as_ref()?.left_out(class));
+            self.record_zone(view.facts_mut(), applied.as_deref());
+            Box::new(applied.into_iter().fold(view, FilteredView::under))
         };
         Ok(if self.is_masked { Box::new(MaskedView::new(cut)?) } else { cut })
     }
@@ -97,6 +131,7 @@ impl Source for ProfiledSource {
             seen.facts.findings.extend(applied.findings().iter().cloned());
             seen.profile = Some(applied);
         }
+        self.record_zone(&mut seen.facts, seen.profile.as_deref());
         if self.is_masked {
             seen.refusals.extend(MaskedView::masker(&seen.facts.database, seen.profile.as_ref(), &seen.classes).err());
         }

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 use strongroom_core::record::{Cell, Cells, ClassSchema, Codec, ColumnId};
-use strongroom_core::time::WallTime;
+use strongroom_core::time::{Interval, WallTime};
 
 use crate::source::RowTap;
+use crate::time_zone::SourceZone;
 use crate::value_text::{FieldValue, cell_value};
 
 /// Different values that are recorded of one integration.
@@ -40,6 +41,8 @@ impl Columns {
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     updated: Option<(ColumnId, Codec)>,
+    /// The zone of that column's zoneless times, unless it is UTC.
+    pub(super) zone: Option<SourceZone>,
     lists: Vec<Columns>,
     versions: Option<Columns>,
     last: u32,
@@ -88,6 +91,12 @@ impl Watch {
             self.reach(columns.0.iter().map(|(id, _)| *id).collect());
             self.versions = Some(columns);
         }
+    }
+
+    fn time(&self, cell: Cell<'_>, codec: Codec) -> Option<WallTime> {
+        let time = cell.wall_time(codec)?;
+        let Some(zone) = &self.zone else { return Some(time) };
+        Some(zone.to_utc(&text(&[cell], (cell.column, codec))?, Interval { lo: time, hi: time }).hi)
     }
 
     fn reach(&mut self, columns: Vec<ColumnId>) {
@@ -153,7 +162,7 @@ impl RowTap for Part<'_> {
         // A record is what the encoder has just made: a cell that can't be read is not there.
         for cell in Cells::new(record).map_while(Result::ok).take_while(|cell| cell.column.0 <= self.watch.last) {
             if let Some((_, codec)) = self.watch.updated.filter(|(id, _)| *id == cell.column) {
-                match cell.wall_time(codec) {
+                match self.watch.time(cell, codec) {
                     Some(time) => self.seen.newest = self.seen.newest.max(Some(time)),
                     None => self.seen.unread += 1,
                 }

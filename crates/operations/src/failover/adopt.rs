@@ -10,6 +10,7 @@ use strongroom_agent_state::registered::{RegisteredSource, SourceDescription, So
 use strongroom_agent_state::standby::StandbyTarget;
 use strongroom_backup::checkpoint::CheckpointStore;
 use strongroom_backup::masking::is_masked;
+use strongroom_connector::time_zone::POSITION_KEY;
 use strongroom_core::error::Code;
 use strongroom_core::seal::Keyring;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -67,6 +68,12 @@ impl Adoption<'_> {
         super::unsent::remove_local_snapshots(client, folder, id)?;
         client.installation().agent_files.set_delivered(folder, id, sequence)?;
         folder.keep_keyring(id, &keyring).and_then(|()| folder.keep(&registered)).attempt(what)?;
+        // The zone describes the data, so it moves with it.
+        if let Some(zone) = selected.snapshot.body.source_position.get(POSITION_KEY)
+            && !matches!(folder.time_zone(&source.name), Ok(Some(_)))
+        {
+            folder.set_time_zone(&source.name, Some(zone)).attempt(what)?;
+        }
         let host = folder.ensure_host_key().attempt(what)?;
         let store = CheckpointStore::new(Arc::clone(folder.disk()), &folder.state_of(id), host, id).attempt(what)?;
         checkpoint.write(&store, client.entropy.as_ref()).attempt(what)?;

@@ -76,6 +76,7 @@ impl Removal {
             }
             if let Some(folder) = client.local_agent()? {
                 super::thresholds::ThresholdChange::plan(&folder, name, &[])?.save()?;
+                super::time_zone::TimeZoneChange::plan(&folder, name, None)?.save()?;
                 registration::forget(&folder, id)?;
                 let state = [AgentFolder::cache_of(id), AgentFolder::spool_of(id), copies_of(id), folder.state_of(id)];
                 remove_directories(client, state.map(|path| folder.path().join(path)));

@@ -10,6 +10,7 @@ use super::connection::ConnectionChange;
 pub use super::connection::ConnectionUpdate;
 use super::standby::{self, TargetChange};
 use super::thresholds::ThresholdChange;
+use super::time_zone::TimeZoneChange;
 use super::{NewSource, registration};
 use crate::Client;
 use crate::coordinator::Coordinator;
@@ -82,7 +83,12 @@ pub fn set(
     terms: &Terms,
     approve: Option<Approve<'_>>,
 ) -> Result<SourceChange, Failure> {
-    set_all(client, name, &SourceUpdate { connection: update, standby, terms, thresholds: &[] }, approve)
+    set_all(
+        client,
+        name,
+        &SourceUpdate { connection: update, standby, terms, thresholds: &[], time_zone: None },
+        approve,
+    )
 }
 
 /// Everything that can be changed about a source.
@@ -96,18 +102,20 @@ pub struct SourceUpdate<'a> {
     pub terms: &'a Terms,
     /// Rules that replace its thresholds for suspect snapshots; empty to keep those.
     pub thresholds: &'a [String],
+    /// The zone of its zoneless times.
+    pub time_zone: Option<&'a str>,
 }
 
-/// Like [`set`], with thresholds.
+/// Like [`set`], with thresholds and a time zone.
 pub fn set_all(
     client: &Client,
     name: &str,
     update: &SourceUpdate<'_>,
     approve: Option<Approve<'_>>,
 ) -> Result<SourceChange, Failure> {
-    let SourceUpdate { connection: update, standby, terms, thresholds: rules } = *update;
+    let SourceUpdate { connection: update, standby, terms, thresholds: rules, time_zone } = *update;
     let (has_connection, has_policy) = (*update != ConnectionUpdate::default(), *terms != Terms::default());
-    if !has_connection && !has_policy && standby.is_none() && rules.is_empty() {
+    if !has_connection && !has_policy && standby.is_none() && rules.is_empty() && time_zone.is_none() {
         let next = "Give --url, --password-file, --profile, --owner or a setting of the policy, such as --rpo.";
         return Err(Failure::new(Code::Usage, format!("nothing to change was given for {name}")).advise(next));
     }
@@ -117,6 +125,8 @@ pub fn set_all(
     let thresholds = (!rules.is_empty())
         .then(|| ThresholdChange::on_this_host(client, name, rules, target.is_some()))
         .transpose()?;
+    let zone =
+        time_zone.map(|_| TimeZoneChange::on_this_host(client, name, time_zone, target.is_some())).transpose()?;
     let needs_coordinator = has_policy || (connection.is_some() && !client.is_without_operator());
     let mut schedule = needs_coordinator.then(|| Schedule::find(Coordinator::open(client)?, name)).transpose()?;
     let policy = schedule.as_mut().filter(|_| has_policy).map(|it| it.plan_policy(client, None, terms)).transpose()?;
@@ -129,6 +139,7 @@ pub fn set_all(
         }
         target.as_ref().map(TargetChange::save).transpose()?;
         thresholds.as_ref().map(ThresholdChange::save).transpose()?;
+        zone.as_ref().map(TimeZoneChange::save).transpose()?;
         if let Some(connection) = &connection {
             connection.save()?;
             schedule.as_mut().map(|schedule| connection.announce(schedule)).transpose()?;
@@ -138,6 +149,7 @@ pub fn set_all(
     let changes = connection.into_iter().flat_map(|it| it.changes).chain(policy.into_iter().flat_map(|it| it.settings));
     let changes = changes.chain(target.into_iter().flat_map(|it| it.changes));
     let changes = changes.chain(thresholds.into_iter().flat_map(|it| it.changes));
+    let changes = changes.chain(zone.into_iter().flat_map(|it| it.changes));
     Ok(SourceChange {
         source: name.to_owned(),
         changes: changes.collect(),

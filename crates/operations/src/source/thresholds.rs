@@ -38,6 +38,21 @@ pub fn saved(folder: &AgentFolder, source: &str) -> Result<Vec<String>, Failure>
     Ok(thresholds.iter().map(ToString::to_string).collect())
 }
 
+/// This host's agent, if a `setting` of the source has an effect there.
+pub(super) fn local_agent(client: &Client, source: &str, setting: &str, is_new: bool) -> Result<AgentFolder, Failure> {
+    if let Some(folder) = client.local_agent()?
+        && (is_new
+            || super::registration::kept_as(&folder, source)?.is_some()
+            || super::standby::saved(&folder, source)?.is_some())
+    {
+        return Ok(folder);
+    }
+    Err(Failure::new(Code::NotFound, format!("no agent on this host has the source {source}")).advise(format!(
+        "Check the name with `strongroom source ls`, and set {setting} on the host of its agent or its standby, with \
+         --agent DIR for a stand-alone agent."
+    )))
+}
+
 impl ThresholdChange {
     /// Validates rules, and compares them with the saved ones.
     pub fn plan(folder: &AgentFolder, source: &str, rules: &[String]) -> Result<Self, Failure> {
@@ -56,17 +71,7 @@ impl ThresholdChange {
 
     /// The same for this host's agent, which must have the source or be its standby, unless it `is_new` here.
     pub fn on_this_host(client: &Client, source: &str, rules: &[String], is_new: bool) -> Result<Self, Failure> {
-        if let Some(folder) = client.local_agent()?
-            && (is_new
-                || super::registration::kept_as(&folder, source)?.is_some()
-                || super::standby::saved(&folder, source)?.is_some())
-        {
-            return Self::plan(&folder, source, rules);
-        }
-        Err(Failure::new(Code::NotFound, format!("no agent on this host has the source {source}")).advise(
-            "Check the name with `strongroom source ls`, and set thresholds on the host of its agent or its standby, with \
-             --agent DIR for a stand-alone agent.",
-        ))
+        Self::plan(&local_agent(client, source, "thresholds", is_new)?, source, rules)
     }
 
     /// Saves the thresholds in the agent's directory.

@@ -6,6 +6,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use strongroom_backup::capture::Progress;
 use strongroom_backup::changes::{Authorship, ChangeLog, ClockHistory};
 use strongroom_backup::view::{RecordChange, SnapshotView, ViewError, compare};
+use strongroom_connector::time_zone::SourceZone;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::profile::Profile;
 use strongroom_core::time::Interval;
@@ -19,6 +20,9 @@ pub(super) struct EntrySelection<'a> {
     pub(super) source: &'a str,
     pub(super) profile: &'a Profile,
     pub(super) clock: &'a ClockHistory,
+    pub(super) zone: Option<SourceZone>,
+    /// Whether the entries are the records themselves, whose keys repeat across classes.
+    pub(super) are_last_edits: bool,
     pub(super) period: Interval,
     pub(super) filter: &'a TimelineFilter<'a>,
     /// The full names of the filter's classes.
@@ -33,7 +37,8 @@ impl EntrySelection<'_> {
         record: &[u8],
     ) -> Result<Option<(u64, TimelineChange)>, ViewError> {
         let Some(stated) = log.time(record)? else { return Ok(None) };
-        let interval = self.clock.correct(stated).unwrap_or(stated);
+        let in_utc = log.to_utc(record, stated, self.zone.as_ref())?;
+        let interval = self.clock.correct(in_utc).unwrap_or(in_utc);
         if interval.is_apart_from(self.period) {
             return Ok(None);
         }
@@ -48,6 +53,7 @@ impl EntrySelection<'_> {
         }
         let change = log.change(record, stated)?;
         let own_key = change.record.strip_prefix(log.class.name()).filter(|_| !log.holds_versions());
+        let own_key = if self.are_last_edits { Some(change.record.as_str()) } else { own_key };
         let what = Some(&change.what).filter(|_| log.class.schema().is_keyless());
         let identity =
             BuildHasherDefault::<DefaultHasher>::default().hash_one((stated.lo.0, own_key, what, &entry.key));
@@ -58,7 +64,7 @@ impl EntrySelection<'_> {
             time: IntervalShown::new(interval),
             concurrent: false,
             user: author.user,
-            what: change.what,
+            what: if self.are_last_edits { "edited".to_owned() } else { change.what },
             action: entry.kind.map(|kind| match kind {
                 RecordChange::Added => "added",
                 RecordChange::Removed => "removed",
