@@ -16,6 +16,7 @@ pub(crate) mod coordinator;
 pub(crate) mod depot;
 pub(crate) mod diff;
 pub(crate) mod drill;
+pub(crate) mod export;
 pub(crate) mod failover;
 pub(crate) mod filter;
 mod groups;
@@ -463,6 +464,8 @@ pub(crate) enum ExportFormat {
     Jsonl,
     /// ZIP archive that Apache Atlas imports, for snapshots of Atlas
     Atlas,
+    /// CSV of one class for the bulk upload wizard, for snapshots of Informatica Axon
+    Axon,
 }
 
 /// `export`.
@@ -479,6 +482,9 @@ pub(crate) struct Export {
     /// Output file, which must not exist [default: standard output]
     #[arg(long, short, value_name = "FILE", env = "STRONGROOM_OUTPUT")]
     pub(crate) output: Option<PathBuf>,
+    /// The records for an upload wizard.
+    #[command(flatten)]
+    pub(crate) upload: export::Upload,
     /// Masking.
     #[command(flatten)]
     pub(crate) masking: masking::Masking,

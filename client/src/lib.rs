@@ -177,6 +177,11 @@ pub mod drill {
 /// Writes a snapshot as SQL, JSON Lines or an archive of Apache Atlas.
 pub mod export {
     pub use strongroom_operations::export::{ExportFormat, ExportReport, ExportRequest, to_file, to_stream};
+
+    /// Writes chosen records as CSV for the bulk upload wizard of Informatica Axon.
+    pub mod upload {
+        pub use strongroom_operations::export::upload::{Template, UploadReport, UploadRequest, to_file, to_stream};
+    }
 }
 
 /// Regional failover and planned moves of sources.

@@ -222,6 +222,9 @@ pub(crate) struct Rescue {
     /// Export a snapshot in this format instead of restoring it
     #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]
     pub(crate) format: Option<ExportFormat>,
+    /// The records for an upload wizard.
+    #[command(flatten)]
+    pub(crate) upload: super::export::Upload,
     /// Snapshot ID or ID prefix, SOURCE@latest, SOURCE@last-good or SOURCE@TIME [default: the source's latest snapshot]
     #[arg(long, value_name = "SNAPSHOT", env = "STRONGROOM_SNAPSHOT")]
     pub(crate) snapshot: Option<String>,

@@ -27,6 +27,7 @@ pub(super) const COMMON: &[(&str, &[&str])] = &[
     ("source set", &["url", "password-file", "rpo", "every", "keep", "copies", "standby"]),
     ("schedule set", &["rpo", "rto", "every", "at", "keep", "copies", "jurisdictions"]),
     ("restore", &["to", "password-file", "replace", "class", "record", "with-references", "undo", "mask", "key"]),
+    ("export", &["format", "class", "record", "output", "mask", "key"]),
     ("revert", &["to", "class", "field", "where", "by", "on-conflict", "key"]),
     ("diff", &["class", "records", "field", "where", "by", "key"]),
     ("rescue", &["depot", "key", "ls", "source", "snapshot", "to", "password-file", "replace", "format", "output"]),

@@ -3,51 +3,87 @@
 use std::path::Path;
 use std::time::Duration;
 
+use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
+use strongroom_operations::export::upload::{self, Template, UploadRequest};
 use strongroom_operations::export::{self, ExportRequest};
 use strongroom_operations::reader::SelectedSnapshot;
 
 use crate::app::App;
-use crate::args::{Export, ExportFormat};
+use crate::args::export::Upload;
+use crate::args::{self, Export, ExportFormat};
 use crate::exit::Exit;
 use crate::render::json::{MessageType, Schema};
 use crate::render::{stdout_sink, text};
 
-impl From<ExportFormat> for export::ExportFormat {
-    fn from(format: ExportFormat) -> Self {
-        match format {
-            ExportFormat::Sql => Self::Sql,
-            ExportFormat::Jsonl => Self::Jsonl,
-            ExportFormat::Atlas => Self::Atlas,
-        }
-    }
-}
-
 /// Writes a snapshot.
 pub(super) fn run(options: &Export, app: &App) -> Result<Exit, Failure> {
+    let (class, masking) = (options.class.as_deref(), options.masking.request());
+    let request = UploadRequest { class, masking, ..upload_request(&options.upload, Some(options.format))? };
     let selected = SelectedSnapshot::open(&app.reading(&options.stored), &options.snapshot)?;
-    let request = ExportRequest {
-        format: options.format.into(),
-        class: options.class.as_deref(),
-        masking: options.masking.request(),
-    };
-    write(app, selected, request, options.output.as_deref())
+    write(app, selected, options.format, &request, options.output.as_deref())
+}
+
+/// The options of an upload. They are refused for any other format.
+pub(super) fn upload_request(choice: &Upload, format: Option<ExportFormat>) -> Result<UploadRequest<'_>, Failure> {
+    if format != Some(ExportFormat::Axon) && *choice != Upload::default() {
+        let what = "--record, --against, --field, --template and --verbatim apply only to --format axon";
+        return Err(Failure::new(Code::Usage, what).advise("Leave them out; --class narrows any export."));
+    }
+    Ok(UploadRequest {
+        records: &choice.records,
+        against: choice.against.as_deref(),
+        fields: &choice.fields,
+        template: match choice.template {
+            Some(args::export::Template::Create) => Template::Create,
+            Some(args::export::Template::Update) | None => Template::Update,
+        },
+        is_verbatim: choice.verbatim,
+        ..UploadRequest::default()
+    })
 }
 
 /// Writes an open snapshot to a file, or to standard output.
 pub(super) fn write(
     app: &App,
     selected: SelectedSnapshot,
-    request: ExportRequest<'_>,
+    format: ExportFormat,
+    request: &UploadRequest<'_>,
     path: Option<&Path>,
 ) -> Result<Exit, Failure> {
+    let format = match format {
+        ExportFormat::Sql => export::ExportFormat::Sql,
+        ExportFormat::Jsonl => export::ExportFormat::Jsonl,
+        ExportFormat::Atlas => export::ExportFormat::Atlas,
+        ExportFormat::Axon => return write_upload(app, selected, request, path),
+    };
+    let request = ExportRequest { format, class: request.class, masking: request.masking };
     let Some(path) = path else {
         return export::to_stream(app, selected, request, stdout_sink()).map(|()| Exit::Done);
     };
     let report = export::to_file(app, selected, request, path)?;
-    let records = text::plural(report.records, "record", "records");
-    let (size, took) = (text::size(report.bytes), text::span(Duration::from_millis(report.duration_ms)));
-    app.output.result(format!("Wrote {records} to {}, {size}, in {took}.", report.output));
+    app.output.result(summary(report.records, &report.output, report.bytes, report.duration_ms));
     app.output.message(Schema::Export, MessageType::Summary, &report);
     Ok(Exit::Done)
+}
+
+fn write_upload(
+    app: &App,
+    selected: SelectedSnapshot,
+    request: &UploadRequest<'_>,
+    path: Option<&Path>,
+) -> Result<Exit, Failure> {
+    let Some(path) = path else {
+        return upload::to_stream(app, selected, request, stdout_sink()).map(|()| Exit::Done);
+    };
+    let report = upload::to_file(app, selected, request, path)?;
+    app.output.result(summary(report.records, &report.output, report.bytes, report.duration_ms));
+    app.output.say(&report.next);
+    app.output.message(Schema::Export, MessageType::Summary, &report);
+    Ok(Exit::Done)
+}
+
+fn summary(records: u64, file: &str, bytes: u64, duration_ms: u64) -> String {
+    let (records, took) = (text::plural(records, "record", "records"), text::span(Duration::from_millis(duration_ms)));
+    format!("Wrote {records} to {file}, {}, in {took}.", text::size(bytes))
 }

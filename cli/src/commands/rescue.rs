@@ -4,7 +4,7 @@ mod list;
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::export::ExportRequest;
+use strongroom_operations::export::upload::UploadRequest;
 use strongroom_operations::rescue::{self, RescueRequest};
 
 use super::{export, restore};
@@ -34,16 +34,14 @@ pub(super) fn run(options: &Rescue, app: &App) -> Result<Exit, Failure> {
         let selected = rescue::select(app, &request, allow_damaged);
         selected.inspect(|it| app.output.note(format!("The root hash of the snapshot is {}.", it.head().root)))
     };
+    let upload = export::upload_request(&options.upload, options.format)?;
     let done = match deed(options)? {
         Deed::List => return list::run(&request, options.read_data, app),
         Deed::Restore(restore) => restore::into_target(&restore, app, select(false)?),
         Deed::Export(format) => {
-            let request = ExportRequest {
-                format: format.into(),
-                class: options.class.as_deref(),
-                masking: options.masking.request(),
-            };
-            export::write(app, select(true)?, request, options.output.as_deref())
+            let (class, masking) = (options.class.as_deref(), options.masking.request());
+            let request = UploadRequest { class, masking, ..upload };
+            export::write(app, select(true)?, format, &request, options.output.as_deref())
         }
     };
     done.map_err(|failure| {

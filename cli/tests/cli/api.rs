@@ -1,12 +1,16 @@
 //! Sources behind an API, through the command line.
 
+mod alation;
 mod atlas;
 mod atlas_archives;
+mod axon;
+mod clocks;
 mod http;
 mod ldap;
 mod rules;
 mod search_indices;
 mod servicenow;
+mod source_test;
 
 use std::fmt::Debug;
 

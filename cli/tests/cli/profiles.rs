@@ -186,7 +186,9 @@ fn known_profiles_are_listed_and_printed_to_be_changed() {
     assert_eq!(
         names,
         [
+            "alation",
             "atlas",
+            "axon",
             "ckan",
             "cmdbuild",
             "datahub",

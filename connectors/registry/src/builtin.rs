@@ -13,6 +13,8 @@ pub fn builtin() -> Registry {
         .with(strongroom_connector_opensearch::SearchConnector::OPENSEARCH)
         .with(strongroom_connector_opensearch::SearchConnector::ELASTICSEARCH)
         .with(strongroom_connector_servicenow::ServiceNowConnector)
+        .with(strongroom_connector_alation::AlationConnector)
+        .with(strongroom_connector_axon::AxonConnector)
         .with(strongroom_connector_ldap::LdapConnector)
 }
 

@@ -96,10 +96,10 @@ where
         Format::JsonLines => classes.iter().try_for_each(|class| json_lines(job, class, out))?,
         Format::Sql(writer) => {
             sql_header(job, out).map_err(ExportError::Write)?;
-            through_connector(job, &classes, writer, out)?;
+            with_dump(job, |dump| writer(dump, out))?;
         }
         Format::Archive(writer) => {
-            through_connector(job, &classes, writer, out)?;
+            with_dump(job, |dump| writer(dump, out))?;
             // Its writer may read a class more than once.
             return Ok(Exported {
                 classes: classes.len() as u64,
@@ -138,12 +138,11 @@ where
     writeln!(out, "-- Strongroom: {scope} of {name}\n-- Engine: {engine} {version}")
 }
 
-fn through_connector<S: ObjectStore>(
+/// Gives a connector the job's classes and their records, whatever the job's format.
+pub fn with_dump<S: ObjectStore, T>(
     job: &ExportJob<'_, S>,
-    classes: &[ClassView<'_, S>],
-    writer: SqlWriter,
-    out: &mut dyn Write,
-) -> Result<(), ExportFailure>
+    convert: impl FnOnce(&SqlDump<'_>) -> Result<T, ExportError>,
+) -> Result<T, ExportFailure>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
@@ -162,7 +161,8 @@ where
             }
         })
     };
-    let schemas: Vec<&ClassSchema> = classes.iter().map(ClassView::schema).collect();
+    let schemas: Vec<&ClassSchema> =
+        all.iter().map(ClassView::schema).filter(|it| job.class.is_none_or(|name| it.name == name)).collect();
     let all_classes: Vec<&ClassSchema> = all.iter().map(ClassView::schema).collect();
     let dump = SqlDump {
         settings: &body.environment,
@@ -171,7 +171,7 @@ where
         blobs: blobs.as_deref(),
         records: &records,
     };
-    let written = writer(&dump, out);
+    let written = convert(&dump);
     unreadable.take().map_or_else(|| Ok(written?), |error| Err(error.into()))
 }
 

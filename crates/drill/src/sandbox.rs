@@ -13,6 +13,7 @@ use strongroom_operations::Client;
 use strongroom_operations::reader::SelectedSnapshot;
 use strongroom_operations::restore::Destination;
 use strongroom_operations::secret::first_line_of_file;
+use strongroom_operations::upload_route::UploadRoute;
 
 use crate::{Check, CheckKind, Drill, TargetSpec, Verdict};
 
@@ -29,6 +30,7 @@ pub(super) struct SandboxPlan<'a> {
 
 impl<'a> SandboxPlan<'a> {
     pub(super) fn new(client: &'a Client, drill: &'a Drill, selected: &SelectedSnapshot) -> Result<Self, Failure> {
+        UploadRoute::refuse(client, &selected.snapshot, "drill the restore of", &[])?;
         let (source, engine) = (&selected.source, &selected.snapshot.body.engine);
         let connector = client.connectors.for_engine(engine).ok_or_else(|| {
             Failure::new(Code::UnknownFormat, format!("this program has no connector for {engine} snapshots"))

@@ -5,6 +5,7 @@
 pub mod failure;
 pub mod notifications;
 pub mod text;
+pub mod csv;
 pub mod names;
 pub mod registry;
 pub mod restores;

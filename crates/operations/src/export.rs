@@ -2,6 +2,8 @@
 //!
 //! A file gets its name only when it is complete.
 
+pub mod upload;
+
 use std::error::Error as _;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
@@ -10,6 +12,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::export::{ExportFailure, ExportJob, Exported, Format, export};
+use strongroom_backup::masking::Masker;
 use strongroom_backup::view::ClassView;
 use strongroom_connector::Connector;
 use strongroom_connector::export::ExportError;
@@ -113,20 +116,7 @@ pub fn to_file(
 ) -> Result<ExportReport, Failure> {
     let began = client.clock.monotonic();
     let (progress, _tracker) = begin(client, &mut selected.snapshot, Operation::Export);
-    let what = || format!("can't write {}", path.display());
-    if path.exists() {
-        return Err(Failure::new(Code::Usage, format!("{} already exists", path.display()))
-            .advise("Choose another name, or remove the file."));
-    }
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut file = tempfile::NamedTempFile::new_in(folder).attempt(what)?;
-    let mut out = BufWriter::with_capacity(BUFFER_BYTES, file.as_file_mut());
-    let written = write(client, request, &selected.snapshot, &progress, &mut out)?;
-    out.flush().attempt(what)?;
-    drop(out);
-    file.as_file().sync_all().attempt(what)?;
-    let bytes = file.as_file().metadata().attempt(what)?.len();
-    file.persist_noclobber(path).map_err(|error| error.error).attempt(what)?;
+    let (written, bytes) = create_file(path, |out| write(client, request, &selected.snapshot, &progress, out))?;
     let Exported { classes, records } = written;
     Ok(ExportReport {
         snapshot: selected.head().snapshot,
@@ -137,6 +127,39 @@ pub fn to_file(
         bytes,
         duration_ms: text::ms(client.clock.monotonic().since(began)),
     })
+}
+
+/// Creates a file with what `produce` writes, and returns its size too.
+fn create_file<T>(
+    path: &Path,
+    produce: impl FnOnce(&mut dyn Write) -> Result<T, Failure>,
+) -> Result<(T, u64), Failure> {
+    let what = || format!("can't write {}", path.display());
+    if path.exists() {
+        return Err(Failure::new(Code::Usage, format!("{} already exists", path.display()))
+            .advise("Choose another name, or remove the file."));
+    }
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let mut file = tempfile::NamedTempFile::new_in(folder).attempt(what)?;
+    let mut out = BufWriter::with_capacity(BUFFER_BYTES, file.as_file_mut());
+    let written = produce(&mut out)?;
+    out.flush().attempt(what)?;
+    drop(out);
+    file.as_file().sync_all().attempt(what)?;
+    let bytes = file.as_file().metadata().attempt(what)?.len();
+    file.persist_noclobber(path).map_err(|error| error.error).attempt(what)?;
+    Ok((written, bytes))
+}
+
+fn unsupported(format: &str, engine: &str) -> Failure {
+    Failure::new(Code::Usage, format!("{format} export is not supported for {engine} snapshots"))
+        .advise("Use --format jsonl.")
+}
+
+fn masker(client: &Client, masking: Option<Masking<'_>>, snapshot: &OpenSnapshot) -> Result<Option<Masker>, Failure> {
+    let (masker, findings) = masking.map(|masking| masking.plan(snapshot)).transpose()?.unzip();
+    findings.iter().flatten().filter(|it| it.severity > Severity::Info).for_each(|it| client.warn(&it.message));
+    Ok(masker)
 }
 
 fn write(
@@ -150,10 +173,7 @@ fn write(
     let class = options.class.map(|name| class_failure(view.class(name))).transpose()?;
     let engine = &view.body().engine;
     let connector = client.connectors.for_engine(engine);
-    let unsupported = |format: &str| {
-        Failure::new(Code::Usage, format!("{format} export is not supported for {engine} snapshots"))
-            .advise("Use --format jsonl.")
-    };
+    let unsupported = |format: &str| unsupported(format, engine);
     let format = match options.format {
         ExportFormat::Jsonl => Format::JsonLines,
         ExportFormat::Sql => Format::Sql(connector.and_then(Connector::sql_writer).ok_or_else(|| unsupported("SQL"))?),
@@ -161,8 +181,7 @@ fn write(
             Format::Archive(connector.and_then(Connector::archive_writer).ok_or_else(|| unsupported("Atlas"))?)
         }
     };
-    let (masker, findings) = options.masking.map(|masking| masking.plan(snapshot)).transpose()?.unzip();
-    findings.iter().flatten().filter(|it| it.severity > Severity::Info).for_each(|it| client.warn(&it.message));
+    let masker = masker(client, options.masking, snapshot)?;
     let (class, masker) = (class.as_ref().map(ClassView::name), masker.as_ref());
     export(&ExportJob { view: &view, class, format, masker, progress }, out).map_err(failed)
 }

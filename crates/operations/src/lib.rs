@@ -53,6 +53,7 @@ pub mod policy;
 pub mod reader_site;
 pub mod residency_plan;
 mod record_names;
+pub mod upload_route;
 pub mod bad_value;
 pub mod finding;
 

@@ -120,7 +120,7 @@ fn ambiguous(selector: &str, total: usize, found: &[String]) -> Failure {
 }
 
 /// Whether a text is the key of a record.
-fn is_key(class: &ClassView<'_, DepotStore>, text: &str) -> bool {
+pub(crate) fn is_key(class: &ClassView<'_, DepotStore>, text: &str) -> bool {
     let keys = parse_key(class.schema(), text).unwrap_or_default();
     keys.iter().any(|key| class.find(&mut class.reader(), key).is_ok_and(|found| found.is_some()))
 }

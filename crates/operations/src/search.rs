@@ -33,6 +33,7 @@ use crate::Client;
 use crate::observer::Operation;
 use crate::reader::SnapshotReader;
 use crate::record_names::class_failure;
+use crate::upload_route::UploadRoute;
 
 /// What to search for.
 pub struct SearchRequest<'a> {
@@ -88,6 +89,8 @@ pub struct Match {
     /// Whether it may be such a part.
     #[serde(skip)]
     is_part: bool,
+    #[serde(skip)]
+    upload: Option<UploadRoute>,
     /// Its canonical bytes.
     #[serde(skip)]
     record: Vec<u8>,
@@ -153,6 +156,11 @@ impl Match {
     /// The shell command that restores the whole object; `None` without a key, or a snapshot in which it is active.
     pub fn restore_command(&self, target: &str) -> Option<String> {
         let selector = self.selector.as_ref().filter(|_| self.active)?;
+        if let Some(route) = self.upload {
+            let template = if self.deletion == Some(Deletion::Removed) { "create" } else { "update" };
+            let command = route.command(self.snapshot, &["--record", selector, "--template", template], &self.class);
+            return Some(format!("{command}  # then load the file with the bulk upload wizard"));
+        }
         let option = match self.deletion {
             Some(Deletion::KeyReused | Deletion::RenamedOrKeyReused) => " --new-keys",
             _ if self.delete_extra => " --delete-extra",
@@ -212,6 +220,9 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
         last_active::rewind(&query, &mut matches, manifest.head(), || open(manifest))?;
     }
     ranking::sort(&mut matches);
+    for found in &mut matches {
+        found.upload = UploadRoute::of(client, &selected.body.engine);
+    }
     if !request.deleted {
         name_owners(&view, &mut matches).attempt(|| "can't find the entities of the matches")?;
     }

@@ -1,26 +1,13 @@
 //! CSV (RFC 4180) in which no text is a spreadsheet formula.
 
-use crate::{Report, Section, Value};
+pub use strongroom_model::csv::field;
+use strongroom_model::csv::joined;
 
-/// One field of text. Text that a spreadsheet would evaluate gets an apostrophe in front.
-pub fn field(text: &str) -> String {
-    let is_formula = text.starts_with(['\t', '\r', '\n']) || text.trim_start().starts_with(['=', '+', '-', '@']);
-    let guard = if is_formula { "'" } else { "" };
-    // Some spreadsheets split unquoted text at semicolons and tabs.
-    if is_formula || text.contains([',', ';', '"', '\t', '\r', '\n']) {
-        format!("\"{guard}{}\"", text.replace('"', "\"\""))
-    } else {
-        text.to_owned()
-    }
-}
+use crate::{Report, Section, Value};
 
 /// One line of texts.
 pub fn line<T: AsRef<str>>(texts: impl IntoIterator<Item = T>) -> String {
     joined(texts.into_iter().map(|text| field(text.as_ref())))
-}
-
-fn joined(fields: impl Iterator<Item = String>) -> String {
-    fields.collect::<Vec<_>>().join(",") + "\r\n"
 }
 
 fn section(section: &Section) -> String {

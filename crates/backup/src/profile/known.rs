@@ -37,8 +37,10 @@ pub struct KnownProfile {
     pub text: &'static str,
 }
 
-const KNOWN: [KnownProfile; 13] = [
+const KNOWN: [KnownProfile; 15] = [
+    KnownProfile { name: "alation", marker: "datasource", text: include_str!("../../profiles/alation.toml") },
     KnownProfile { name: "atlas", marker: "atlas_typedef", text: include_str!("../../profiles/atlas.toml") },
+    KnownProfile { name: "axon", marker: "SYSTEM_INTERFACE", text: include_str!("../../profiles/axon.toml") },
     KnownProfile { name: "ckan", marker: "term_translation", text: include_str!("../../profiles/ckan.toml") },
     KnownProfile { name: "cmdbuild", marker: "Map_UserRole", text: include_str!("../../profiles/cmdbuild.toml") },
     KnownProfile { name: "datahub", marker: "metadata_aspect_v2", text: include_str!("../../profiles/datahub.toml") },

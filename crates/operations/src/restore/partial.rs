@@ -19,6 +19,7 @@ use super::snapshot_run::SnapshotRun;
 use super::{Destination, target_source};
 use crate::change_filter::FilterRequest;
 use crate::reader::SnapshotReader;
+use crate::upload_route::UploadRoute;
 use crate::{Client, entities, record_names};
 
 /// The classes and records to restore.
@@ -142,6 +143,9 @@ fn restore_from(
     let manifests = reader.manifests();
     let manifest = manifests.select(options.snapshot)?;
     let (run, head) = (SnapshotRun::open(client, reader, manifest, options.to)?, manifest.head());
+    let classes = options.classes.iter().take(1).map(|class| ["--class", class.as_str()]);
+    let selection = classes.chain(options.records.iter().map(|record| ["--record", record.as_str()]));
+    UploadRoute::refuse(client, &run.snapshot, "restore", &selection.flatten().collect::<Vec<_>>())?;
     let view = run.snapshot.view()?;
     let newest = manifests.of_source(head.source).last().filter(|newest| newest.head().snapshot != head.snapshot);
     let mut newest = newest.map(|it| reader.decryptor().snapshot(manifests, it)).transpose()?;

@@ -23,6 +23,7 @@ use crate::Client;
 use crate::change_filter::{FilterRequest, collect, split_range};
 use crate::observer::Operation;
 use crate::reader::{SnapshotReader, locate};
+use crate::upload_route::UploadRoute;
 
 /// The changes to revert.
 pub struct RevertRequest<'a> {
@@ -147,6 +148,7 @@ fn run(
     let (purpose, wanted, other) =
         if reapply { (Purpose::Reapply, last, first) } else { (Purpose::Revert, first, last) };
     let run = SnapshotRun::open(client, reader, wanted, to)?;
+    UploadRoute::refuse(client, &run.snapshot, "revert", &["--against", &text::short(other.head().snapshot)])?;
     let (view, profile) = (run.snapshot.view()?, run.profile.as_ref());
     let filter = request.filter.resolve(&[&reader.decryptor().snapshot(reader.manifests(), other)?.view()?, &view])?;
     let adaptation = AdaptationRequest { values, ignored_columns, new_keys: false };

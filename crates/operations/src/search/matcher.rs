@@ -119,6 +119,7 @@ impl ClassMatcher<'_> {
                 .or_else(|| self.names.name(record)),
             part_of: Vec::new(),
             is_part: entity.is_none() && self.entities.covers(&class),
+            upload: None,
             record: record.to_vec(),
             entity: entity.map(|entity| entity.label),
             class,

@@ -1,5 +1,7 @@
 //! Reads what made a snapshot suspect, and writes the commands that revert it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use strongroom_backup::anomaly::{Anomaly, AnomalyKind, Comparison};
 use strongroom_backup::masking::is_masked;
 use strongroom_core::id::SnapshotId;
@@ -9,6 +11,7 @@ use strongroom_model::text;
 use super::authors;
 use crate::Client;
 use crate::reader::SnapshotReader;
+use crate::upload_route::UploadRoute;
 
 /// The most anomalies in one message.
 const ANOMALIES_SHOWN: usize = 8;
@@ -18,6 +21,7 @@ const FILES_ENGINE: &str = "files";
 /// The unusual changes in one snapshot.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct SuspectChange {
     /// The snapshot.
     pub snapshot: SnapshotId,
@@ -25,6 +29,8 @@ pub struct SuspectChange {
     pub descriptions: Vec<String>,
     /// The shell commands that revert them.
     pub revert_commands: Vec<String>,
+    /// Whether those commands only write files, which the user loads with the product's upload wizard.
+    pub needs_upload: bool,
     /// Whether some of the damage can't be reverted, and needs a restore.
     pub needs_restore: bool,
     /// Whether data has stopped changing.
@@ -34,7 +40,7 @@ pub struct SuspectChange {
 }
 
 impl SuspectChange {
-    fn read(reader: &SnapshotReader, snapshot: SnapshotId) -> Result<Self, Failure> {
+    fn read(client: &Client, reader: &SnapshotReader, snapshot: SnapshotId) -> Result<Self, Failure> {
         let manifests = reader.manifests();
         let manifest = manifests.select(&snapshot.to_string())?;
         let body = reader.decryptor().body(manifest)?;
@@ -50,8 +56,12 @@ impl SuspectChange {
             format!("strongroom revert {} {} --to {source}", text::short(snapshot), words.join(" "))
         };
         let can_revert = body.engine != FILES_ENGINE && !is_masked(&body);
-        let revert_commands: Vec<String> =
-            comparison.revert_arguments().iter().filter(|_| can_revert).map(command).collect();
+        let upload = UploadRoute::of(client, &body.engine);
+        let revert_commands: Vec<String> = match upload {
+            _ if !can_revert => Vec::new(),
+            Some(route) => export_commands(route, &comparison, snapshot),
+            None => comparison.revert_arguments().iter().map(command).collect(),
+        };
         let is_beyond_revert = |it: &Anomaly| {
             it.kind == AnomalyKind::Dropped
                 || (revert_commands.is_empty() && !matches!(it.kind, AnomalyKind::Stale | AnomalyKind::DamagedAgain))
@@ -59,7 +69,8 @@ impl SuspectChange {
         Ok(Self {
             snapshot,
             descriptions: comparison.anomalies.iter().map(describe).collect(),
-            needs_restore: comparison.anomalies.iter().any(is_beyond_revert),
+            needs_upload: upload.is_some(),
+            needs_restore: upload.is_none() && comparison.anomalies.iter().any(is_beyond_revert),
             is_stale: comparison.anomalies.iter().any(|it| it.kind == AnomalyKind::Stale),
             is_damaged_again: comparison.anomalies.iter().any(|it| it.kind == AnomalyKind::DamagedAgain),
             revert_commands,
@@ -72,11 +83,36 @@ impl SuspectChange {
     }
 }
 
+/// The commands that export the damaged records as they were before a snapshot.
+fn export_commands(route: UploadRoute, comparison: &Comparison, snapshot: SnapshotId) -> Vec<String> {
+    let Some(previous) = comparison.previous else { return Vec::new() };
+    let against = text::short(snapshot);
+    let mut files: BTreeMap<(&str, &str), BTreeSet<[&str; 2]>> = BTreeMap::new();
+    for Anomaly { kind, class, field, .. } in &comparison.anomalies {
+        let (template, column) = match (kind, field) {
+            (AnomalyKind::Emptied | AnomalyKind::Deleted | AnomalyKind::Replaced | AnomalyKind::Dropped, _) => {
+                ("create", None)
+            }
+            (_, Some(field)) => ("update", field.split('.').next()),
+            _ => continue,
+        };
+        let options = files.entry((class, template)).or_default();
+        options.extend((*kind != AnomalyKind::Dropped).then_some(["--against", against.as_str()]));
+        options.extend(column.map(|column| ["--field", column]));
+    }
+    let command = |((class, template), options): ((&str, &str), BTreeSet<[&str; 2]>)| {
+        let mut words = vec!["--class", class, "--template", template];
+        words.extend(options.into_iter().flatten());
+        route.command(previous, &words, &format!("{class}-{template}"))
+    };
+    files.into_iter().map(command).collect()
+}
+
 /// Describes snapshots of one source. It needs the key.
 pub fn changes(client: &Client, snapshots: &[SnapshotId]) -> Result<Vec<SuspectChange>, Failure> {
     let Some(first) = snapshots.first() else { return Ok(Vec::new()) };
     let reader = SnapshotReader::open(&first.to_string(), client)?;
-    snapshots.iter().map(|snapshot| SuspectChange::read(&reader, *snapshot)).collect()
+    snapshots.iter().map(|snapshot| SuspectChange::read(client, &reader, *snapshot)).collect()
 }
 
 pub(super) fn abridged(descriptions: &[String]) -> String {

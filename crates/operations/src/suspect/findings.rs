@@ -81,7 +81,11 @@ impl SuspectChange {
             format!("To get back what can't be reverted, run `strongroom restore {source}@last-good --to URL`.")
         }));
         if !self.revert_commands.is_empty() {
-            steps.push(format!("To revert it: {}", self.revert_commands.join("; ")));
+            let how =
+                if self.needs_upload { ", export the records and load them with the bulk upload wizard" } else { "" };
+            steps.push(format!("To revert it{how}: {}", self.revert_commands.join("; ")));
+        } else if self.needs_upload && !self.is_stale {
+            steps.push("Otherwise, correct it in the application: Strongroom can't write to it.".to_owned());
         }
         steps.join(" ")
     }
