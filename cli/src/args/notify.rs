@@ -60,10 +60,11 @@ pub(crate) struct Urls {
     /// Read the heartbeat's URL from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_HEARTBEAT_FILE")]
     pub(crate) heartbeat_file: Option<PathBuf>,
-    /// ServiceNow instance that gets incidents: `https://USER@NAME.service-now.com`. `none` removes it
+    /// ServiceNow instance that gets incidents: `https://USER@NAME.service-now.com`, or for OAuth
+    /// `https://NAME.service-now.com?client_id=ID`. `none` removes it
     #[arg(long, value_name = "URL", env = "STRONGROOM_SERVICENOW", hide_env_values = true)]
     pub(crate) servicenow: Option<String>,
-    /// Read the ServiceNow user's password from the first line of this file
+    /// Read the ServiceNow user's password, or without a user the OAuth client secret, from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_SERVICENOW_PASSWORD_FILE")]
     pub(crate) servicenow_password_file: Option<PathBuf>,
     /// Datadog agent that gets events and metrics: `udp://HOST:8125` or `unix:///PATH`. `none` removes it

@@ -3,6 +3,10 @@
 //! Each subject, such as a source or a depot, has at most one open incident, which is found by its `correlation_id`. No
 //! incident's id is stored, so a repeated request or another host continues the same incident.
 
+use std::cell::OnceCell;
+use std::path::{Path, PathBuf};
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
@@ -19,12 +23,25 @@ use crate::settings::Target;
 use crate::transport::{Http, SLOW_TIMEOUT, Undelivered};
 
 pub(super) const USAGE: &str = "Give https://USER@NAME.service-now.com, and the password with \
-                                --servicenow-password-file (servicenow_password_file in a file for `apply`).";
+                                --servicenow-password-file (servicenow_password_file in a file for `apply`). For OAuth, \
+                                give https://NAME.service-now.com?client_id=ID, and the client secret in that file.";
+const BASIC_REFUSED: &str =
+    "if the password is correct, give the user the role snc_basic_auth_api_access, or use OAuth";
 const CLOSE_CODE: &str = "close_code";
 /// The options before the close code are fields of a new incident.
 const SYNTAX: Syntax = Syntax {
     schemes: &[("https", Some(443)), ("http", Some(80))],
-    options: &["assignment_group", "caller_id", "category", "cmdb_ci", CLOSE_CODE, "ca_file", "proxy"],
+    options: &[
+        "assignment_group",
+        "caller_id",
+        "category",
+        "cmdb_ci",
+        CLOSE_CODE,
+        "client_id",
+        "client_secret_file",
+        "ca_file",
+        "proxy",
+    ],
     has_user: true,
     has_path: false,
 };
@@ -101,8 +118,51 @@ fn without_markup(text: &str) -> String {
 pub(super) struct Instance {
     server: HttpServer,
     address: Address,
-    user: String,
-    password: String,
+    login: Login,
+    /// The OAuth access token. An instance is used for one change only, so it does not expire.
+    token: OnceCell<String>,
+}
+
+enum Login {
+    Basic {
+        user: String,
+        password: String,
+    },
+    /// The form of a request for a token, and the file with the client secret if the form lacks it.
+    OAuth {
+        form: Vec<(&'static str, String)>,
+        secret_file: Option<PathBuf>,
+    },
+}
+
+impl Login {
+    /// With a user, OAuth uses the password grant, and otherwise the client credentials grant.
+    fn take_from(address: &mut Address, target: &Target) -> Result<Self, String> {
+        let secret_file = address.options.remove("client_secret_file").map(PathBuf::from);
+        let client = address.options.remove("client_id");
+        if secret_file.as_ref().is_some_and(|path| path.is_relative() || client.is_none()) {
+            return Err("its parameter `client_secret_file` needs an absolute path and a `client_id`".to_owned());
+        }
+        let Some(client) = client else {
+            let (user, password) = address.login(target)?.ok_or("its URL names no user")?;
+            return Ok(Self::Basic { user, password });
+        };
+        let mut form = vec![("client_id", client)];
+        if address.url.username().is_empty() {
+            form.push(("grant_type", "client_credentials".to_owned()));
+            if secret_file.is_none() {
+                form.push((
+                    "client_secret",
+                    target.secret.clone().ok_or("it has a `client_id`, but no client secret")?,
+                ));
+            }
+        } else {
+            let login = address.login(target)?.filter(|_| secret_file.is_some());
+            let (user, password) = login.ok_or("with a user and a `client_id`, its URL needs `client_secret_file`")?;
+            form.extend([("grant_type", "password".to_owned()), ("username", user), ("password", password)]);
+        }
+        Ok(Self::OAuth { form, secret_file })
+    }
 }
 
 fn field<'a>(row: &'a Value, name: &str) -> &'a str {
@@ -117,8 +177,31 @@ fn ignored(name: &str) -> Undelivered {
 impl Instance {
     pub(super) fn of(target: &Target) -> Result<Self, String> {
         let mut address = SYNTAX.parse(&target.url)?;
-        let (user, password) = address.login(target)?.ok_or("its URL names no user")?;
-        Ok(Self { server: HttpServer::take_from(&mut address)?, address, user, password })
+        let login = Login::take_from(&mut address, target)?;
+        Ok(Self { server: HttpServer::take_from(&mut address)?, address, login, token: OnceCell::new() })
+    }
+
+    fn access_token(
+        &self,
+        http: &Http,
+        form: &[(&str, String)],
+        secret_file: Option<&Path>,
+    ) -> Result<&str, Undelivered> {
+        if let Some(token) = self.token.get() {
+            return Ok(token);
+        }
+        let secret = secret_file.map(strongroom_api::read_secret).transpose().map_err(|error| error.to_string())?;
+        let pairs = form.iter().map(|(name, it)| (*name, it.as_str()));
+        let pairs = pairs.chain(secret.as_ref().map(|it| ("client_secret", it.as_str())));
+        let pairs: Vec<String> =
+            pairs.map(|(name, it)| format!("{name}={}", utf8_percent_encode(it, NON_ALPHANUMERIC))).collect();
+        let url = format!("{}/oauth_token.do", self.address.url.origin().ascii_serialization());
+        let request = |client: &reqwest::Client| {
+            let request = client.post(url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+            request.timeout(SLOW_TIMEOUT).body(pairs.join("&"))
+        };
+        let token = http.exchange(&self.server, request, token_of)?;
+        Ok(self.token.get_or_init(|| token))
     }
 
     pub(super) fn apply(&self, http: &Http, change: &Change) -> Result<(), Undelivered> {
@@ -182,13 +265,48 @@ impl Instance {
     fn request(&self, http: &Http, method: Method, rest: &str, body: Option<&Value>) -> Result<Value, Undelivered> {
         let url = format!("{}/api/now/table/incident{rest}", self.address.url.origin().ascii_serialization());
         let is_update = method == Method::PATCH;
+        let (user, secret) = match &self.login {
+            Login::Basic { user, password } => (Some(user), password.as_str()),
+            Login::OAuth { form, secret_file } => (None, self.access_token(http, form, secret_file.as_deref())?),
+        };
         let request = |client: &reqwest::Client| {
-            let request = client.request(method, url).basic_auth(&self.user, Some(&self.password));
+            let request = match user {
+                Some(user) => client.request(method, url).basic_auth(user, Some(secret)),
+                None => client.request(method, url).bearer_auth(secret),
+            };
             let request = request.header(ACCEPT, "application/json").header(CONTENT_TYPE, "application/json");
             request.timeout(SLOW_TIMEOUT).body(body.map(Value::to_string).unwrap_or_default())
         };
-        http.exchange(&self.server, request, async |response| result_of(response, is_update).await)
+        http.exchange(&self.server, request, async |response| {
+            let is_basic_refused = user.is_some() && response.status() == StatusCode::UNAUTHORIZED;
+            match result_of(response, is_update).await {
+                Err(failure) if is_basic_refused => Err(format!("{}; {BASIC_REFUSED}", failure.why).into()),
+                result => result,
+            }
+        })
     }
+}
+
+/// A refused login is never final, whatever its status: the message can be sent once the client is corrected.
+async fn token_of(response: Response) -> Result<String, Undelivered> {
+    let status = response.status();
+    let body: Value = serde_json::from_slice(&response.bytes().await?).unwrap_or_default();
+    let token = field(&body, "access_token");
+    if status.is_success() && !token.is_empty() {
+        return Ok(token.to_owned());
+    }
+    let why =
+        explained(format!("it issued no OAuth token, and answered {status}"), &body, ["error", "error_description"]);
+    Err(format!("{why}; check the client's id and secret, and that it may use this grant").into())
+}
+
+/// Appends the beginnings of an answer's members.
+fn explained(mut why: String, answer: &Value, members: [&str; 2]) -> String {
+    for part in members.map(|name| field(answer, name)).into_iter().filter(|part| !part.is_empty()) {
+        let words = part.split_whitespace().take(40).collect::<Vec<_>>().join(" ");
+        why = format!("{why}: {}", text::shown(&words));
+    }
+    why
 }
 
 async fn result_of(response: Response, is_update: bool) -> Result<Value, Undelivered> {
@@ -199,11 +317,7 @@ async fn result_of(response: Response, is_update: bool) -> Result<Value, Undeliv
         return body.get("result").cloned().ok_or_else(|| "its answer is not from the Table API".to_owned().into());
     }
     let mut failure = Undelivered::from(status);
-    let error = body.get("error").unwrap_or(&Value::Null);
-    for part in [field(error, "message"), field(error, "detail")].into_iter().filter(|part| !part.is_empty()) {
-        let words = part.split_whitespace().take(40).collect::<Vec<_>>().join(" ");
-        failure.why = format!("{}: {}", failure.why, text::shown(&words));
-    }
+    failure.why = explained(failure.why, body.get("error").unwrap_or(&Value::Null), ["message", "detail"]);
     // A rule that protects one incident must not hold up the others.
     failure.is_final |= is_update && [StatusCode::FORBIDDEN, StatusCode::NOT_FOUND].contains(&status);
     Err(failure)

@@ -82,3 +82,26 @@ fn a_test_finds_a_wrong_password_and_missing_permissions() {
         assert!(failed.err.contains("SR0101") && failed.err.contains(expected), "{failed:?}");
     }
 }
+
+#[test]
+fn incidents_use_oauth_where_basic_authentication_is_restricted() {
+    let (place, instance) = (Place::empty(), StandIn::start("servicenow"));
+    place.run(&["init"]).done();
+    instance.http.send("POST", "/_standin", r#"{"basic_restricted": true}"#);
+    assert!(set(&place, &instance, "secret").err.contains("snc_basic_auth_api_access"));
+    let (address, secret) = (format!("127.0.0.1:{}?client_id=client", instance.http.port), place.path("client.txt"));
+    std::fs::write(&secret, "client-secret\n").unwrap();
+    let file = format!("[notifications]\nservicenow = 'http://{address}'\nservicenow_password_file = 'client.txt'\n");
+    std::fs::write(place.path("settings.toml"), file).unwrap();
+    place.run(&["apply", "settings.toml", "--yes"]).done();
+    place.run(&["notify", "test"]).done();
+
+    let set =
+        |url: String| place.run(&["notify", "set", "--servicenow", &url, "--servicenow-password-file", "login.txt"]);
+    assert!(set(format!("http://backup@{address}")).ended_with(2).err.contains("needs `client_secret_file`"));
+    set(format!("http://backup@{address}&client_secret_file={}", secret.display())).done();
+    place.run(&["notify", "test"]).done();
+    std::fs::write(&secret, "hunter2\n").unwrap();
+    let refused = place.run(&["notify", "test"]).ended_with(1);
+    assert!(refused.err.contains("access_denied") && !refused.err.contains("hunter2"), "{refused:?}");
+}
