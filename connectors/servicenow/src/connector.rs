@@ -1,13 +1,14 @@
 //! The connector for `servicenow://` URLs.
 
 use strongroom_api::{InPlace, resolve_files};
+use strongroom_connector::checks::Checks;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector::target::Target;
 use strongroom_connector::{ConnectOptions, Connector};
 
-use crate::ENGINE;
-use crate::instance::{Endpoint, FORM};
+use crate::endpoint::{Endpoint, FORM};
+use crate::{ENGINE, checks};
 
 /// The CMDB of a ServiceNow instance.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +37,24 @@ impl Connector for ServiceNowConnector {
 
     fn live_target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
         Ok(Box::new(InPlace(Endpoint::parse(url)?.with(options))))
+    }
+
+    fn check_reads(&self, url: &str, options: &ConnectOptions, checks: &mut Checks) -> Result<(), SourceError> {
+        checks::reads(&Endpoint::parse(url)?.with(options), checks)
+    }
+
+    fn check_writes(
+        &self,
+        url: &str,
+        options: &ConnectOptions,
+        marker: &str,
+        checks: &mut Checks,
+    ) -> Result<(), SourceError> {
+        checks::writes(&Endpoint::parse(url)?.with(options), marker, checks)
+    }
+
+    fn write_check_plan(&self) -> Option<&'static str> {
+        Some(checks::WRITE_PLAN)
     }
 
     fn resolve(&self, url: &str) -> Result<String, SourceError> {

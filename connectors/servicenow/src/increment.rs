@@ -10,11 +10,10 @@ use std::time::Duration;
 use strongroom_api::document::{field, from_record};
 use strongroom_api::store::DocumentVisitor;
 use strongroom_connector::source::{PreviousClass, SourceError};
-use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 use strongroom_core::time::WallTime;
 
-use crate::instance::{CLASS_NAME, Instance, Query, SYS_ID, UPDATED, among, and, timestamp};
+use crate::instance::{CLASS_NAME, Instance, Query, SYS_ID, UPDATED, among, and, class_of, timestamp, tolerate};
 
 /// The entry of a snapshot's position that holds the instance's time at its start.
 pub(crate) const STARTED: &str = "instance_time";
@@ -42,7 +41,7 @@ pub(crate) fn unchanged_since(time: &str) -> String {
 pub(crate) struct Changes(HashMap<String, Option<String>>);
 
 impl Changes {
-    /// `None` if there are too many.
+    /// `None` if there are too many, or if they can't be counted.
     pub(crate) fn read(
         instance: &Instance,
         family: &str,
@@ -50,14 +49,12 @@ impl Changes {
         since: &str,
     ) -> Result<Option<Self>, SourceError> {
         let (updated, mut changes) = (format!("{UPDATED}>={since}"), HashMap::new());
-        let mut total = instance.count(family, &updated)?;
+        let Ok(Some(mut total)) = tolerate(instance.count(family, &updated))? else { return Ok(None) };
         for tables in among("tablename", classes) {
             let filter = and(&format!("sys_created_on>={since}"), &tables);
-            total += match instance.count("sys_audit_delete", &filter) {
-                // Without the audit, a deletion shows in the counts.
-                Err(error) if error.code() == Code::SourcePrivilege => break,
-                count => count?,
-            };
+            // Without the audit, a deletion shows in the counts.
+            let Ok(Some(count)) = tolerate(instance.count("sys_audit_delete", &filter))? else { break };
+            total += count;
             if total > CHANGES_MAX {
                 return Ok(None);
             }
@@ -73,8 +70,7 @@ impl Changes {
             return Ok(None);
         }
         instance.scan(Query { table: family, filter: &updated, fields: &[CLASS_NAME] }, &mut |row| {
-            let class = Some(field(&row, CLASS_NAME)).filter(|class| !class.is_empty()).unwrap_or(family);
-            changes.insert(field(&row, SYS_ID).to_owned(), Some(class.to_owned()));
+            changes.insert(field(&row, SYS_ID).to_owned(), Some(class_of(&row, family).to_owned()));
             Ok(())
         })?;
         Ok(Some(Self(changes)))
@@ -117,9 +113,10 @@ impl Increment<'_> {
             Ok(())
         });
         let count = |condition: &str| instance.count(self.query.table, &and(self.query.filter, condition));
-        let unchanged = count(&unchanged_since(since))?;
+        let counts = count(&unchanged_since(since))?.zip(count(&format!("{UPDATED}>={since}"))?);
+        let Some((unchanged, updated)) = counts else { return Ok(false) };
         // Rows that were updated after the changes were listed are kept as they were, until the next snapshot.
-        let updated_meanwhile = count(&format!("{UPDATED}>={since}"))?.saturating_sub(self.changed.len() as u64);
+        let updated_meanwhile = updated.saturating_sub(self.changed.len() as u64);
         Ok(counted.is_ok() && (unchanged..=unchanged + updated_meanwhile).contains(&kept))
     }
 

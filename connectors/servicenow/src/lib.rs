@@ -1,5 +1,5 @@
-//! The connector for the CMDB of ServiceNow, through its Table and Aggregate APIs. A class is a table without the rows
-//! of the tables that extend it.
+//! The connector for the CMDB of ServiceNow, through its Table, Aggregate and Attachment APIs. A class is a table
+//! without the rows of the tables that extend it.
 //!
 //! ```text
 //!   dictionary ─► families of tables ─► classes ─┬─► full scan by sys_id ──────────────────┬─► count check
@@ -7,10 +7,16 @@
 //! ```
 
 mod access;
+mod amounts;
+mod assets;
+mod attached;
 mod catalog;
+mod checks;
 mod connector;
+mod endpoint;
 mod increment;
 mod instance;
+mod selection;
 mod source;
 mod store;
 

@@ -107,7 +107,7 @@ pub(super) struct NotificationsEntry {
     pub(super) heartbeat_file: Option<PathBuf>,
     /// The ServiceNow instance that gets incidents, such as `https://USER@NAME.service-now.com`.
     pub(super) servicenow: Option<String>,
-    /// A file whose first line is that user's password.
+    /// A file whose first line is that user's password, or the OAuth client secret if the URL has `client_id` and no user.
     pub(super) servicenow_password_file: Option<PathBuf>,
     /// The Datadog agent that gets events and metrics: `udp://HOST:8125` or `unix:///PATH`.
     pub(super) datadog: Option<String>,
@@ -171,6 +171,8 @@ pub(super) struct SourceEntry {
     pub(super) profile: Option<String>,
     /// Thresholds for suspect snapshots, each like `--threshold`, used on the agent's and the standby's hosts. Default: none.
     pub(super) thresholds: Option<Texts>,
+    /// The time zone of the source's times that have none, used on the agent's and the standby's hosts. Default: `UTC`.
+    pub(super) time_zone: Option<String>,
     /// The host group, whose sources share a concurrency limit. Default: derived from the URL's server.
     pub(super) host_group: Option<String>,
     /// The keyring that a new source is encrypted to. Default: that of the room or of the host's token.

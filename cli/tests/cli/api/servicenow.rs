@@ -1,5 +1,8 @@
 //! ServiceNow, against its stand-in.
 
+mod limits;
+mod parts;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
@@ -19,20 +22,42 @@ fn room(server: &StandIn, parameters: &str) -> Room {
     Room::backed_up(&format!("{}?full_scan=40000d{parameters}", server.url()), &[])
 }
 
+fn table(server: &StandIn, name: &str) -> Vec<Value> {
+    get(server.http, &format!("/api/now/table/{name}"))["result"].as_array().cloned().unwrap()
+}
+
+/// Returns the id of the new row.
+fn insert(server: &StandIn, table: &str, row: &Value) -> String {
+    call(server.http, "POST", &format!("/api/now/table/{table}"), row)["result"]["sys_id"].as_str().unwrap().to_owned()
+}
+
+fn update(server: &StandIn, table: &str, id: &str, values: &Value) {
+    call(server.http, "PATCH", &format!("/api/now/table/{table}/{id}"), values);
+}
+
+fn delete(server: &StandIn, table: &str, id: &str) {
+    server.http.send("DELETE", &format!("/api/now/table/{table}/{id}"), "");
+}
+
 /// All rows by id, without the fields that the instance sets.
 fn rows(server: &StandIn) -> BTreeMap<String, Value> {
     let tables = [
         "cmdb_ci_linux_server",
         "cmdb_ci_server",
         "cmdb_ci_appl",
+        "cmdb_ci_network_adapter",
+        "cmdb_serial_number",
+        "cmdb_key_value",
+        "u_check",
+        "u_check_result",
+        "alm_asset",
+        "incident",
         "cmdb_rel_ci",
         "cmdb_rel_type",
         "cmn_location",
         "sys_user",
     ];
-    let all = tables
-        .iter()
-        .flat_map(|it| get(server.http, &format!("/api/now/table/{it}"))["result"].as_array().cloned().unwrap());
+    let all = tables.iter().flat_map(|it| table(server, it));
     let stripped = all.map(|mut row| {
         row.as_object_mut()
             .unwrap()
@@ -122,8 +147,9 @@ fn hidden_rows_and_cancelled_queries_never_make_a_snapshot_silently_smaller() {
     assert_prints(&room.backup().ended_with(3), &["cmdb_ci_appl", "12 rows", "ACLs", "exclude=sys_user"]);
     assert_eq!(keys(&room).len(), all.len() - 12 - 2);
 
-    control(&server, &json!({"hidden": [], "forbidden": [], "cancel": 1}));
-    assert_prints(&room.backup().ended_with(1), &["Transaction cancelled"]);
+    control(&server, &json!({"hidden": [], "forbidden": [], "cancel": 1_000}));
+    assert_prints(&room.backup().ended_with(1), &["Transaction cancelled", "quota rule"]);
+    control(&server, &json!({"cancel": 1}));
     room.backup().done();
     assert_eq!(keys(&room).len(), all.len());
 }
@@ -233,4 +259,54 @@ fn a_revert_does_not_delete_a_reclassified_ci() {
     let before = rows(&server);
     assert_prints(&room.run(&["revert", "app@latest", "--to", "app", "--yes"]).ended_with(3), &["to another class"]);
     assert_eq!(rows(&server), before);
+}
+
+#[test]
+fn an_ingestion_that_wipes_descriptions_is_noticed_and_reverted() {
+    let server = instance(150);
+    control(&server, &json!({"ingest": {"short_description": "The purpose of {name}"}}));
+    let (room, mut expected) = (room(&server, ""), rows(&server));
+    control(&server, &json!({"ingest": {"short_description": ""}}));
+    room.backup().done();
+    assert_prints(&room.run(&["status"]).ended_with(1), &["is suspect", "short_description", "ingestion"]);
+    for (name, field) in [("ci-1", "comments"), ("ci-2", "short_description")] {
+        let id = id_of(&server, name);
+        update(&server, "cmdb_ci", &id, &json!({ field: "a later edit" }));
+        expected.get_mut(&id).unwrap()[field] = json!("a later edit");
+    }
+    room.run(&["revert", "app@latest", "--to", "app", "--yes"]).ended_with(3);
+    assert_eq!(rows(&server), expected);
+    room.backup().done();
+    room.run(&["status"]).done();
+}
+
+#[test]
+fn an_existing_user_is_changed_only_on_request() {
+    let server = instance(3);
+    let user = insert(&server, "sys_user", &json!({"user_name": "ann", "active": "true", "locked_out": "false"}));
+    let (room, intact) = (room(&server, ""), rows(&server));
+    update(&server, "sys_user", &user, &json!({"locked_out": "true"}));
+    let locked = rows(&server);
+    for name in ["cmdb_ci", "cmn_location"] {
+        for row in table(&server, name) {
+            delete(&server, name, row["sys_id"].as_str().unwrap());
+        }
+    }
+    for arguments in [&[][..], &["--replace"]] {
+        assert_prints(&room.restore("app", arguments).done(), &["left out", "sys_user"]);
+        assert_eq!(rows(&server), locked);
+    }
+    assert_prints(&room.restore("app", &["--class", "sys_user"]).done(), &["reopens access", "ann"]);
+    assert_eq!(rows(&server), intact);
+}
+
+#[test]
+fn source_test_passes_and_leaves_nothing_behind() {
+    let (server, target) = (instance(6), instance(3));
+    control(&target, &json!({"creates_assets": true}));
+    let (room, before) = (Room::new(&server.url(), &[]), rows(&target));
+    room.run(&["source", "test", "app", "--write-to", &target.url(), "--yes"]).done();
+    assert_eq!((rows(&target), counter(&server, "writes")), (before, 0));
+    control(&server, &json!({"no_query_range": ["cmdb_ci"]}));
+    assert_prints(&room.run(&["source", "test", "app"]).ended_with(26), &["query_range"]);
 }
