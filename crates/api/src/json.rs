@@ -2,10 +2,13 @@
 //!
 //! `serde_json::Value` rounds large integers and respells numbers, so values are built from raw text instead.
 
+mod text;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::value::RawValue;
+pub use text::JsonText;
 
 /// Values that are nested more deeply are kept as text.
 const DEPTH_MAX: usize = 64;

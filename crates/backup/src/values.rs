@@ -84,11 +84,28 @@ pub(crate) fn is_equivalent(column: &Column, one: &Row, other: &Row) -> bool {
     let (Some(one), Some(other)) = (text(column, one), text(column, other)) else { return false };
     let declared = column.source_type.to_ascii_lowercase();
     if declared.starts_with("json") {
-        let parsed = |text: &str| serde_json::from_str::<Json>(text).ok();
-        return parsed(&one).is_some_and(|one| Some(one) == parsed(&other));
+        return json_tree(&one).is_some_and(|one| Some(one) == json_tree(&other));
     }
     let is_number = ["numeric", "decimal", "double", "real", "float"].iter().any(|it| declared.starts_with(it));
     is_number && without_trailing_zeros(&one) == without_trailing_zeros(&other)
+}
+
+/// Whether a JSON text has few enough values to be taken apart in memory. A larger one is treated as a single value.
+pub(crate) fn fits_as_tree(text: &str) -> bool {
+    const TREE_BYTES_MAX: usize = 128 << 20;
+    const OBJECT_BYTES: usize = 640;
+    const VALUE_BYTES: usize = 128;
+    let cost = |byte| match byte {
+        b'{' => OBJECT_BYTES,
+        b'[' | b',' => VALUE_BYTES,
+        _ => 0,
+    };
+    text.len() <= TREE_BYTES_MAX / OBJECT_BYTES || text.bytes().map(cost).sum::<usize>() <= TREE_BYTES_MAX
+}
+
+/// A parsed JSON text; `None` if it is invalid or has too many values.
+pub(crate) fn json_tree(text: &str) -> Option<Json> {
+    fits_as_tree(text).then(|| serde_json::from_str(text).ok()).flatten()
 }
 
 /// A decimal number without the zeros at the end of its fraction.

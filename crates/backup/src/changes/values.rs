@@ -53,7 +53,7 @@ impl<'a> RowValues<'a> {
 
 /// A column's text as a JSON object or array if it is one, and as a string otherwise.
 fn document(text: String) -> Value {
-    let parsed = text.trim_start().starts_with(['{', '[']).then(|| serde_json::from_str(&text).ok()).flatten();
+    let parsed = text.trim_start().starts_with(['{', '[']).then(|| crate::values::json_tree(&text)).flatten();
     parsed.unwrap_or(Value::String(text))
 }
 

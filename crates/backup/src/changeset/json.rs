@@ -9,6 +9,8 @@ use serde::Deserializer as _;
 use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
 
+use crate::values::fits_as_tree;
+
 /// Deeper values are compared as text.
 const DEPTH_MAX: usize = 64;
 
@@ -54,7 +56,7 @@ fn offset(text: &str, slice: &str) -> usize {
 
 impl<'t> Container<'t> {
     fn object(text: &'t str) -> Option<Self> {
-        text.trim_start().strip_prefix('{')?;
+        text.trim_start().strip_prefix('{').filter(|_| fits_as_tree(text))?;
         let mut reader = serde_json::Deserializer::from_str(text);
         let pairs = reader.deserialize_map(Pairs).ok()?;
         reader.end().ok()?;
@@ -125,7 +127,7 @@ impl<'t> Container<'t> {
 }
 
 fn items(text: &str) -> Option<Vec<&str>> {
-    text.trim_start().strip_prefix('[')?;
+    text.trim_start().strip_prefix('[').filter(|_| fits_as_tree(text))?;
     Some(serde_json::from_str::<Vec<&RawValue>>(text).ok()?.into_iter().map(RawValue::get).collect())
 }
 
