@@ -5,18 +5,18 @@
 mod stream;
 mod writer;
 
-use std::fs::File;
 use std::io::Read;
 
-use rawzip::{CompressionMethod, FileReader, RECOMMENDED_BUFFER_SIZE, ZipArchive};
-use stream::{VALUE_BYTES_MAX, for_each_item, read_value};
-use strongroom_api::Json;
+use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ReaderAt, ZipArchive, ZipLocator};
+use stream::{VALUE_BYTES_MAX, for_each_item};
+use strongroom_api::JsonText;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_core::error::Code;
 pub(crate) use writer::ArchiveWriter;
 
-use crate::entities::GUID;
+use crate::entities::Entity;
 use crate::spool::Spool;
+use crate::types::Types;
 
 const ORDER: &str = "atlas-export-order.json";
 const TYPES: &str = "atlas-typesdef.json";
@@ -30,26 +30,28 @@ const UNPACKED_BYTES_FREE: u64 = 64 << 20;
 /// What an archive holds besides entities.
 #[derive(Default)]
 pub(crate) struct Contents {
-    pub(crate) types: Json,
-    /// The server's account of the export.
-    pub(crate) info: Json,
+    pub(crate) types: Types,
+    /// The server's account of the export, in JSON.
+    pub(crate) info: String,
     pub(crate) findings: Vec<Finding>,
 }
 
 /// Reads an archive, and adds its entities to a spool.
-pub(crate) fn read(file: File, subject: &str, spool: &mut Spool) -> Result<Contents, SourceError> {
-    let archive = Archive::open(file, subject)?;
+pub(crate) fn read(file: &dyn ReaderAt, size: u64, subject: &str, spool: &mut Spool) -> Result<Contents, SourceError> {
+    let archive = Archive::open(file, size, subject)?;
     let (mut contents, mut skipped, mut known) = (Contents::default(), 0_u64, 0_u64);
     archive.for_each_file(&|name| name != ORDER, &mut |name, content| {
+        let mut text = Vec::new();
+        if name != ENTITIES {
+            content.read_to_end(&mut text).map_err(|why| archive.invalid(name, why))?;
+        }
         match name {
-            ENTITIES => for_each_item(content, &mut |item| add(spool, &item).map(drop))?
+            ENTITIES => for_each_item(content, &mut |item| add(spool, item).map(drop))?
                 .map_err(|why| archive.invalid(name, why))?,
-            TYPES | INFO => {
-                let value = read_value(content).flatten().map_err(|why| archive.invalid(name, why))?;
-                *(if name == TYPES { &mut contents.types } else { &mut contents.info }) = value;
-            }
+            TYPES => contents.types = Types::parse(&text).map_err(|why| archive.invalid(name, why))?,
+            INFO => contents.info = JsonText::parse(&text).map_err(|why| archive.invalid(name, why))?.to_string(),
             // If such a file was meant to hold an entity, the order list reports that entity as missing.
-            _ if !add(spool, &read_value(content).map_err(|why| archive.invalid(name, why))?.unwrap_or_default())? => {
+            _ if !add(spool, JsonText::parse(&text).unwrap_or_default())? => {
                 skipped += 1;
                 return Ok(());
             }
@@ -71,25 +73,28 @@ pub(crate) fn read(file: File, subject: &str, spool: &mut Spool) -> Result<Conte
 }
 
 /// Adds an entity and those that come with it. False if the value is no `AtlasEntityWithExtInfo`.
-fn add(spool: &mut Spool, value: &Json) -> Result<bool, SourceError> {
+fn add(spool: &mut Spool, value: JsonText<'_>) -> Result<bool, SourceError> {
     let entities =
         std::iter::once(value.get("entity")).chain(value.get("referredEntities").members().map(|(_, it)| it));
-    let mut valid = entities.filter(|it| !it.get(GUID).text().is_empty() && !it.get("typeName").text().is_empty());
-    valid.try_fold(false, |_, entity| spool.add(entity).map(|()| true))
+    let mut valid =
+        entities.map(|it| Entity::new(it.as_str())).filter(|it| !it.guid.is_empty() && !it.type_name.is_empty());
+    valid.try_fold(false, |_, entity| spool.add(entity.json.canonical()).map(|()| true))
 }
 
 type FileVisitor<'a> = dyn FnMut(&str, &mut dyn Read) -> Result<(), SourceError> + 'a;
 
 struct Archive<'a> {
-    zip: ZipArchive<FileReader>,
+    zip: ZipArchive<&'a dyn ReaderAt>,
     subject: &'a str,
 }
 
 impl<'a> Archive<'a> {
     /// Refuses an archive that would unpack to too much, before anything is unpacked.
-    fn open(file: File, subject: &'a str) -> Result<Self, SourceError> {
+    fn open(file: &'a dyn ReaderAt, size: u64, subject: &'a str) -> Result<Self, SourceError> {
         let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
-        let zip = ZipArchive::from_file(file, &mut buffer).map_err(|error| unreadable(subject, error))?;
+        let zip = ZipLocator::new()
+            .locate_in_reader(file, &mut buffer, size)
+            .map_err(|(_, error)| unreadable(subject, error))?;
         let limit = zip.end_offset().saturating_mul(RATIO_MAX).saturating_add(UNPACKED_BYTES_FREE);
         let (mut entries, mut total) = (zip.entries(&mut buffer), 0_u64);
         while let Some(entry) = entries.next_entry().map_err(|error| unreadable(subject, error))? {
@@ -131,16 +136,15 @@ impl<'a> Archive<'a> {
         let (mut first, mut count) = (None, 0_u64);
         self.for_each_file(&|name| name == ORDER, &mut |name, content| {
             let listed = for_each_item(content, &mut |guid| {
-                if !spool.contains(guid.text())? {
-                    first.get_or_insert(guid);
+                if !spool.contains(&guid.text())? {
+                    first.get_or_insert_with(|| guid.text().into_owned());
                     count += 1;
                 }
                 Ok(())
             });
             listed?.map_err(|why| self.invalid(name, why))
         })?;
-        let message =
-            |first: Json| format!("lacks {count} of the entities that it lists, for example {}", first.text());
+        let message = |first: String| format!("lacks {count} of the entities that it lists, for example {first}");
         Ok(first.map(|first| Finding::incomplete(self.subject, message(first))))
     }
 

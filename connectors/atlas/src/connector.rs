@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use strongroom_api::{InPlace, resolve_files};
+use strongroom_connector::checks::Checks;
 use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::paths::{absolute_url, file_name, missing_file};
@@ -12,9 +13,9 @@ use strongroom_connector::target::Target;
 use strongroom_connector::{ConnectOptions, Connector};
 use strongroom_core::error::Code;
 
-use crate::server::{Endpoint, FORM};
+use crate::endpoint::{Endpoint, FORM, with_standby_parameter};
 use crate::source::AtlasSource;
-use crate::{ENGINE, export};
+use crate::{ENGINE, checks, export};
 
 /// Apache Atlas.
 #[derive(Clone, Copy, Debug)]
@@ -68,13 +69,13 @@ impl Connector for AtlasConnector {
     }
 
     fn redact(&self, url: &str) -> String {
-        if archive_path(url).is_some() { url.to_owned() } else { redact_url(url) }
+        if archive_path(url).is_some() { url.to_owned() } else { redact_url(&with_standby_parameter(url)) }
     }
 
     fn resolve(&self, url: &str) -> Result<String, SourceError> {
         match archive_path(url) {
             Some(path) => absolute_url(ENGINE, path),
-            None => Endpoint::parse(url).map(|_| resolve_files(url)),
+            None => Endpoint::parse(url).map(|_| resolve_files(&with_standby_parameter(url))),
         }
     }
 
@@ -90,7 +91,25 @@ impl Connector for AtlasConnector {
     }
 
     fn server(&self, url: &str) -> Result<Option<String>, SourceError> {
-        archive_path(url).is_none().then(|| Ok(Endpoint::parse(url)?.http.place())).transpose()
+        archive_path(url).is_none().then(|| Ok(Endpoint::parse(url)?.servers())).transpose()
+    }
+
+    fn check_reads(&self, url: &str, options: &ConnectOptions, checks: &mut Checks) -> Result<(), SourceError> {
+        if archive_path(url).is_some() { Ok(()) } else { checks::reads(&endpoint(url, options)?, checks) }
+    }
+
+    fn check_writes(
+        &self,
+        url: &str,
+        options: &ConnectOptions,
+        marker: &str,
+        checks: &mut Checks,
+    ) -> Result<(), SourceError> {
+        checks::writes(&endpoint(url, options)?, marker, checks)
+    }
+
+    fn write_check_plan(&self) -> Option<&'static str> {
+        Some("Creates, changes, deletes and purges three entities of the type DataSet and one of the type Process.")
     }
 
     fn archive_writer(&self) -> Option<SqlWriter> {

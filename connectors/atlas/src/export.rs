@@ -21,7 +21,7 @@ pub(crate) fn write(dump: &SqlDump<'_>, out: &mut dyn Write) -> Result<(), Expor
     let mut archive = ArchiveWriter::new(out);
     for class in in_dependency_order(dump.classes, &dependencies).into_iter().filter(|class| class.name != types::CLASS)
     {
-        (dump.records)(class, &mut |record| Ok(archive.add(to_entity(&from_record(class, record)?))?))?;
+        (dump.records)(class, &mut |record| Ok(archive.add(&to_entity(&from_record(class, record)?))?))?;
     }
     Ok(archive.finish(&types).map(drop)?)
 }

@@ -2,15 +2,26 @@
 //!
 //! ```text
 //!   server ─► Export API ─┐
-//!   archive ──────────────┴─► entities, sorted by type in a temporary file ─► records
-//!   records ─► archive ─► Import API ─► read back by GUID
+//!   archive ──────────────┴─► entities, in an encrypted temporary file ─► records
+//!   records ─┬─► archive in memory ─► Import API ─┬─► read back by GUID
+//!            └─► Entity and Relationship APIs ────┘
 //! ```
 
 mod archive;
+mod capture;
+mod cascade;
+mod checks;
 mod compare;
 mod connector;
+mod encrypted_file;
+mod endpoint;
 mod entities;
 mod export;
+mod kerberos;
+mod model;
+mod payload;
+mod propagation;
+mod relationships;
 mod server;
 mod source;
 mod spool;

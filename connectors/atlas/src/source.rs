@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use strongroom_api::Side;
+use rawzip::FileReader;
 use strongroom_api::document::write_row;
+use strongroom_api::{JsonText, Side};
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, Inspection, NativeBlob, PartRead, RowWriter, Source, SourceClass,
     SourceError, SourceMetadata,
@@ -13,7 +15,11 @@ use strongroom_connector::source::{
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use crate::server::{Endpoint, Server};
+use crate::capture::export_all;
+use crate::endpoint::Endpoint;
+use crate::entities::PROPAGATION;
+use crate::propagation::{self, Captured};
+use crate::server::Server;
 use crate::spool::Spool;
 use crate::types::{self, Types};
 use crate::{ENGINE, archive, entities};
@@ -26,10 +32,11 @@ pub(crate) enum AtlasSource {
 impl Source for AtlasSource {
     fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
         let view = match self {
-            Self::Server(endpoint) => export_all(&Server::connect(endpoint, Side::Source)?)?,
+            Self::Server(endpoint) => read_server(endpoint, options)?,
             Self::Archive { path, scratch_dir } => read_archive(path, scratch_dir)?,
         };
-        Ok(Box::new(AtlasView { classes: classes(&view.types, &view.spool.classes, &options.earlier), ..view }))
+        let classes = classes(&view.types, &view.spool.classes, view.propagation.is_some(), &options.earlier);
+        Ok(Box::new(AtlasView { classes, ..view }))
     }
 
     /// Does not export, which may take hours.
@@ -37,13 +44,17 @@ impl Source for AtlasSource {
         let (facts, types, counts) = match self {
             Self::Server(endpoint) => {
                 let server = Server::connect(endpoint, Side::Source)?;
-                (metadata(server.version()?, server.http.place()), server.types()?, server.counts()?)
+                let mut facts = metadata(server.version()?, endpoint.http.place());
+                let (types, counts) = (server.types()?, server.counts()?);
+                server.record_clock(&mut facts.position);
+                (facts, types, counts)
             }
             Self::Archive { path, scratch_dir } => {
                 read_archive(path, scratch_dir).map(|view| (view.facts, view.types, view.spool.classes))?
             }
         };
-        let classes = classes(&types, &counts, &BTreeMap::new());
+        let has_propagation = matches!(self, Self::Server(endpoint) if endpoint.reads_propagation);
+        let classes = classes(&types, &counts, has_propagation, &BTreeMap::new());
         Ok(Inspection { facts, classes, profile: None, product: None, refusals: Vec::new() })
     }
 }
@@ -52,7 +63,12 @@ fn metadata(engine_version: String, database: String) -> SourceMetadata {
     SourceMetadata { engine: ENGINE.to_owned(), engine_version, database, ..SourceMetadata::default() }
 }
 
-fn classes(types: &Types, counts: &BTreeMap<String, u64>, earlier: &BTreeMap<String, ClassSchema>) -> Vec<SourceClass> {
+fn classes(
+    types: &Types,
+    counts: &BTreeMap<String, u64>,
+    has_propagation: bool,
+    earlier: &BTreeMap<String, ClassSchema>,
+) -> Vec<SourceClass> {
     // A type whose last entity was deleted stays, as an empty class.
     let emptied = earlier.keys().filter(|class| types.document(class).is_some());
     let names = counts.keys().chain(emptied).map(String::as_str).chain([types::CLASS, entities::DELETED]);
@@ -60,7 +76,7 @@ fn classes(types: &Types, counts: &BTreeMap<String, u64>, earlier: &BTreeMap<Str
         let (schema, count) = if name == types::CLASS {
             (types::schema(earlier.get(name)), Some(types.documents().count() as u64))
         } else {
-            (entities::schema(name, types, earlier.get(name)), counts.get(name).copied())
+            (entities::schema(name, types, has_propagation, earlier.get(name)), counts.get(name).copied())
         };
         SourceClass { schema, parts: 1, records_estimate: count.unwrap_or(0), bytes_estimate: 0, skipped: None }
     };
@@ -69,65 +85,53 @@ fn classes(types: &Types, counts: &BTreeMap<String, u64>, earlier: &BTreeMap<Str
 
 fn read_archive(path: &Path, scratch_dir: &Path) -> Result<AtlasView, SourceError> {
     let subject = path.display().to_string();
-    let file = File::open(path).map_err(|error| {
+    let (size, file) = File::open(path).and_then(|file| Ok((file.metadata()?.len(), file))).map_err(|error| {
         SourceError::engine(Code::SourceUnreachable, &subject, format!("it can't be opened: {error}"))
             .advise("Correct the path, or let the agent's user read the file.")
     })?;
     let mut spool = Spool::new(scratch_dir)?;
-    let archive::Contents { types, info, mut findings } = archive::read(file, &subject, &mut spool)?;
+    let archive::Contents { types, info, mut findings } =
+        archive::read(&FileReader::from(file), size, &subject, &mut spool)?;
+    let info = JsonText::new(&info);
     let status = info.get("operationStatus").text();
-    if !["", "SUCCESS"].contains(&status) {
+    if !["", "SUCCESS"].contains(&&*status) {
         findings.push(Finding::incomplete(&subject, format!("is the result of an export that ended with {status}")));
     }
     let options = info.get("request").get("options");
     if options.get("fetchType").text() == "incremental"
-        && options.get("changeMarker").count().is_some_and(|marker| marker > 0)
+        && options.get("changeMarker").text().parse().is_ok_and(|marker: u64| marker > 0)
     {
         findings
             .push(Finding::warning(&subject, "is an incremental export: it holds only the entities that had changed"));
     }
+    findings.push(Caveat::NotCaptured.note(propagation::SUBJECT, "an archive does not hold these settings"));
     let facts = SourceMetadata { findings, ..metadata("export archive".to_owned(), subject) };
-    Ok(AtlasView { facts, classes: Vec::new(), types: Types::new(&types), spool })
+    Ok(AtlasView { facts, classes: Vec::new(), types, spool, propagation: None, is_server: false })
 }
 
-/// Exports every type. The server reports a type without entities as a failure, so the types that its index knows to
-/// have entities are exported first, and must succeed. The others follow in case the index is stale.
-pub(crate) fn export_all(server: &Server) -> Result<AtlasView, SourceError> {
-    let (place, engine_version) = (server.http.place(), server.version()?);
-    let (mut spool, mut findings, before) = (Spool::new(&server.endpoint.scratch_dir)?, Vec::new(), server.counts()?);
-    let known = server.types()?;
-    let (used, unused): (Vec<&str>, Vec<&str>) = known.entity_types().partition(|name| before.contains_key(*name));
-    for (names, must_succeed) in [(used, true), (unused, false)].into_iter().filter(|(names, _)| !names.is_empty()) {
-        let contents = server.export(&names, &mut spool)?;
-        findings.extend(contents.findings);
-        let problem = match contents.info.get("operationStatus").text() {
-            "" => "broke its export off".to_owned(),
-            status if status != "SUCCESS" && must_succeed => format!("ended its export with {status}"),
-            _ => continue,
-        };
-        findings.push(Finding::incomplete(&place, format!("{problem}; its log has the cause")));
+fn read_server(endpoint: &Endpoint, options: &CaptureOptions) -> Result<AtlasView, SourceError> {
+    let server = Server::connect(endpoint, Side::Source)?;
+    let mut facts = SourceMetadata { is_spread: true, ..metadata(server.version()?, endpoint.http.place()) };
+    let spool = export_all(&server, &mut facts.findings)?;
+    // Types may have been added during the export.
+    let types = server.types()?;
+    let is_needed = !options.is_comparison || options.earlier.values().any(|it| it.column_named(PROPAGATION).is_some());
+    let read = || Captured::read(&server, &types, &spool, &mut facts.findings);
+    let propagation = (endpoint.reads_propagation && is_needed).then(read).transpose()?;
+    if !endpoint.reads_propagation {
+        facts.findings.push(Caveat::NotCaptured.note(propagation::SUBJECT, "the URL sets skip_propagation"));
     }
-    let after = server.counts()?;
-    for (name, count) in &before {
-        let (least, read) =
-            (after.get(name).map_or(0, |after| *count.min(after)), spool.types.get(name).copied().unwrap_or(0));
-        if read < least {
-            findings.push(Finding::incomplete(
-                name,
-                format!("{read} entities were exported, but the server counts {least}"),
-            ));
-        }
-    }
-    let facts = SourceMetadata { findings, is_spread: true, ..metadata(engine_version, place) };
-    // Types may have been added meanwhile.
-    Ok(AtlasView { facts, classes: Vec::new(), types: server.types()?, spool })
+    server.record_clock(&mut facts.position);
+    Ok(AtlasView { facts, classes: Vec::new(), types, spool, propagation, is_server: true })
 }
 
-pub(crate) struct AtlasView {
+struct AtlasView {
     facts: SourceMetadata,
     classes: Vec<SourceClass>,
     types: Types,
-    pub(crate) spool: Spool,
+    spool: Spool,
+    propagation: Option<Captured>,
+    is_server: bool,
 }
 
 impl ConsistentView for AtlasView {
@@ -146,7 +150,14 @@ impl ConsistentView for AtlasView {
         if schema.name == types::CLASS {
             self.types.documents().try_for_each(write)?;
         } else {
-            self.spool.for_each(&schema.name, &mut |entity| write(entities::to_document(schema, entity)))?;
+            self.spool.for_each(&schema.name, &mut |entity| {
+                let mut document = entities::to_document(schema, entity);
+                if self.is_server {
+                    entities::drop_superseded_links(&mut document, entity);
+                }
+                document.extend(self.propagation.as_ref().and_then(|settings| settings.column(entity)));
+                write(document)
+            })?;
         }
         Ok(PartRead { captured: rows.rows(), expected: None, bytes })
     }

@@ -1,22 +1,32 @@
-//! Restores entities through the Import API, which keeps their GUIDs, and type definitions through the Types API.
+//! Restores entities through the Import API, which keeps their GUIDs, their links through the Relationship API, and type
+//! definitions through the Types API.
 
+mod notes;
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use notes::{Note, Notes};
 use strongroom_api::document::{Document, Key, field};
-use strongroom_api::store::{DocumentVisitor, FullRestore, Rejections, Service, Store, Write};
-use strongroom_api::{Json, Request, Side};
-use strongroom_connector::source::{SourceError, SourceMetadata};
+use strongroom_api::store::{
+    Cascade, DocumentVisitor, Effect, FullRestore, Rejections, RestoreKind, Service, Store, Write,
+};
+use strongroom_api::{Json, JsonText, Side};
+use strongroom_connector::caveat::Caveat;
+use strongroom_connector::source::{Finding, Severity, SourceError, SourceMetadata};
 use strongroom_core::record::ClassSchema;
 
-use crate::archive::ArchiveWriter;
-use crate::entities::{
-    self, DELETED, GUID, QUALIFIED_NAME, class_of, links, own_classifications, to_document, to_entity,
-};
-use crate::server::{Endpoint, Server, accepted, request};
-use crate::source::export_all;
+use crate::capture::export_all;
+use crate::cascade::{self, Cascades};
+use crate::compare::{Comparison, LinkChange, comparing};
+use crate::endpoint::Endpoint;
+use crate::entities::{self, DELETED, Entity, GUID, PROPAGATION, QUALIFIED_NAME, to_document, to_entity};
+use crate::model::Model;
+use crate::propagation::{self, Captured};
+use crate::server::{Accepted, GUIDS_AT_ONCE, Server, accepted, request};
+use crate::spool::Spool;
 use crate::types::{self, Types};
-use crate::{ENGINE, compare};
-
-/// GUIDs in one URL.
-const GUIDS_AT_ONCE: usize = 50;
+use crate::{ENGINE, payload, relationships};
 
 impl Service for Endpoint {
     fn place(&self) -> String {
@@ -25,7 +35,18 @@ impl Service for Endpoint {
 
     fn connect(&self) -> Result<Box<dyn Store>, SourceError> {
         let server = Server::connect(self, Side::Target)?;
-        Ok(Box::new(AtlasStore { types: server.types()?, server }))
+        let types = server.types()?;
+        Ok(Box::new(AtlasStore {
+            deletes_processes: cascade::deletes_processes(&server.version()?),
+            model: Model::new(&types),
+            server,
+            types,
+            was_empty: OnceCell::new(),
+            export: None,
+            in_other_class: BTreeSet::new(),
+            notes: Notes::default(),
+            findings: BTreeMap::new(),
+        }))
     }
 }
 
@@ -45,28 +66,35 @@ impl FullRestore for Endpoint {
 struct AtlasStore {
     server: Server,
     types: Types,
+    model: Model,
+    deletes_processes: bool,
+    was_empty: OnceCell<bool>,
+    /// The export that scans share until something is written, with its findings.
+    export: Option<(Spool, Vec<Finding>)>,
+    /// The GUIDs that were looked for as active entities and found as deleted ones, or the reverse.
+    in_other_class: BTreeSet<String>,
+    notes: Notes,
+    /// By subject, because passes repeat them.
+    findings: BTreeMap<String, Finding>,
 }
 
 impl AtlasStore {
-    fn entity(&self, request: Request) -> Result<Option<Json>, SourceError> {
-        Ok(self.server.http.optional_json(&request.query("minExtInfo", "true"))?.map(|mut found| found.take("entity")))
+    fn report(&mut self, finding: Finding) {
+        self.findings.insert(finding.subject.clone(), finding);
     }
 
-    fn by_guid(&self, guid: &str) -> Result<Option<Json>, SourceError> {
-        self.entity(request("GET", &["v2", "entity", "guid", guid]))
-    }
-
-    fn by_guids(&self, guids: &[&str]) -> Result<Vec<Json>, SourceError> {
-        let bulk = request("GET", &["v2", "entity", "bulk"]).query("minExtInfo", "true");
-        match self.server.http.optional_json(&guids.iter().fold(bulk, |bulk, guid| bulk.query(GUID, *guid)))? {
-            Some(mut found) => Ok(found.take("entities").into_items()),
-            // One unknown GUID fails the whole request.
-            None => guids.iter().filter_map(|guid| self.by_guid(guid).transpose()).collect(),
+    /// The document of one of the server's entities.
+    fn document(&mut self, schema: &ClassSchema, entity: &Entity<'_>) -> Result<Document, SourceError> {
+        let mut document = to_document(schema, entity);
+        entities::drop_superseded_links(&mut document, entity);
+        if schema.column_named(PROPAGATION).is_some() {
+            let settings = Captured::of_entity(&self.server, &self.model, entity)?;
+            document.extend(settings.column(entity));
+            if let Some(reason) = settings.refusal {
+                self.report(Caveat::NotCompared.finding(propagation::SUBJECT, format!("some can't be read: {reason}")));
+            }
         }
-    }
-
-    fn send(&self, request: &Request) -> Result<Result<(), String>, SourceError> {
-        accepted(self.server.http.send(request)?)
+        Ok(document)
     }
 
     /// New types are created in one request, because they may refer to each other.
@@ -75,7 +103,8 @@ impl AtlasStore {
         let new = || writes.iter().enumerate().filter(|(_, write)| matches!(write, Write::Create(_)));
         new().for_each(|(_, write)| created.insert(write.document()));
         if new().next().is_some()
-            && let Err(reason) = self.send(&request("POST", &["v2", "types", "typedefs"]).json(created.to_json()))?
+            && let Err(reason) =
+                self.server.write(&request("POST", &["v2", "types", "typedefs"]).json(created.to_json()))?
         {
             rejections.extend(new().map(|(at, _)| (at, reason.clone())));
         }
@@ -89,53 +118,129 @@ impl AtlasStore {
                     request("PUT", &["v2", "types", "typedefs"]).json(changed.to_json())
                 }
             };
-            rejections.extend(self.send(&request)?.err().map(|reason| (at, reason)));
+            rejections.extend(self.server.write(&request)?.err().map(|reason| (at, reason)));
         }
         self.types = self.server.types()?;
+        self.model = Model::new(&self.types);
         Ok(rejections)
     }
 
-    /// The entity to import. It keeps what the target's entity contains, which Atlas would otherwise delete.
-    fn prepared(&self, wanted: &Document, found: Option<&Document>) -> Json {
-        let (mut entity, found) = (to_entity(wanted), found.map(to_entity).unwrap_or_default());
-        entity.set("classifications", own_classifications(&entity).cloned().collect());
-        for (name, there) in
-            links(&found).into_iter().filter(|(name, _)| self.types.is_container(found.get("typeName").text(), name))
-        {
-            for member in ["attributes", "relationshipAttributes"] {
-                let Json::Array(mut listed) = entity.get(member).get(name).clone() else { continue };
-                let others = there.iter().filter(|(guid, _)| listed.iter().all(|it| it.get(GUID).text() != **guid));
-                listed.extend(others.map(|(_, reference)| (*reference).clone()).collect::<Vec<_>>());
-                let mut members = entity.take(member);
-                members.set(name, Json::Array(listed));
-                entity.set(member, members);
-            }
-        }
-        entity
+    const fn predictor<'s>(&'s self, planned: BTreeSet<&'s str>) -> Cascades<'s> {
+        Cascades { server: &self.server, model: &self.model, deletes_processes: self.deletes_processes, planned }
     }
 
-    /// The GUID of an active entity that Atlas would delete together with this one.
-    fn owned_entity(&self, found: &Document) -> Result<Option<String>, SourceError> {
-        let entity = to_entity(found);
-        let owned =
-            links(&entity).into_iter().filter(|(name, _)| self.types.is_owner(entity.get("typeName").text(), name));
-        for guid in owned.flat_map(|(_, references)| references.into_keys()) {
-            if self.by_guid(guid)?.is_some_and(|other| class_of(&other) != DELETED) {
-                return Ok(Some(guid.to_owned()));
-            }
+    /// The entity with this GUID, if `get` has passed it over because of its status.
+    fn with_other_status(&self, guid: &str) -> Result<Option<String>, SourceError> {
+        if self.in_other_class.contains(guid) { self.server.by_guid(guid) } else { Ok(None) }
+    }
+
+    /// Deletes an active entity or purges a deleted one, unless others would go with it. If the restore deletes those
+    /// too, a later pass succeeds.
+    fn delete(&mut self, entity: &Entity<'_>) -> Result<Accepted, SourceError> {
+        if let Some(dependent) = self.predictor(BTreeSet::new()).dependents(entity)?.into_iter().next() {
+            return Ok(Err(dependent.reason));
         }
-        Ok(None)
+        if entity.is_deleted {
+            return self.server.write(&request("PUT", &["admin", "purge"]).json(Json::from_iter([&*entity.guid])));
+        }
+        let response = self.server.send(&request("DELETE", &["v2", "entity", "guid", &entity.guid]))?;
+        let deleted = JsonText::parse(&response.body).unwrap_or_default().get("mutatedEntities").get("DELETE");
+        // A vendor's build may delete a process in more cases than are predicted.
+        let is_surprise = |it: &Entity<'_>| {
+            it.guid != entity.guid
+                && entity.all_links().any(|link| {
+                    link.guid == it.guid && link.attribute == cascade::PRODUCERS && !link.leads_to_deleted()
+                })
+        };
+        for other in deleted.items().map(|header| Entity::new(header.as_str())).filter(is_surprise) {
+            let message = format!("was deleted by Atlas together with {}; restore it from a snapshot", entity.name());
+            self.report(Finding::incomplete(format!("{}:{}", other.type_name, other.guid), message));
+        }
+        accepted(response)
+    }
+
+    /// Prepares the import of a missing entity.
+    fn create_entity(&mut self, wanted: &Entity<'_>, import: &mut Option<String>) -> Result<Accepted, SourceError> {
+        let earlier = self.with_other_status(&wanted.guid)?;
+        let earlier = earlier.as_deref().map(Entity::new);
+        if let Some(active) = earlier.as_ref().filter(|it| wanted.is_deleted && !it.is_deleted) {
+            return self.delete(active);
+        }
+        *import = Some(payload::for_creation(&self.model, wanted, &earlier.unwrap_or_default()));
+        Ok(Ok(()))
+    }
+
+    /// Updates what an entity holds itself, or prepares its import.
+    fn update_entity(&self, pair: &Comparison<'_>, import: &mut Option<String>) -> Result<Accepted, SourceError> {
+        let is_plain_reference = |change: &LinkChange<'_>| self.model.end(&pair.wanted, change.link()).is_none();
+        let mut result = Ok(());
+        if pair.fields().is_empty() && !pair.links().iter().any(is_plain_reference) {
+            return Ok(result);
+        }
+        if payload::needs_entity_api(&pair.found) {
+            for request in payload::entity_requests(pair) {
+                result = result.and(self.server.write(&request)?);
+            }
+        } else {
+            *import = Some(payload::for_update(pair));
+        }
+        Ok(result)
+    }
+
+    fn update_links(
+        &mut self,
+        schema: &ClassSchema,
+        wanted: &Document,
+        found: &Document,
+    ) -> Result<Accepted, SourceError> {
+        if comparing(&self.model, schema, wanted, found, |pair| pair.links().is_empty()) {
+            return Ok(Ok(()));
+        }
+        // A neighbour in the same batch may have changed them.
+        let Some(found) = self.get(schema, &[vec![field(wanted, GUID).to_owned()]])?.pop() else { return Ok(Ok(())) };
+        comparing(&self.model, schema, wanted, &found, |pair| {
+            let mut result = Ok(());
+            for change in relationships::plan(&self.server, pair)?.changes {
+                if let Some(end) = self.model.end(&pair.wanted, change.link()) {
+                    result = result.and(relationships::apply(&self.server, pair, end, &change)?);
+                }
+            }
+            Ok(result)
+        })
+    }
+
+    fn review_update(&mut self, schema: &ClassSchema, wanted: &Document, found: &Document) -> Result<(), SourceError> {
+        let ignored = comparing(&self.model, schema, wanted, found, |pair| {
+            let plan = relationships::plan(&self.server, pair)?;
+            let removed = plan.changes.iter().filter(|it| matches!(it, LinkChange::Extra(_))).map(LinkChange::link);
+            self.notes.set(Note::Removed, &pair.wanted, removed);
+            self.notes.set(Note::Kept, &pair.wanted, plan.kept.iter());
+            self.notes.set(Note::Unavailable, &pair.wanted, plan.unavailable.iter());
+            Ok::<Vec<String>, SourceError>(pair.ignored_attributes().into_iter().map(String::from).collect())
+        })?;
+        for name in ignored {
+            let message =
+                format!("it mirrors relationships. To restore those, add --field __relationshipAttributes.{name}");
+            self.report(Caveat::LeftOut.finding(format!("{}.{name}", schema.name), message));
+        }
+        Ok(())
+    }
+
+    /// Names an active entity that the snapshot has as deleted.
+    fn review_deleted(&mut self, guid: &str) -> Result<(), SourceError> {
+        let Some(active) = self.with_other_status(guid)? else { return Ok(()) };
+        let active = Entity::new(&active);
+        let dependents =
+            self.predictor(self.in_other_class.iter().map(String::as_str).collect()).dependents(&active)?;
+        let obstacle = dependents.first().map(|it| format!(", but not while {}", it.reason)).unwrap_or_default();
+        self.report(Finding::warning(active.name(), format!("will be deleted, as it is in the snapshot{obstacle}")));
+        Ok(())
     }
 
     /// Imports entities. An import stops at the first that it refuses, so a refused batch is halved.
-    fn import(&self, entities: &[(usize, Json)]) -> Result<Rejections, SourceError> {
-        let mut archive = ArchiveWriter::new(Vec::new());
-        let archive = entities
-            .iter()
-            .try_for_each(|(_, it)| archive.add(it.clone()))
-            .and_then(|()| archive.finish(&Types::default()));
-        let archive = archive.map_err(|error| self.server.http.error(format!("can't write an archive: {error}")))?;
-        match (entities, self.server.import(&archive)?) {
+    fn import(&self, entities: &[(usize, String)]) -> Result<Rejections, SourceError> {
+        let texts: Vec<&str> = entities.iter().map(|(_, text)| text.as_str()).collect();
+        match (entities, self.server.import(&texts)?) {
             (_, Ok(())) => Ok(Vec::new()),
             ([(at, _)], Err(reason)) => Ok(vec![(*at, reason)]),
             (_, Err(_)) => {
@@ -148,8 +253,9 @@ impl AtlasStore {
 
 impl Store for AtlasStore {
     fn describe(&mut self, class: &str, beside: Option<&ClassSchema>) -> Result<Option<ClassSchema>, SourceError> {
-        let fresh =
-            || if class == types::CLASS { types::schema(None) } else { entities::schema(class, &self.types, None) };
+        let fresh = || {
+            if class == types::CLASS { types::schema(None) } else { entities::schema(class, &self.types, true, None) }
+        };
         Ok(Some(beside.cloned().unwrap_or_else(fresh)))
     }
 
@@ -158,13 +264,18 @@ impl Store for AtlasStore {
         if schema.name == types::CLASS {
             return Ok(keys.iter().filter_map(|name| self.types.document(name)).collect());
         }
-        let found = keys.chunks(GUIDS_AT_ONCE).map(|guids| self.by_guids(guids)).collect::<Result<Vec<_>, _>>()?;
-        Ok(found
-            .into_iter()
-            .flatten()
-            .filter(|it| class_of(it) == schema.name)
-            .map(|it| to_document(schema, it))
-            .collect())
+        let mut found = Vec::new();
+        for guids in keys.chunks(GUIDS_AT_ONCE) {
+            for text in self.server.by_guids(guids)? {
+                let entity = Entity::new(&text);
+                if entity.class() == schema.name {
+                    found.push(self.document(schema, &entity)?);
+                } else {
+                    self.in_other_class.insert(entity.guid.into_owned());
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// An import would give the snapshot's GUID to another entity with the same name, and overwrite it.
@@ -174,54 +285,83 @@ impl Store for AtlasStore {
 
     fn get_by(&mut self, schema: &ClassSchema, _: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
         let is_unique = |it: &Json| it.get("name").text() == QUALIFIED_NAME && it.get("isUnique").is_true();
-        let mut found = Vec::new();
-        for value in values.iter().filter(|_| self.types.attributes(&schema.name).any(is_unique)) {
-            let request = request("GET", &["v2", "entity", "uniqueAttribute", "type", &schema.name]);
-            let entity = self.entity(request.query("attr:qualifiedName", Json::from_cell(value).text()))?;
-            found.extend(entity.filter(|it| class_of(it) == schema.name).map(|it| to_document(schema, it)));
+        let (mut found, is_unique) = (Vec::new(), self.types.attributes(&schema.name).any(is_unique));
+        for value in values.iter().filter(|_| is_unique) {
+            let text = self.server.by_name(&schema.name, &JsonText::new(&JsonText::of_cell(value)).text())?;
+            if let Some(entity) = text.as_deref().map(Entity::new).filter(|it| it.class() == schema.name) {
+                found.push(self.document(schema, &entity)?);
+            }
         }
         Ok(found)
+    }
+
+    fn cascades(
+        &mut self,
+        schema: &ClassSchema,
+        deleted: &[Document],
+        all: &BTreeSet<(String, Key)>,
+    ) -> Result<Vec<Cascade>, SourceError> {
+        let predictor = self.predictor(all.iter().flat_map(|(_, key)| key).map(String::as_str).collect());
+        let mut cascades = Vec::new();
+        for (of, document) in deleted.iter().enumerate().filter(|_| schema.name != types::CLASS) {
+            for it in predictor.dependents(&Entity::new(&to_entity(document)))? {
+                cascades.push(Cascade { of, class: it.class, key: vec![it.guid], effect: Effect::Deletes });
+            }
+        }
+        Ok(cascades)
     }
 
     fn scan(&mut self, schema: &ClassSchema, visit: &mut DocumentVisitor<'_>) -> Result<(), SourceError> {
         if schema.name == types::CLASS {
             return self.types.documents().try_for_each(visit);
         }
-        export_all(&self.server)?.spool.for_each(&schema.name, &mut |entity| visit(to_document(schema, entity)))
+        let mut findings = Vec::new();
+        let (spool, findings) = match self.export.take() {
+            Some(export) => export,
+            None => (export_all(&self.server, &mut findings)?, findings),
+        };
+        let is_about_class = |it: &Finding| {
+            schema.name == DELETED || it.subject == schema.name || self.types.document(&it.subject).is_none()
+        };
+        if let Some(it) = findings.iter().find(|it| it.severity == Severity::Incomplete && is_about_class(it)) {
+            let message =
+                format!("can't list {}, because the export is incomplete: {}: {}", schema.name, it.subject, it.message);
+            return Err(self
+                .server
+                .error(message)
+                .advise("Select entities with --record or use revert: neither needs an export."));
+        }
+        spool.for_each(&schema.name, &mut |entity| visit(self.document(schema, entity)?))?;
+        self.export = Some((spool, findings));
+        Ok(())
     }
 
     fn write(&mut self, schema: &ClassSchema, writes: &[Write]) -> Result<Rejections, SourceError> {
+        self.export = None;
         if schema.name == types::CLASS {
             return self.write_types(writes);
         }
-        let (mut imports, mut requests, mut rejections) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut imports, mut rejections) = (Vec::new(), Vec::new());
         for (at, write) in writes.iter().enumerate() {
-            let guid = field(write.document(), GUID);
-            match write {
-                Write::Create(wanted) => imports.push((at, self.prepared(wanted, None))),
+            let mut import = None;
+            let result = match write {
+                Write::Create(wanted) => self.create_entity(&Entity::new(&to_entity(wanted)), &mut import)?,
                 Write::Update { wanted, found } => {
-                    imports.push((at, self.prepared(wanted, Some(found))));
-                    // An import sets labels only on a new entity.
-                    if wanted.get("__labels") != found.get("__labels") {
-                        let labels = Json::Array(to_entity(wanted).take("labels").into_items());
-                        requests.push((at, request("POST", &["v2", "entity", "guid", guid, "labels"]).json(labels)));
-                    }
+                    comparing(&self.model, schema, wanted, found, |pair| self.update_entity(pair, &mut import))?
                 }
-                Write::Delete(_) if schema.name == DELETED => {
-                    requests.push((at, request("PUT", &["admin", "purge"]).json(Json::from_iter([guid]))));
-                }
-                // If the restore deletes what it owns too, a later pass succeeds.
-                Write::Delete(found) => match self.owned_entity(found)? {
-                    Some(owned) => rejections.push((at, format!("it owns {owned}, which Atlas would delete with it"))),
-                    None => requests.push((at, request("DELETE", &["v2", "entity", "guid", guid]))),
-                },
-            }
+                Write::Delete(found) => self.delete(&Entity::new(&to_entity(found)))?,
+            };
+            imports.extend(import.map(|entity| (at, entity)));
+            rejections.extend(result.err().map(|reason| (at, reason)));
         }
         if !imports.is_empty() {
             rejections.extend(self.import(&imports)?);
         }
-        for (at, request) in requests {
-            rejections.extend(self.send(&request)?.err().map(|reason| (at, reason)));
+        // The links of a new entity are completed in the next pass, when its neighbours exist.
+        for (at, write) in writes.iter().enumerate() {
+            if let Write::Update { wanted, found } = write {
+                rejections.extend(self.update_links(schema, wanted, found)?.err().map(|reason| (at, reason)));
+            }
         }
         Ok(rejections)
     }
@@ -235,14 +375,49 @@ impl Store for AtlasStore {
         if schema.name == types::CLASS {
             return Ok(Vec::from_iter(types::extended(wanted, found).map(|_| "its attributes".to_owned())));
         }
-        let compare::Differences { mut fields, missing_links } =
-            compare::differences(&self.types, &to_entity(wanted), &to_entity(found));
-        for (attribute, guid) in missing_links {
-            if !fields.contains(&attribute) && self.by_guid(&guid)?.is_some_and(|other| class_of(&other) != DELETED) {
-                fields.push(attribute);
+        self.report(Caveat::NotCompared.note(
+            "what Atlas derives",
+            "propagated classifications, deleted relationships, and the order and the GUIDs of relationships",
+        ));
+        if schema.name != DELETED && schema.column_named(PROPAGATION).is_none() {
+            let message = "the snapshot lacks these settings, so a new relationship gets those of its type";
+            self.report(Caveat::NotCompared.note(propagation::SUBJECT, message));
+        }
+        comparing(&self.model, schema, wanted, found, |pair| {
+            let plan = relationships::plan(&self.server, pair)?;
+            self.notes.set(Note::Kept, &pair.wanted, plan.kept.iter());
+            self.notes.set(Note::Unavailable, &pair.wanted, plan.unavailable.iter());
+            let attributes: BTreeSet<&str> = plan.changes.iter().map(|it| &*it.link().attribute).collect();
+            Ok(pair.fields().into_iter().chain(attributes.into_iter().map(str::to_owned)).collect())
+        })
+    }
+
+    /// An empty server has no relationship to lose.
+    fn needs_review(&self, class: &str) -> bool {
+        class != types::CLASS
+            && !self.was_empty.get_or_init(|| self.server.counts().is_ok_and(|counts| counts.is_empty()))
+    }
+
+    fn review(&mut self, schema: &ClassSchema, writes: &[Write], kind: RestoreKind) -> Result<(), SourceError> {
+        for write in writes {
+            match write {
+                Write::Update { wanted, found } => self.review_update(schema, wanted, found)?,
+                Write::Create(wanted) if schema.name == DELETED => self.review_deleted(field(wanted, GUID))?,
+                Write::Create(_) | Write::Delete(_) => {}
             }
         }
-        Ok(fields)
+        if kind != RestoreKind::Partial {
+            // A full restore brings the other entities back, and reports in the end what is still missing.
+            self.notes.forget(Note::Unavailable);
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<Vec<Finding>, SourceError> {
+        Ok(std::mem::take(&mut self.notes)
+            .into_findings()
+            .chain(std::mem::take(&mut self.findings).into_values())
+            .collect())
     }
 
     fn dependencies(&mut self, class: &str, all: &[&str]) -> Result<Vec<String>, SourceError> {

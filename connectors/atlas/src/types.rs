@@ -6,7 +6,8 @@ use strongroom_api::Json;
 use strongroom_api::document::{self, Document, field};
 use strongroom_core::record::ClassSchema;
 
-use crate::entities::LINKS;
+/// The column that lists what a record refers to.
+pub(crate) const LINKS: &str = "__links";
 
 /// The class of type definitions.
 pub(crate) const CLASS: &str = "atlas_typedef";
@@ -18,14 +19,34 @@ const LISTS: [&str; 6] =
 /// The members of a definition that a later version can extend, each with what identifies an item.
 const EXTENSIBLE: [(&str, &str); 2] = [("attributeDefs", "name"), ("elementDefs", "value")];
 
+/// Definitions are held as trees, so their number is limited: that of objects and arrays, and that of values.
+const CONTAINERS_MAX: usize = 250_000;
+const VALUES_MAX: usize = 2_500_000;
+
 /// Definitions by name, each with its list.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Types(BTreeMap<String, (String, Json)>);
 
 impl Types {
-    pub(crate) fn new(lists: &Json) -> Self {
-        let definitions = lists.members().flat_map(|(list, all)| all.items().iter().map(move |it| (list, it)));
-        Self(definitions.map(|(list, it)| (it.get("name").text().to_owned(), (list.to_owned(), it.clone()))).collect())
+    pub(crate) fn new(lists: Json) -> Self {
+        let named = |(list, all): (String, Json)| {
+            all.into_items().into_iter().map(move |it| (it.get("name").text().to_owned(), (list.clone(), it)))
+        };
+        Self(lists.into_members().into_iter().flat_map(named).collect())
+    }
+
+    /// Reads the definitions of an archive.
+    pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
+        let count = |marks: &[u8]| text.iter().filter(|byte| marks.contains(byte)).count();
+        if count(b"{[") > CONTAINERS_MAX || count(b",") > VALUES_MAX {
+            return Err(format!("it has more than {CONTAINERS_MAX} objects and arrays, or {VALUES_MAX} values"));
+        }
+        Json::parse(text).map(Self::new).map_err(|error| error.to_string())
+    }
+
+    /// The definitions in one list of an `AtlasTypesDef`.
+    pub(crate) fn list<'t>(&'t self, name: &'t str) -> impl Iterator<Item = &'t Json> {
+        self.0.values().filter(move |(list, _)| list == name).map(|(_, definition)| definition)
     }
 
     /// Whether entities of a type are captured. The server's audit entries are not: each export adds one.
@@ -39,7 +60,7 @@ impl Types {
     }
 
     pub(crate) fn to_json(&self) -> Json {
-        let list = |name: &str| self.0.values().filter(|(list, _)| list == name).map(|(_, it)| it.clone()).collect();
+        let list = |name: &str| self.list(name).cloned().collect();
         // Some releases have further lists.
         let names: BTreeSet<&str> = self.0.values().map(|(list, _)| list.as_str()).chain(LISTS).collect();
         Json::object(names.into_iter().map(|name| (name, list(name))))
@@ -73,7 +94,7 @@ impl Types {
     }
 
     /// A type and its supertypes.
-    fn ancestry<'t>(&'t self, name: &'t str) -> BTreeSet<&'t str> {
+    pub(crate) fn ancestry<'t>(&'t self, name: &'t str) -> BTreeSet<&'t str> {
         let (mut found, mut open) = (BTreeSet::new(), vec![name]);
         while let Some(name) = open.pop() {
             if found.insert(name) {
@@ -93,25 +114,6 @@ impl Types {
             .flat_map(|(_, it)| it.get("attributeDefs").items())
     }
 
-    /// Whether an attribute lists what an entity contains. Atlas deletes or detaches what is removed from such a list.
-    pub(crate) fn is_container(&self, name: &str, attribute: &str) -> bool {
-        self.contains(name, attribute, &|_| true)
-    }
-
-    /// Whether an attribute lists what Atlas deletes together with an entity.
-    pub(crate) fn is_owner(&self, name: &str, attribute: &str) -> bool {
-        self.contains(name, attribute, &|relationship| relationship.get("relationshipCategory").text() == "COMPOSITION")
-    }
-
-    fn contains(&self, name: &str, attribute: &str, counts: &dyn Fn(&Json) -> bool) -> bool {
-        let ancestry = self.ancestry(name);
-        let relationships = self.0.values().map(|(_, it)| it).filter(|it| counts(it));
-        let mut ends = relationships.flat_map(|it| [it.get("endDef1"), it.get("endDef2")]);
-        let is_named = |it: &Json| it.get("name").text() == attribute;
-        ends.any(|end| is_named(end) && end.get("isContainer").is_true() && ancestry.contains(end.get("type").text()))
-            || self.attributes(name).any(|it| is_named(it) && is_owned(it))
-    }
-
     /// The classes among `all` that the attributes of a type refer to, other than what it owns.
     pub(crate) fn dependencies(&self, name: &str, all: &[&str]) -> Vec<String> {
         let referred =
@@ -122,7 +124,7 @@ impl Types {
     }
 }
 
-fn is_owned(attribute: &Json) -> bool {
+pub(crate) fn is_owned(attribute: &Json) -> bool {
     attribute.get("constraints").items().iter().any(|constraint| constraint.get("type").text() == "ownedRef")
 }
 

@@ -1,9 +1,11 @@
-"""A stand-in for Apache Atlas, written from the source of release 2.5: types, entities, export and import.
+"""A stand-in for the REST API of Apache Atlas, written from its tag release-2.5.0. atlas_graph.py holds the data.
 
-As in Atlas, an import handles one entity at a time and drops references to entities that do not exist yet. Both ends
-of a relationship show it. Deleting marks an entity and its parts. A type without entities fails its export.
+An import handles one entity at a time (RegularImport). A type without entities fails its export (ExportService).
 
-Options: busy (requests that meet another export), omit (GUIDs that exports lose), failing_type, stale_index.
+Options: busy (requests that meet another export), omit (GUIDs that exports lose), failing_type, stale_index,
+cut_exports (exports whose connection is lost), crash_on (a GUID whose import fails without an error code), version,
+active (the URL of the active server, which makes this one passive), passive_after (requests until that applies),
+hide_relationships, kerberos (the accepted token). The action `entities` writes entities.
 """
 
 import email.parser
@@ -12,123 +14,53 @@ import json
 import uuid
 import zipfile
 from collections import Counter
-from collections.abc import Iterator
-from typing import Any
 
-from standin import HttpError, Json, Request, Response, Service, serve
+from atlas_graph import LISTS, Graph, failure, is_active, references
+from standin import Json, Request, Response, Service, serve
 
-LISTS = ["enumDefs", "structDefs", "classificationDefs", "entityDefs", "relationshipDefs", "businessMetadataDefs"]
+__all__ = ["LISTS", "Atlas", "failure", "references"]
 
-
-def failure(status: int, code: str, message: str) -> HttpError:
-    return HttpError(status, {"errorCode": f"ATLAS-{code}", "errorMessage": message})
-
-
-def references(value: Any) -> list[Json]:
-    return [it for it in (value if isinstance(value, list) else [value]) if isinstance(it, dict) and "guid" in it]
+# AllExceptionMapper
+UNEXPECTED = Response(b"There was an error processing your request.", 500, {"Content-Type": "text/plain"})
+NO_CONTENT = Response(b"", 204)
 
 
-class Atlas(Service):
+class Atlas(Graph, Service):
     def __init__(self) -> None:
         super().__init__()
-        self.types: dict[str, tuple[str, Json]] = {}
-        self.entities: dict[str, Json] = {}
-        # By entity, attribute and other entity: the relationship, which both ends share.
-        self.links: dict[str, dict[str, dict[str, Json]]] = {}
+        self.sessions: set[str] = set()
 
-    def ancestry(self, name: str) -> list[str]:
-        parents = self.types.get(name, ("", {}))[1].get("superTypes", [])
-        return [name, *(it for parent in parents for it in self.ancestry(parent))]
+    def act(self, actions: Json) -> None:
+        self.is_importing = False
+        self.deletes_processes = self.options.get("version", "2.5.0") >= "2.5"
+        for entity in actions.get("entities", []):
+            self.write({"entity": entity})
 
-    def ends(self, guid: str) -> Iterator[tuple[Json, Json, Json]]:
-        """The relationship types of an entity, each with its own end and the other."""
-        ancestry = self.ancestry(self.entities[guid]["typeName"])
-        for kind, definition in self.types.values():
-            for own, other in [("endDef1", "endDef2"), ("endDef2", "endDef1")] if kind == "relationshipDefs" else []:
-                if definition[own]["type"] in ancestry:
-                    yield definition, definition[own], definition[other]
+    def is_authorized(self, request: Request) -> bool:
+        """AtlasSecurityConfig: the status needs no login, and each login opens a session."""
+        if request.path[2:] == ["admin", "status"] or request.headers.get("Cookie") in self.sessions:
+            return True
+        if token := self.options.get("kerberos"):
+            return request.headers.get("Authorization") == f"Negotiate {token}"
+        return super().is_authorized(request)
 
-    def parts(self, guid: str) -> dict[str, list[str]]:
-        """What an entity is composed of, by attribute."""
-        ends = (own for it, own, _ in self.ends(guid) if it["relationshipCategory"] == "COMPOSITION")
-        return {own["name"]: list(self.links[guid].get(own["name"], [])) for own in ends if own.get("isContainer")}
-
-    def define(self, lists: Json, replace: bool = False) -> None:
-        for kind in LISTS:
-            for definition in lists.get(kind) or []:
-                if replace or definition["name"] not in self.types:
-                    self.types[definition["name"]] = (kind, {**definition, "guid": str(uuid.uuid4())})
+    def respond(self, request: Request) -> Response | None:
+        if request.path[2:] == ["admin", "export"] and self.take("cut_exports"):
+            return None
+        response = super().respond(request)
+        if response and response.status == 401 and self.options.get("kerberos"):
+            return Response(b"", 401, {"WWW-Authenticate": "Negotiate"})
+        if response and request.headers.get("Authorization", "").startswith("Negotiate"):
+            self.sessions.add(cookie := f"ATLASSESSIONID={uuid.uuid4()}")
+            return Response(response.body, response.status, {"Set-Cookie": f"{cookie}; Path=/; HttpOnly"})
+        return response
 
     def typedefs(self) -> Json:
         return {kind: [it for of, it in self.types.values() if of == kind] for kind in LISTS}
 
-    def find(self, guid: str) -> Json:
-        if guid not in self.entities:
-            raise failure(404, "404-00-005", f"Given instance guid {guid} is invalid/not found")
-        related: Json = {own["name"]: None if own["cardinality"] == "SINGLE" else [] for _, own, _ in self.ends(guid)}
-        for name, links in self.links[guid].items():
-            shown = [{**link, **self.header(other)} for other, link in links.items()]
-            is_single = name in related and related[name] is None
-            related[name] = min(shown, key=lambda it: it["relationshipStatus"], default=None) if is_single else shown
-        return {**self.entities[guid], "relationshipAttributes": related}
-
-    def header(self, guid: str) -> Json:
-        entity = self.entities[guid]
-        name = entity["attributes"].get("name")
-        return {"guid": guid, "typeName": entity["typeName"], "entityStatus": entity["status"], "displayText": name}
-
     def named(self, type_name: str, name: str) -> str | None:
         active = (it for it in self.entities.values() if it["typeName"] == type_name and it["status"] == "ACTIVE")
         return next((it["guid"] for it in active if it["attributes"].get("qualifiedName") == name), None)
-
-    def put(self, given: Json) -> None:
-        """Stores an entity without its references."""
-        for name in [given["typeName"], *(tag["typeName"] for tag in given.get("classifications") or [])]:
-            if name not in self.types:
-                raise failure(400, "400-00-014", f"Type {name} with name {name} does not exist")
-        guid, attributes = given["guid"], given.get("attributes", {})
-        plain = {name: value for name, value in attributes.items() if not references(value)}
-        tags = [{**tag, "entityGuid": guid} for tag in given.get("classifications") or []]
-        labels = self.entities.get(guid, given).get("labels", [])
-        defaults = {"status": "ACTIVE", "version": 0, "updateTime": 1, "createTime": 1}
-        self.entities[guid] = {**defaults, **given, "attributes": plain, "classifications": tags, "labels": labels}
-        self.links.setdefault(guid, {})
-
-    def link(self, given: Json) -> None:
-        guid = given["guid"]
-        legacy = {name: value for name, value in given.get("attributes", {}).items() if references(value)}
-        for name, value in {**legacy, **given.get("relationshipAttributes", {})}.items():
-            active = (it for it in references(value) if it.get("relationshipStatus") != "DELETED")
-            wanted = {it["guid"]: it for it in active if self.entities.get(it["guid"], {}).get("status") == "ACTIVE"}
-            own = self.links[guid].setdefault(name, {})
-            for other in [other for other in own if other not in wanted]:
-                own[other]["relationshipStatus"] = "DELETED"
-                if other in self.parts(guid).get(name, []):
-                    self.delete(other)
-            for other, reference in wanted.items():
-                link = own.setdefault(other, {"relationshipGuid": reference.get("relationshipGuid", str(uuid.uuid4()))})
-                link["relationshipStatus"] = "ACTIVE"
-                self.entities[other]["updateTime"] += 1
-                for _, end, far in self.ends(guid):
-                    if end["name"] == name and far["type"] in self.ancestry(self.entities[other]["typeName"]):
-                        self.links[other].setdefault(far["name"], {})[guid] = link
-
-    def delete(self, guid: str) -> None:
-        self.entities[guid]["status"] = "DELETED"
-        for part in (part for parts in self.parts(guid).values() for part in parts):
-            if self.entities[part]["status"] == "ACTIVE":
-                self.delete(part)
-        for link in (link for links in self.links[guid].values() for link in links.values()):
-            link["relationshipStatus"] = "DELETED"
-
-    def write(self, value: Json) -> None:
-        entities = [value["entity"], *(value.get("referredEntities") or {}).values()]
-        for entity in entities:
-            self.put(entity)
-        for entity in entities:
-            self.link(entity)
-            if entity.get("status") == "DELETED":
-                self.delete(entity["guid"])
 
     def run_import(self, request: Request) -> Response:
         head = f"Content-Type: {request.headers['Content-Type']}\r\n\r\n".encode()
@@ -141,11 +73,16 @@ class Atlas(Service):
             assert "request" in json.loads(archive.read("atlas-export-info.json"))
             self.define(json.loads(archive.read("atlas-typesdef.json")) if order else {})
             for guid in order:
+                if guid == self.options.get("crash_on"):
+                    return UNEXPECTED
                 self.write(json.loads(archive.read(f"{guid}.json")))
                 self.counters["imported"] += 1
         return Response({"operationStatus": "SUCCESS", "processedEntities": order})
 
     def run_export(self, request: Json) -> Response:
+        self.counters["exports"] += 1
+        # AdminResource.export
+        self.counters["locking_exports"] += not {"skipLineage", "replicatedTo"} & set(request.get("options", {}))
         content, order, statuses = io.BytesIO(), [], set()
         seen = set(self.options.get("omit", []))
         with zipfile.ZipFile(content, "w", zipfile.ZIP_DEFLATED) as archive:
@@ -181,22 +118,31 @@ class Atlas(Service):
         return {"data": {"entity": {"entityActive": counts["ACTIVE"], "entityDeleted": counts["DELETED"]}}}
 
     def handle(self, request: Request) -> Response:
+        self.is_importing, self.deleted_now = request.path[2:] == ["admin", "import"], []
+        is_passive = self.options.get("active") and not self.take("passive_after")
         match request.method, request.path[2:] if request.path[:2] == ["api", "atlas"] else []:
             case "GET", ["admin", "version"]:
-                return Response({"Name": "apache-atlas", "Version": "2.5.0"})
+                return Response({"Name": "apache-atlas", "Version": self.options.get("version", "2.5.0")})
+            case "GET", ["admin", "status"]:
+                return Response({"Status": "PASSIVE" if is_passive else "ACTIVE"})
+            case method, _ if is_passive:
+                # ActiveServerFilter.handleRedirect
+                location = "/".join([self.options["active"], *request.path])
+                return Response(b"", 302 if method == "GET" else 307, {"Location": location})
             case "GET", ["admin", "metrics"]:
                 return Response(self.metrics())
             case "POST", ["admin", "export" | "import"] if self.take("busy"):
+                # AdminResource.importData: since 2.2 it releases a lock that it did not get, which throws.
+                if self.is_importing and self.options.get("version", "2.5.0") >= "2.2":
+                    return UNEXPECTED
                 raise failure(409, "500-00-006", "Another import or export is in progress. Please try again")
             case "POST", ["admin", "export"]:
                 return self.run_export(request.json())
             case "POST", ["admin", "import"]:
                 return self.run_import(request)
             case "PUT", ["admin", "purge"]:
-                for guid in (it for it in request.json() if self.entities[it]["status"] == "DELETED"):
-                    del self.entities[guid], self.links[guid]
-                    for links in (links for all_links in self.links.values() for links in all_links.values()):
-                        links.pop(guid, None)
+                for guid in request.json():
+                    self.purge(guid)
                 return Response({})
             case "GET", ["v2", "types", "typedefs"]:
                 return Response(self.typedefs())
@@ -205,7 +151,11 @@ class Atlas(Service):
                 return Response(request.json())
             case "DELETE", ["v2", "types", "typedef", "name", name]:
                 del self.types[name]
-                return Response(b"", 204)
+                return NO_CONTENT
+            case method, ["v2", "relationship", *path] if not self.options.get("hide_relationships"):
+                return self.relationship_api(request, method, path)
+            case method, ["v2", "entity", "guid", guid, *path] if path:
+                return self.curate(request, method, self.entity(guid), path)
             case method, ["v2", "entity", *path]:
                 return self.entity_api(request, method, path)
         return Response(b"<html>Not Found</html>", 404, {"Content-Type": "text/html"})
@@ -225,11 +175,43 @@ class Atlas(Service):
                 return Response({"entity": self.find(found), "referredEntities": {}})
             case "DELETE", ["guid", guid]:
                 self.delete(self.find(guid)["guid"])
-                return Response({"mutatedEntities": {"DELETE": [self.header(guid)]}})
-            case "POST", ["guid", guid, "labels"]:
-                self.entities[guid]["labels"] = request.json()
-                return Response(b"", 204)
+                return Response({"mutatedEntities": {"DELETE": [self.header(it) for it in self.deleted_now]}})
         raise failure(404, "404-00-009", "Instance with these unique attributes does not exist")
+
+    def curate(self, request: Request, method: str, entity: Json, path: list[str]) -> Response:
+        """EntityREST: labels, business metadata and classifications."""
+        match method, path:
+            case "POST", ["labels"]:
+                entity["labels"] = request.json()
+            case "POST", ["businessmetadata"] if request.json():
+                kept = {} if request.get("isOverwrite") == "true" else entity.get("businessAttributes", {})
+                entity["businessAttributes"] = {name: it for name, it in (kept | request.json()).items() if it}
+            case "POST", ["classifications"]:
+                self.classify(entity["guid"], request.json())
+            case "PUT", ["classifications"]:
+                # EntityGraphMapper.updateClassifications: the vertex stays, and so do absent attributes.
+                for given in request.json():
+                    tag = next(it for it in entity["classifications"] if it["typeName"] == given["typeName"])
+                    tag.update(given, attributes=tag.get("attributes", {}) | given.get("attributes", {}))
+            case "DELETE", ["classification", name]:
+                entity["classifications"] = [it for it in entity["classifications"] if it["typeName"] != name]
+            case _:
+                raise failure(400, "400-00-01A", "invalid parameters")
+        return NO_CONTENT
+
+    def relationship_api(self, request: Request, method: str, path: list[str]) -> Response:
+        """RelationshipREST."""
+        match method, path:
+            case "POST", []:
+                return Response(self.create_relationship(request.json()))
+            case "PUT", []:
+                return Response(self.update_relationship(request.json()))
+            case "GET", ["guid", guid]:
+                return Response({"relationship": self.relationship(self.edge(guid))})
+            case "DELETE", ["guid", guid] if is_active(self.edge(guid)):
+                self.edge(guid)["relationshipStatus"] = "DELETED"
+                return NO_CONTENT
+        raise failure(404, "404-00-00F", "the relationship is already deleted")
 
 
 if __name__ == "__main__":

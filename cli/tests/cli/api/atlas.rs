@@ -1,4 +1,7 @@
-//! Apache Atlas, against its stand-in.
+//! Apache Atlas, against its stand-in. The small model here needs no corpus; `hive` uses Atlas's own.
+
+mod hive;
+mod servers;
 
 use serde_json::{Value, json};
 use strongroom_testkit::standin::StandIn;
@@ -14,10 +17,16 @@ fn types() -> Value {
     let entities = entities.map(|name| json!({"name": name, "superTypes": ["Referenceable"]}));
     let end = |text: &str| {
         let (kind, name) = text.trim_end_matches(['*', '!']).split_once('.').unwrap();
-        json!({"type": kind, "name": name, "cardinality": if text.ends_with(['*', '!']) { "SET" } else { "SINGLE" }, "isContainer": text.ends_with('!')})
+        json!({"type": kind, "name": name, "cardinality": if text.ends_with(['*', '!']) { "SET" } else { "SINGLE" }, "isContainer": text.ends_with('!') || kind == "process"})
     };
     let relationship = |(one, other): (&str, &str)| {
-        let category = if one.ends_with('!') { "COMPOSITION" } else { "ASSOCIATION" };
+        let category = if one.ends_with('!') {
+            "COMPOSITION"
+        } else if one.starts_with("process") {
+            "AGGREGATION"
+        } else {
+            "ASSOCIATION"
+        };
         json!({"name": one.replace(['.', '*', '!'], "_"), "relationshipCategory": category, "endDef1": end(one), "endDef2": end(other)})
     };
     let relationships = [
@@ -46,7 +55,7 @@ fn catalog() -> StandIn {
     call(server.http, "POST", "/api/atlas/v2/types/typedefs", &types());
     put(&server, "AtlasGlossary", "glossary", &[], none);
     put(&server, "AtlasGlossaryTerm", "term", &[("anchor", "glossary")], none);
-    let curated = json!({"labels": ["gold"], "classifications": [{"typeName": "PII"}], "businessAttributes": {"Steward": {"team": "finance"}}});
+    let curated = json!({"labels": ["gold"], "classifications": [{"typeName": "PII", "propagate": false}], "businessAttributes": {"Steward": {"team": "finance"}}});
     put(&server, "table", "orders", &[("meanings", "term")], &curated);
     put(&server, "column", "amount", &[("table", "orders")], none);
     put(&server, "table", "report", &[], none);
@@ -61,7 +70,10 @@ fn state(server: &StandIn) -> Vec<Value> {
         let mut entity = serde_json::from_str::<Value>(&body).unwrap()["entity"].take();
         for links in entity["relationshipAttributes"].as_object_mut()?.values_mut() {
             let all = links.as_array().cloned().unwrap_or_else(|| vec![links.clone()]);
-            *links = all.into_iter().filter(|link| link["relationshipStatus"] == "ACTIVE").collect();
+            *links = all
+                .into_iter()
+                .filter(|link| link["relationshipStatus"] == "ACTIVE" && link["entityStatus"] == "ACTIVE")
+                .collect();
         }
         entity.as_object_mut().unwrap().retain(|name, _| !["updateTime", "version"].contains(&name.as_str()));
         (entity["status"] == "ACTIVE").then_some(entity)
@@ -103,7 +115,7 @@ fn one_entity_comes_back_with_its_links() {
     room.assert_repairs(state, || delete(&server, "term"), &["--record", "AtlasGlossaryTerm:qualifiedName=term@prod"]);
     room.assert_repairs(state, || delete(&server, "orders"), &["--record", "table:orders", "--with-references"]);
     let damage = || {
-        put(&server, "table", "orders", &[], &Value::Null);
+        server.http.send("DELETE", "/api/atlas/v2/entity/guid/orders/classification/PII", "");
         call(server.http, "POST", "/api/atlas/v2/entity/guid/orders/labels", &json!(["bronze"]));
     };
     room.assert_repairs(state, damage, &["--class", "table"]);
@@ -132,7 +144,7 @@ fn an_entity_is_not_deleted_while_it_owns_one_that_should_stay() {
     put(&server, "table", "new", &[], &Value::Null);
     put(&server, "column", "total", &[("table", "new")], &Value::Null);
     let status = |guid| get(server.http, &format!("/api/atlas/v2/entity/guid/{guid}"))["entity"]["status"].take();
-    assert_prints(&room.restore("app", &["--class", "table", "--delete-extra"]).ended_with(1), &["it owns total"]);
+    assert_prints(&room.restore("app", &["--class", "table", "--delete-extra"]).ended_with(1), &["column:total"]);
     assert_eq!(["new", "total"].map(status), ["ACTIVE", "ACTIVE"]);
     room.restore("app", &["--class", "table", "--class", "column", "--delete-extra"]).done();
     assert_eq!(["new", "total"].map(status), ["DELETED", "DELETED"]);

@@ -41,6 +41,19 @@ fn unpacked(test: &str) -> Option<(TempDir, PathBuf)> {
     Some((folder, exports))
 }
 
+/// A stand-in with the type models that Atlas installs.
+pub(super) fn server_with_models(test: &str) -> Option<StandIn> {
+    let ((folder, _), server) = (unpacked(test)?, StandIn::start("atlas"));
+    for model in folder.path().join("atlas/models").read_dir().unwrap() {
+        server.http.send(
+            "POST",
+            "/api/atlas/v2/types/typedefs",
+            &std::fs::read_to_string(model.unwrap().path()).unwrap(),
+        );
+    }
+    Some(server)
+}
+
 fn room_of(archive: &Path) -> Room {
     Room::new(&format!("atlas:{}", archive.display()), &[])
 }
@@ -58,7 +71,7 @@ fn every_archive_round_trips_and_restores_into_a_server() {
 assert entities(out) == entities(files) and types(out) == types(files)
 assert sorted(out['atlas-export-order.json']) == sorted(entities(files))";
         python(equal, &archive, &room.0.path("out.zip"));
-        let server = StandIn::start("atlas");
+        let server = server_with_models("every_archive_round_trips_and_restores_into_a_server").unwrap();
         let restored = room.restore(&server.url(), &[]);
         if archive.ends_with("zip-direct-1.zip") {
             // It has a kind of type that no release of Atlas knows.
@@ -109,6 +122,7 @@ fn a_bomb_or_a_damaged_archive_is_refused_and_a_missing_entity_is_reported() {
     let room = room_of(&changed);
     for (script, code, text) in [
         ("write({'entities.json': b' ' * (120 << 20)})", 1, "decompression bomb"),
+        ("write({'atlas-typesdef.json': {'enumDefs': [{}] * 300000}})", 1, "more than 250000 objects"),
         ("write({'report.json': {}})", 1, "no file of an Atlas export"),
         ("write(files | {'entities.json': b'[{}, {'})", 1, "entities.json"),
         ("open(sys.argv[2], 'wb').write(open(sys.argv[1], 'rb').read()[:-200])", 1, "not a readable export archive"),
@@ -118,4 +132,33 @@ fn a_bomb_or_a_damaged_archive_is_refused_and_a_missing_entity_is_reported() {
         assert_prints(&room.backup().ended_with(code), &[text]);
     }
     assert_prints(&room.restore("atlas:new.zip", &[]).ended_with(2), &["--format atlas"]);
+}
+
+#[test]
+fn an_entity_of_many_small_objects_needs_little_memory() {
+    let Some((folder, exports)) = unpacked("an_entity_of_many_small_objects_needs_little_memory") else { return };
+    let (changed, server) = (folder.path().join("changed.zip"), StandIn::start("atlas"));
+    let (room, url) = (room_of(&changed), server.url());
+    // As a tree, the entity would take 350 MB.
+    let limit = "import resource, subprocess, sys
+subprocess.run(sys.argv[1:], check=True, stdout=subprocess.DEVNULL)
+peak = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss
+assert peak < 256 << 10, f'{peak} KiB'";
+    let run = |arguments: &[&str]| {
+        let ran = room.0.command_under(&["python3", "-c", limit], arguments).output().unwrap();
+        assert!(ran.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&ran.stderr));
+    };
+    for value in 0..2 {
+        let script = format!(
+            "database = next(it for it in entities(files).values() if it['typeName'] == 'hive_db')
+database['attributes']['parameters'] = [dict(a={value})] * 500000
+write(files)"
+        );
+        python(&script, &exports.join("stocks.zip"), &changed);
+        run(&["backup", "app"]);
+    }
+    run(&["diff", "app@latest~1", "app@latest"]);
+    run(&["export", "app@latest", "--format", "atlas", "--output", "out.zip"]);
+    run(&["restore", "app@latest", "--to", &url, "--yes"]);
+    run(&["revert", "app@latest", "--to", &url, "--yes"]);
 }

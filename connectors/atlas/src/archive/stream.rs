@@ -7,20 +7,13 @@ use std::io::{self, BufReader, Read};
 use serde::Deserializer as _;
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde_json::value::RawValue;
-use strongroom_api::Json;
+use strongroom_api::JsonText;
 use strongroom_connector::source::SourceError;
 
 /// The largest file or array item: an entity with all that it owns.
 pub(super) const VALUE_BYTES_MAX: u64 = 64 << 20;
 
-/// Reads a whole file. The outer error is one of reading, the inner one of parsing.
-pub(super) fn read_value(content: &mut dyn Read) -> Result<Result<Json, String>, String> {
-    let mut text = Vec::new();
-    content.read_to_end(&mut text).map_err(|error| error.to_string())?;
-    Ok(Json::parse(&text).map_err(|error| error.to_string()))
-}
-
-type ItemVisitor<'a> = dyn FnMut(Json) -> Result<(), SourceError> + 'a;
+type ItemVisitor<'a> = dyn FnMut(JsonText<'_>) -> Result<(), SourceError> + 'a;
 
 /// Visits the items of an array. The inner error says why the stream is not one.
 pub(super) fn for_each_item(
@@ -66,7 +59,7 @@ impl<'de> Visitor<'de> for Items<'_, '_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
         while let Some(item) = items.next_element::<Box<RawValue>>()? {
             self.item_bytes.set(0);
-            if let Err(error) = (self.visit)(Json::from_cell(item.get())) {
+            if let Err(error) = (self.visit)(JsonText::new(item.get())) {
                 *self.failure = Some(error);
                 return Err(A::Error::custom("stopped"));
             }

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use rawzip::{CompressionMethod, ZipArchiveWriter};
 use serde_json::json;
-use strongroom_api::Json;
+use strongroom_api::JsonText;
 
 use super::{INFO, ORDER, TYPES};
 use crate::entities::GUID;
@@ -22,10 +22,10 @@ impl<W: Write> ArchiveWriter<W> {
     }
 
     /// Adds an entity. They are imported in this order.
-    pub(crate) fn add(&mut self, entity: Json) -> io::Result<()> {
-        let name = format!("{}.json", entity.get(GUID).text());
-        self.order.extend([if self.order.is_empty() { "" } else { "," }, &entity.get(GUID).to_string()]);
-        self.file(&name, &Json::object([("entity", entity), ("referredEntities", json!({}).into())]).to_string())
+    pub(crate) fn add(&mut self, entity: &str) -> io::Result<()> {
+        let guid = JsonText::new(entity).get(GUID);
+        self.order.extend([if self.order.is_empty() { "" } else { "," }, guid.as_str()]);
+        self.file(&format!("{}.json", guid.text()), &JsonText::object([("entity", entity), ("referredEntities", "{}")]))
     }
 
     pub(crate) fn finish(mut self, types: &Types) -> io::Result<W> {
