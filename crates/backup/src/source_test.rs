@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
+use crossbeam_channel::RecvTimeoutError;
 use serde::{Deserialize, Serialize};
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::checks::{CheckResult, Checks, Outcome};
@@ -24,9 +26,10 @@ use crate::capture::Progress;
 /// The keys of one class that are searched for duplicates. Their hashes take 32 MB.
 const KEYS_MAX: usize = 4_000_000;
 
-/// The number of rows between two calls of [`ConsistentView::check`].
-const ROWS_BETWEEN_CHECKS: u64 = 4096;
+/// The time between two calls of [`ConsistentView::check`].
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+const NO_CLASSES: Outcome = Outcome::NotRun("the source has no classes that the login can read");
 const NO_RECORDS: Outcome = Outcome::NotRun("the source has no records that the login can read");
 
 /// The results of the checks of a source. It has no name, address or value of the source.
@@ -85,10 +88,12 @@ pub fn check_source(source: &dyn Source, progress: &Progress, checks: &mut Check
     checks.run_if(is_open, "read.schemas", "Each class is listed once, with a valid schema", || {
         Ok(check_schemas(&classes))
     });
-    let mut first = Scan::default();
-    let is_read = checks.run_if(is_open, "read.records", "Each class can be read to its end", || {
+    let (mut first, mut is_read) = (Scan::default(), false);
+    checks.run_if(is_open, "read.records", "Each class can be read to its end", || {
         first = Scan::of(source, progress, false)?;
-        first.unreadable.pop().map_or(Ok(Outcome::Passed), Err)
+        first.unreadable.pop().map_or(Ok(()), Err)?;
+        is_read = true;
+        Ok(if first.classes.is_empty() { NO_CLASSES } else { Outcome::Passed })
     });
     for error in &first.unreadable {
         checks.explain_error("read.records", error);
@@ -123,7 +128,7 @@ pub fn check_source(source: &dyn Source, progress: &Progress, checks: &mut Check
 /// Whether classes are listed as [`ConsistentView::classes`] requires.
 pub fn check_schemas(classes: &[SourceClass]) -> Outcome {
     if classes.is_empty() {
-        return Outcome::NotRun("the source has no classes that the login can see");
+        return NO_CLASSES;
     }
     if !classes.is_sorted_by(|one, next| one.schema.name < next.schema.name) {
         return Outcome::Failed("a class is listed twice or out of order");
@@ -142,6 +147,29 @@ fn version_number(text: &str) -> Option<String> {
 
 fn require_running(progress: &Progress) -> Result<(), SourceError> {
     if progress.stop.load(Ordering::Relaxed) { Err(SourceError::Stopped) } else { Ok(()) }
+}
+
+/// Fails once reading must stop.
+type Gate<'a> = dyn Fn() -> Result<(), SourceError> + 'a;
+
+/// Runs `read` while another thread checks whether the view blocks the application, as during a backup.
+fn watching(
+    view: &dyn ConsistentView,
+    progress: &Progress,
+    read: impl FnOnce(&Gate<'_>) -> Result<(), SourceError>,
+) -> Result<(), SourceError> {
+    std::thread::scope(|scope| {
+        let (reading, ended) = crossbeam_channel::bounded::<()>(0);
+        let watcher = scope.spawn(move || {
+            while ended.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                view.check()?;
+            }
+            Ok(())
+        });
+        let outcome = read(&|| if watcher.is_finished() { Err(SourceError::Stopped) } else { require_running(progress) });
+        drop(reading);
+        watcher.join().unwrap_or(Err(SourceError::Stopped)).and(outcome)
+    })
 }
 
 /// One read of all classes.
@@ -169,13 +197,16 @@ impl Scan {
         require_running(progress)?;
         let view = source.open(&CaptureOptions { readers: 1, records_only, ..CaptureOptions::default() })?;
         let mut scan = Self { findings: view.facts().findings.clone(), ..Self::default() };
-        for (index, class) in view.classes().iter().enumerate().filter(|(_, class)| class.skipped.is_none()) {
-            match ClassScan::of(view.as_ref(), index, class, progress) {
-                Ok(read) => scan.classes.extend([(class.schema.name.clone(), read)]),
-                Err(error) if error.class_failure().is_some() => scan.unreadable.push(error),
-                Err(error) => return Err(error),
+        watching(view.as_ref(), progress, |may_continue| {
+            for (index, class) in view.classes().iter().enumerate().filter(|(_, class)| class.skipped.is_none()) {
+                match ClassScan::of(view.as_ref(), index, class, progress, may_continue) {
+                    Ok(read) => scan.classes.extend([(class.schema.name.clone(), read)]),
+                    Err(error) if error.class_failure().is_some() => scan.unreadable.push(error),
+                    Err(error) => return Err(error),
+                }
             }
-        }
+            Ok(())
+        })?;
         view.blobs()?;
         scan.findings.extend(view.close()?);
         Ok(scan)
@@ -189,6 +220,8 @@ impl Scan {
             Outcome::Failed("a snapshot would be incomplete")
         } else if self.findings.iter().any(|it| Caveat::of(&it.message) == Some(Caveat::NotConfirmed)) {
             Outcome::NotRun("a backup could not confirm that its data is current and complete")
+        } else if self.classes.is_empty() {
+            NO_CLASSES
         } else {
             Outcome::Passed
         }
@@ -215,6 +248,7 @@ impl ClassScan {
         index: usize,
         class: &SourceClass,
         progress: &Progress,
+        may_continue: &Gate<'_>,
     ) -> Result<Self, SourceError> {
         // No digest leaves this module, so the key need not be secret.
         let ids = IdFunctions::new(Profile::Fips, &IdKey::from_bytes([0; 32]));
@@ -222,9 +256,6 @@ impl ClassScan {
         let (mut scan, mut keys) = (Self { expected: Some(0), ..Self::default() }, Vec::new());
         for part in 0..class.parts {
             let mut consume = |row: &Encoded<'_>| {
-                if scan.records.is_multiple_of(ROWS_BETWEEN_CHECKS) {
-                    view.check()?;
-                }
                 scan.records += 1;
                 scan.digest = scan.digest.wrapping_add(u128::from_le_bytes(*row.digest.as_bytes()));
                 if keys.len() < keys_max {
@@ -236,7 +267,7 @@ impl ClassScan {
                     pace.wait_for((row.record.len() + row.large_bytes.len()) as u64);
                 }
                 progress.records.fetch_add(1, Ordering::Relaxed);
-                require_running(progress)
+                may_continue()
             };
             let read = view.read(0, index, part, &mut RowWriter::new(ids.clone(), &class.schema, &mut consume))?;
             progress.bytes.fetch_add(read.bytes, Ordering::Relaxed);

@@ -156,7 +156,8 @@ fn without_content(error: &SourceError) -> String {
     let digits = text.split_once("HTTP ").and_then(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).next());
     let status = digits.and_then(|digits| digits.parse::<u16>().ok()).filter(|status| (100..600).contains(status));
     let status = status.map(|status| format!(", HTTP {status}")).unwrap_or_default();
-    format!("{} ({code}{status})", code.title().trim_end_matches('.'))
+    // Connectors use the same codes for a source and for a test system.
+    format!("{} ({code}{status})", code.title().trim_end_matches('.').replace("source", "system"))
 }
 
 #[cfg(test)]

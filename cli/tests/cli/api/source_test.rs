@@ -69,7 +69,7 @@ fn postgresql_passes() {
 #[test]
 fn mysql_passes() {
     for server in mysql::servers("source_test::mysql_passes") {
-        server.query("mysql", &format!("CREATE DATABASE scratch; CREATE DATABASE cmdb; USE cmdb; {TABLE}"));
+        server.query("mysql", format!("CREATE DATABASE scratch; CREATE DATABASE cmdb; USE cmdb; {TABLE}"));
         assert_passes(&Room::new(&server.url("cmdb"), &[]).0, &server.url("cmdb"), &server.url("scratch"), &[]);
         assert_eq!(server.query("scratch", "SHOW TABLES"), "");
     }

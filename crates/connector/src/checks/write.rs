@@ -109,7 +109,12 @@ impl<'a> Lifecycle<'a> {
         }
         self.is_ours = true;
         let (_, class) = self.open(Intent::Look)?;
-        self.insert(&self.row(&class, &self.record.fields)?).map(|()| Outcome::Passed)
+        match self.insert(&self.row(&class, &self.record.fields)?) {
+            // Unlike a snapshot's record, this one omits fields. A commit reports their defaults as differences if it
+            // can't clear them. The next check compares the given fields.
+            Err(error) if error.code() == Code::TargetFailed && self.current()?.is_some() => Ok(Outcome::Passed),
+            inserted => inserted.map(|()| Outcome::Passed),
+        }
     }
 
     fn insert(&mut self, row: &Row) -> Result<(), SourceError> {

@@ -153,8 +153,8 @@ pub(crate) fn the_checks_of_source_test_pass_and_write_nothing(fixture: &dyn Fix
     let (before, mut checks) = (fixture.trace_of_writes(), Checks::default());
     let report = check_source(fixture.source().as_ref(), &Progress::default(), &mut checks);
     assert!(checks.results().iter().all(|it| it.status == CheckStatus::Passed), "{checks:#?}");
-    assert!(report.records >= FILLED && fixture.is_free());
     assert_eq!(before, fixture.trace_of_writes());
+    assert!(report.records >= FILLED && fixture.is_free());
 }
 
 pub(crate) fn what_is_not_there_is_refused(fixture: &dyn Fixture) {
