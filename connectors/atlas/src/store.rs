@@ -215,7 +215,7 @@ impl AtlasStore {
             let removed = plan.changes.iter().filter(|it| matches!(it, LinkChange::Extra(_))).map(LinkChange::link);
             self.notes.set(Note::Removed, &pair.wanted, removed);
             self.notes.set(Note::Kept, &pair.wanted, plan.kept.iter());
-            self.notes.set(Note::Unavailable, &pair.wanted, plan.unavailable.iter());
+            self.notes.set(Note::Conditional, &pair.wanted, plan.unavailable.iter());
             Ok::<Vec<String>, SourceError>(pair.ignored_attributes().into_iter().map(String::from).collect())
         })?;
         for name in ignored {
@@ -409,6 +409,7 @@ impl Store for AtlasStore {
         if kind != RestoreKind::Partial {
             // A full restore brings the other entities back, and reports in the end what is still missing.
             self.notes.forget(Note::Unavailable);
+            self.notes.forget(Note::Conditional);
         }
         Ok(())
     }

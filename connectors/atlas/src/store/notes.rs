@@ -13,6 +13,8 @@ const EXAMPLES_MAX: usize = 5;
 pub(super) enum Note {
     Removed,
     Kept,
+    /// In a plan: the link comes back only together with the other entity.
+    Conditional,
     Unavailable,
 }
 
@@ -53,10 +55,13 @@ impl Notes {
                 Note::Kept => {
                     Finding::note(class, format!("newer members stay, unless they are deleted or restored too: {list}"))
                 }
-                Note::Unavailable => Caveat::LeftOut.finding(
+                Note::Conditional => Finding::note(
                     class,
-                    format!("links to entities that are deleted or have moved, unless those are restored too: {list}"),
+                    format!("these links come back only if the other entity is restored too: {list}"),
                 ),
+                Note::Unavailable => {
+                    Caveat::LeftOut.finding(class, format!("links to entities that are deleted or have moved: {list}"))
+                }
             }
         })
     }

@@ -128,6 +128,10 @@ fn lineage_is_repaired_from_either_end() {
     room.assert_repairs(state, || rewire(json!({"outputs": []})), &["--record", "hive_table:report"]);
     // Reviving the table also revives the relationships that were replaced above.
     room.assert_repairs(state, || delete(&server, "report"), &["--record", "hive_table:report", "--with-references"]);
+    // The process now differs from the snapshot only in what Atlas derives, which is no damage.
+    room.restore("app", &["--record", "hive_process:load"]).done();
+    let backup = room.backup().done();
+    assert!(![backup.out, backup.err].concat().contains("damaged again"));
     rewire(json!({"inputs": ["orders", "salaries"]}));
     for selection in [&["--replace", "--plan"][..], &["--record", "hive_process:load", "--plan"]] {
         assert_prints(&room.restore("app", selection).done(), &["are deleted: hive_table:salaries in inputs of load"]);
