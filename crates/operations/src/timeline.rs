@@ -281,14 +281,7 @@ fn read_source(
     }
     collector.trim();
     details::complete(&view, &profile, &logs, &mut collector.timeline.changes).attempt(what)?;
-    let horizon = WallTime(manifest.head().started.0.saturating_add(ZONE_HINT_US));
-    if collector.timeline.changes.iter().any(|it| it.source == name && it.interval.lo > horizon) {
-        let zone = selection.zone.as_ref().map_or("UTC", SourceZone::name);
-        client.warn(format!(
-            "{name} has changes that are later than its snapshot: it may store local times, which are read as {zone}. \
-             Name their zone with `strongroom source set {name} --time-zone ZONE`"
-        ));
-    }
+    check_zone(client, &selection, manifest, &collector.timeline.changes);
     let ahead_us = clock.latest_ahead_us();
     if ahead_us.is_none() {
         client.warn(format!(
@@ -332,6 +325,19 @@ fn time_zone(client: &Client, reader: &SnapshotReader, of: &VerifiedManifest) ->
         })
     };
     name.map(find).transpose()
+}
+
+/// Warns of changes whose times suggest another time zone.
+fn check_zone(client: &Client, selection: &EntrySelection<'_>, of: &VerifiedManifest, changes: &[TimelineChange]) {
+    let name = selection.source;
+    let horizon = WallTime(of.head().started.0.saturating_add(ZONE_HINT_US));
+    if changes.iter().any(|it| it.source == name && it.interval.lo > horizon) {
+        let zone = selection.zone.as_ref().map_or("UTC", SourceZone::name);
+        client.warn(format!(
+            "{name} has changes that are later than its snapshot: it may store local times, which are read as {zone}. \
+             Name their zone with `strongroom source set {name} --time-zone ZONE`"
+        ));
+    }
 }
 
 /// Refuses a source without a log, and warns of filters that its log can't match.

@@ -4,8 +4,8 @@ Neither a server nor the vendor's API guide was available. Its sources are publi
 
 [1] consag/axon2relational, AxonCall.java: the login, the bearer header, and `fields` with a custom field in the
     response to a search that names none.
-[2] A Python exporter (facetOptionsNoRel.py, facetOptionsWithRel.py, getFacetsNoRel.py, getFacetsWithRel.py): the request,
-    `mainObject`, the names of facets and fields, the login's cookies, and the paging of related objects.
+[2] A Python exporter (facetOptionsNoRel.py, facetOptionsWithRel.py, getFacetsNoRel.py, getFacetsWithRel.py): the
+    request, `mainObject`, the names of facets and fields, the login's cookies, and the paging of related objects.
 
 What they leave open is an option, so that tests can cover each possibility:
 
