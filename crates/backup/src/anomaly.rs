@@ -16,6 +16,7 @@ mod count;
 mod history;
 mod judge;
 mod damage;
+mod renumbered;
 mod evidence;
 mod restored;
 mod references;

@@ -377,7 +377,12 @@ impl Detector<'_> {
             (_, None) => false,
             (Evidence::Root(root), Some(class)) => class.entry().root == *root,
             (Evidence::Records(sample), Some(class)) => {
-                sample.is_repaired(ids, class, &samples(closed, name)).unwrap_or(false)
+                // A repair may take several restores, and one that was interrupted is not reported.
+                let follows_restore = !self.restores.is_empty();
+                let is_restored = follows_restore && self.input.settings.restores.iter().any(|it| it.wrote(ids, name));
+                let contents = sample.contents.as_ref().filter(|_| follows_restore);
+                contents.is_some_and(|it| it.are_back(ids, class).unwrap_or(false))
+                    || sample.is_repaired(ids, class, &samples(closed, name), is_restored).unwrap_or(false)
             }
             (Evidence::Restored(marks), Some(class)) => {
                 damaged(ids, class, &self.input.rules(name), marks).is_ok_and(|found| found.is_empty())

@@ -1,6 +1,7 @@
 //! A sample of the records that a suspect change damaged, which shows later whether they were repaired.
 
 use serde::{Deserialize, Serialize};
+use strongroom_connector::assigned_ids::has_assigned_ids;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::Codec;
 use strongroom_core::tree::reader::TreeReader;
@@ -8,6 +9,7 @@ use strongroom_core::tree::reader::TreeReader;
 use super::count::{ClassPair, Count};
 use super::damage::DamagedRecords;
 use super::history::Measure;
+use super::renumbered::DeletedContents;
 use super::report::AnomalyKind;
 use super::values::{ColumnValue, FieldName, digest};
 use super::{CachedClass, scale};
@@ -27,6 +29,8 @@ pub(super) struct Sample {
     items: Vec<Item>,
     /// All damaged records, which are checked once the sample is repaired.
     pub population: Option<DamagedRecords>,
+    /// The deleted records, if they can come back only with other ids.
+    pub contents: Option<DeletedContents>,
 }
 
 /// A record before and after the damage. A digest is `None` if the record did not exist.
@@ -57,27 +61,32 @@ impl Sample {
         }
         // Duplicates in a class without a key can't be told apart.
         items.retain(|item| item.good != item.bad);
-        Ok(Self { kind, records: count.records, fields, items, population: None })
+        let contents = DeletedContents::collect(pair, measure, &fields)?;
+        Ok(Self { kind, records: count.records, fields, items, population: None, contents })
     }
 
     /// Whether nearly no record is still damaged, and at least half are as before. The others were edited since.
     ///
     /// `earlier` is older damage of the class that is repaired. If it was in the same field, the values before this
-    /// damage were bad too, and need not return.
+    /// damage were bad too, and need not return. Nor need the ids that a server assigns, if a restore has written to the
+    /// class.
     pub(super) fn is_repaired(
         &self,
         ids: &IdFunctions,
         class: &CachedClass<'_>,
         earlier: &[&Self],
+        is_restored: bool,
     ) -> Result<bool, ViewError> {
         let is_of_field = |it: &Self| matches!(it.kind, AnomalyKind::Blanked | AnomalyKind::Overwritten);
         let is_repeated = is_of_field(self) && earlier.iter().any(|it| is_of_field(it) && it.fields == self.fields);
+        let mut columns = self.fields.iter().filter_map(|field| class.schema().column_named(&field.column));
+        let may_differ = is_repeated || is_restored && is_of_field(self) && columns.any(has_assigned_ids);
         let (mut probe, size) = (Probe::new(ids, Some(class)), self.items.len() as u64);
         let (mut damaged, mut other) = (0, 0);
         for item in &self.items {
             let now = probe.read(&item.key, &self.fields)?;
             damaged += u64::from(now == item.bad);
-            other += u64::from(now != item.good && !is_repeated);
+            other += u64::from(now != item.good && !may_differ);
             // One sampled record may stand for no other, so only the share counts if the rest can be checked.
             let estimate = if self.population.is_some() { damaged } else { scale(self.records, damaged, size) };
             if damaged * TOLERANCE > size || !self.tolerates(estimate) || other * 2 > size {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use strongroom_connector::assigned_ids::has_assigned_ids;
 use strongroom_connector::row::{Row, key_columns};
 use strongroom_core::codec::{Malformed, Reader};
 use strongroom_core::digest::IdFunctions;
@@ -181,7 +182,7 @@ impl RestoreWatch {
     }
 }
 
-/// Describes the damage that a restore repaired in one record; `None` in a class without a key.
+/// Describes the damage that a restore repaired in one record; `None` if its key is unknown.
 fn record_marks(ids: &IdFunctions, class: &PlannedClass, triple: &Triple) -> Option<Vec<Mark>> {
     let schema = &class.live.schema;
     let key = triple.wanted.as_ref().or(triple.live.as_ref())?.key(&KeyPlan::new(schema)?).ok()?;
@@ -193,7 +194,9 @@ fn record_marks(ids: &IdFunctions, class: &PlannedClass, triple: &Triple) -> Opt
         value: salted(ids, key, value),
         ..missing
     };
-    let Some(live) = &triple.live else { return Some(vec![missing]) };
+    // The old key of a record stays missing if the server has assigned a new one.
+    let keeps_key = !key_columns(schema).iter().filter_map(|id| schema.column(*id)).any(has_assigned_ids);
+    let Some(live) = &triple.live else { return keeps_key.then(|| vec![missing]) };
     let Some(wanted) = &triple.wanted else {
         // The longest value tells the deleted record from a new one that reuses its key.
         let column = schema.columns.iter().max_by_key(|column| {

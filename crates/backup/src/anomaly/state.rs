@@ -14,6 +14,7 @@ use super::damage::{DamagedRecords, FINGERPRINTS_MAX};
 use super::evidence::Sample;
 use super::history::{History, Measure, Period};
 use super::references::BrokenReferences;
+use super::renumbered::DeletedContents;
 use super::restored::Mark;
 use super::stale::Activity;
 use crate::cache::recent::RecentError;
@@ -99,6 +100,8 @@ impl DetectionState {
             if let Evidence::Records(sample) = evidence {
                 sample.population.take_if(|it| total + it.count() > FINGERPRINTS_MAX);
                 total += sample.population.as_ref().map_or(0, DamagedRecords::count);
+                sample.contents.take_if(|it| total + it.size() > FINGERPRINTS_MAX);
+                total += sample.contents.as_ref().map_or(0, DeletedContents::size);
             }
         }
         self.repaired.drain(..self.repaired.len().saturating_sub(REMEMBERED_MAX));
