@@ -11,7 +11,8 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::document::{Document, Key, key_of};
-use crate::store::{RestoreKind, Store, Write, in_dependency_order};
+use crate::mapped::MappedStore;
+use crate::store::{RestoreKind, Write, in_dependency_order};
 
 /// A batch ends at this size.
 const BATCH_BYTES: usize = 8 << 20;
@@ -35,6 +36,8 @@ pub(crate) struct Findings {
     /// By class, the records that are as wanted.
     pub(crate) matching: BTreeMap<String, u64>,
     pub(crate) differing: u64,
+    /// By class, those of the matching records that differ, in a class whose records are only created.
+    pub(crate) kept: BTreeMap<String, u64>,
     /// Some differing records as `CLASS:KEY`, each with what is wrong. Those that the server refused are incomplete.
     pub(crate) examples: Vec<Finding>,
     /// The classes to which the login has no access.
@@ -51,7 +54,7 @@ enum Pass {
 
 /// Lets the store review the writes that [`converge`] would make.
 pub(crate) fn review(
-    store: &mut dyn Store,
+    store: &mut MappedStore<'_>,
     classes: &[&ClassSchema],
     wanted: &WantedReader<'_>,
     kind: RestoreKind,
@@ -61,12 +64,12 @@ pub(crate) fn review(
 
 /// Writes until all records are as wanted or no progress is made. Returns the last pass, and the records written.
 pub(crate) fn converge(
-    store: &mut dyn Store,
+    store: &mut MappedStore<'_>,
     classes: &[&ClassSchema],
     wanted: &WantedReader<'_>,
 ) -> Result<(Findings, u64), SourceError> {
     let mut written_early = 0;
-    if let Some(is_deferred) = store.deferred() {
+    if let Some(is_deferred) = store.inner.deferred() {
         (_, written_early) = repeat_passes(store, classes, &|schema, visit| {
             wanted(schema, &mut |record| {
                 if record.1.as_ref().is_some_and(is_deferred) { Ok(()) } else { visit(record) }
@@ -77,41 +80,44 @@ pub(crate) fn converge(
 }
 
 fn repeat_passes(
-    store: &mut dyn Store,
+    store: &mut MappedStore<'_>,
     classes: &[&ClassSchema],
     wanted: &WantedReader<'_>,
 ) -> Result<(Findings, u64), SourceError> {
     let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
-    let dependencies = names.iter().map(|name| Ok((*name, store.dependencies(name, &names)?)));
+    let dependencies = names.iter().map(|name| Ok((*name, store.inner.dependencies(name, &names)?)));
     let classes = in_dependency_order(classes, &dependencies.collect::<Result<_, SourceError>>()?);
     let mut run = Run::new(store, Pass::Write);
     let (mut first, mut previous) = (None, u64::MAX);
     loop {
+        let assigned = run.store.assigned_count();
         let findings = run.classes(&classes, wanted)?;
         let differing_at_first = *first.get_or_insert(findings.differing);
         if findings.differing == 0 || run.pass == Pass::Verify {
             let written = differing_at_first.saturating_sub(findings.differing);
             return Ok((findings, written));
         }
-        if findings.differing < previous {
+        // A new id makes the records that refer to it differ, also those that did not before.
+        let has_new_ids = run.store.assigned_count() > assigned;
+        if findings.differing < previous || has_new_ids {
             run.reasons.clear();
         } else {
             run.pass = Pass::Verify;
         }
-        previous = findings.differing;
+        previous = if has_new_ids { u64::MAX } else { findings.differing };
     }
 }
 
-struct Run<'s> {
-    store: &'s mut dyn Store,
+struct Run<'s, 'j> {
+    store: &'s mut MappedStore<'j>,
     pass: Pass,
     /// Why the server refused a record, by `CLASS:KEY`.
     reasons: HashMap<String, String>,
     findings: Findings,
 }
 
-impl<'s> Run<'s> {
-    fn new(store: &'s mut dyn Store, pass: Pass) -> Self {
+impl<'s, 'j> Run<'s, 'j> {
+    fn new(store: &'s mut MappedStore<'j>, pass: Pass) -> Self {
         Self { store, pass, reasons: HashMap::new(), findings: Findings::default() }
     }
 
@@ -129,7 +135,7 @@ impl<'s> Run<'s> {
     }
 
     fn class(&mut self, schema: &ClassSchema, wanted: &WantedReader<'_>) -> Result<(), SourceError> {
-        let (size, mut batch, mut bytes) = (self.store.batch_size(&schema.name), Vec::new(), 0);
+        let (size, mut batch, mut bytes) = (self.store.inner.batch_size(&schema.name), Vec::new(), 0);
         self.findings.matching.insert(schema.name.clone(), 0);
         wanted(schema, &mut |record| {
             bytes += record.1.iter().flat_map(Document::values).map(String::len).sum::<usize>();
@@ -164,10 +170,10 @@ impl<'s> Run<'s> {
             names.push(name);
         }
         if let Pass::Review(kind) = self.pass {
-            self.store.review(schema, &writes, kind)?;
+            self.store.review(schema, writes, kind)?;
         } else if self.pass == Pass::Write && !writes.is_empty() {
             let room = REASONS_MAX.saturating_sub(self.reasons.len());
-            let rejections = self.store.write(schema, &writes)?.into_iter().take(room);
+            let rejections = self.store.write(schema, writes)?.into_iter().take(room);
             self.reasons.extend(rejections.filter_map(|(at, reason)| Some((names.get(at)?.clone(), reason))));
         }
         Ok(())
@@ -186,6 +192,11 @@ impl<'s> Run<'s> {
             (Some(wanted), None) => Some((Write::Create(wanted), "is missing".to_owned())),
             (Some(wanted), Some(found)) => {
                 let fields = self.store.differing(schema, &wanted, &found)?;
+                let created = self.store.create_only.get(&schema.name);
+                if !fields.is_empty() && created.is_some_and(|keys| !keys.contains(&key_of(schema, &wanted))) {
+                    *self.findings.kept.entry(schema.name.clone()).or_default() += 1;
+                    return Ok(None);
+                }
                 (!fields.is_empty())
                     .then(|| (Write::Update { wanted, found }, format!("differs in {}", fields.join(", "))))
             }

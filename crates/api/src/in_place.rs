@@ -1,17 +1,22 @@
 //! Makes a [`Service`] the target of full and partial restores.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_connector::assigned_ids::NEW_IDS;
 use strongroom_connector::caveat::Caveat;
-use strongroom_connector::live::{LiveSession, LiveTarget};
+use strongroom_connector::journal::{JournalEntry, Journals};
+use strongroom_connector::live::{LiveSession, LiveTarget, StoredRecords};
 use strongroom_connector::server_owned::is_server_owned;
-use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::source::{Finding, Severity, SourceError};
 use strongroom_connector::target::{ClassReader, Load, LoadPlan, Target, UpsertTarget, Upserted};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::converge::{Wanted, converge, review};
 use crate::document::{from_record, key_of};
+use crate::full_undo::{Deletions, deleted_again};
+use crate::mapped::MappedStore;
+use crate::matching::match_ids;
 use crate::session::BufferedSession;
 use crate::store::{FullRestore, RestoreKind, Service, Store};
 
@@ -65,12 +70,16 @@ impl<S: FullRestore> Target for InPlace<S> {
     }
 
     fn review(&self, plan: &LoadPlan<'_>, records: &ClassReader<'_>) -> Result<Vec<Finding>, SourceError> {
-        let mut store = self.0.connect()?;
-        let mut classes = existing(store.as_mut(), plan)?;
-        classes.retain(|class| store.needs_review(&class.name));
         let kind = if self.overwrites(plan)? { RestoreKind::Replace } else { RestoreKind::IntoEmpty };
-        review(store.as_mut(), &classes, &|schema, visit| read_wanted(records, schema, visit), kind)?;
-        store.finish()
+        let (mut store, mut classes) = self.open(plan, records, &[])?;
+        classes.retain(|class| store.inner.needs_review(&class.name) || store.create_only.contains_key(&class.name));
+        let found = review(&mut store, &classes, &|schema, visit| read_wanted(records, schema, visit), kind)?;
+        let mut findings = [store.inner.finish()?, not_overwritten(&found.kept)].concat();
+        for (class, ids) in store.ids.map() {
+            findings.extend(ids.matched(class));
+            findings.extend((!ids.missing.is_empty()).then(|| Caveat::Adapted.note(class, NEW_IDS)));
+        }
+        Ok(findings)
     }
 
     fn overwrites(&self, plan: &LoadPlan<'_>) -> Result<bool, SourceError> {
@@ -86,14 +95,79 @@ impl<S: FullRestore> Target for InPlace<S> {
     }
 }
 
+impl<S: FullRestore> InPlace<S> {
+    /// Connects for a full restore. Also returns the snapshot's classes that the target can hold.
+    fn open<'p, 'j>(
+        &self,
+        plan: &LoadPlan<'p>,
+        records: &ClassReader<'_>,
+        undone: &[JournalEntry],
+    ) -> Result<(MappedStore<'j>, Vec<&'p ClassSchema>), SourceError> {
+        let mut store = MappedStore::new(self.0.connect()?);
+        let classes = existing(store.inner.as_mut(), plan)?;
+        for class in &classes {
+            if store.inner.is_create_only(&class.name)? {
+                store.create_only.insert(class.name.clone(), BTreeSet::new());
+            }
+        }
+        let saved = StoredRecords { classes: &classes, read: records };
+        let earlier = deleted_again(store.inner.as_mut(), saved, undone)?;
+        store.ids = match_ids(store.inner.as_mut(), saved, &earlier)?;
+        Ok((store, classes))
+    }
+
+    fn deletions(
+        &self,
+        plan: &LoadPlan<'_>,
+        records: &ClassReader<'_>,
+        undone: &[JournalEntry],
+    ) -> Result<Deletions, SourceError> {
+        let classes: Vec<&ClassSchema> = plan.classes.iter().collect();
+        Deletions::find(self.0.connect()?, StoredRecords { classes: &classes, read: records }, undone)
+    }
+}
+
 impl<S: FullRestore> UpsertTarget for InPlace<S> {
     fn restore(&self, plan: &LoadPlan<'_>, records: &ClassReader<'_>) -> Result<Upserted, SourceError> {
-        let mut store = self.0.connect()?;
-        let classes = existing(store.as_mut(), plan)?;
-        let converged = converge(store.as_mut(), &classes, &|schema, visit| read_wanted(records, schema, visit));
+        self.restore_journaled(plan, records, Journals::default())
+    }
+
+    fn plan_deletions(
+        &self,
+        plan: &LoadPlan<'_>,
+        records: &ClassReader<'_>,
+        undone: &[JournalEntry],
+    ) -> Result<Vec<Finding>, SourceError> {
+        self.deletions(plan, records, undone)?.plan()
+    }
+
+    fn restore_journaled(
+        &self,
+        plan: &LoadPlan<'_>,
+        records: &ClassReader<'_>,
+        journals: Journals<'_>,
+    ) -> Result<Upserted, SourceError> {
         let next =
             "Some records may be restored. Correct the cause, then continue with the same command and --replace.";
-        let (mut last, written) = converged.map_err(|error| error.advise(next))?;
+        let write = || {
+            let (mut store, classes) = self.open(plan, records, journals.undone)?;
+            store.journal = journals.own;
+            let converged = converge(&mut store, &classes, &|schema, visit| read_wanted(records, schema, visit));
+            let (last, written) = converged.map_err(|error| error.advise(next))?;
+            Ok::<_, SourceError>((classes, last, written, [store.assigned_findings(), store.inner.finish()?].concat()))
+        };
+        let (mut written_before, mut findings_before) = (0, Vec::new());
+        if !journals.undone.is_empty() {
+            // The saved records give up their references to the created ones first. They are written again afterwards,
+            // because a deletion can change them or free a unique value.
+            (_, _, written_before, findings_before) = write()?;
+            findings_before.retain(|it| it.severity != Severity::Incomplete);
+            let (deleted, findings) = self.deletions(plan, records, journals.undone)?.run()?;
+            written_before += deleted;
+            findings_before.extend(findings);
+        }
+        let (classes, mut last, written, finished) = write()?;
+        findings_before.retain(|it| !finished.contains(it));
         if last.forbidden.len() == classes.len()
             && let Some((_, error)) = last.forbidden.pop()
         {
@@ -116,9 +190,9 @@ impl<S: FullRestore> UpsertTarget for InPlace<S> {
             let message = format!("does not exist in the target, so its {count} records were not restored");
             findings.extend((count > 0).then(|| Finding::incomplete(&class.name, message)));
         }
-        findings.extend(store.finish()?);
+        findings.extend([findings_before, finished, not_overwritten(&last.kept)].concat());
         findings.extend(not_compared(&classes));
-        Ok(Upserted { written, matching: last.matching, findings })
+        Ok(Upserted { written: written_before + written, matching: last.matching, findings })
     }
 }
 
@@ -140,6 +214,16 @@ fn read_wanted(
         let document = from_record(schema, record)?;
         visit((key_of(schema, &document), Some(document)))
     })
+}
+
+/// Counts the records that differ in the classes whose records are only created.
+fn not_overwritten(kept: &BTreeMap<String, u64>) -> Vec<Finding> {
+    let finding = |(class, count): (&String, &u64)| {
+        let message =
+            format!("existing records that differ ({count}). To overwrite them, restore with --class {class}");
+        Caveat::LeftOut.finding(class, message)
+    };
+    kept.iter().map(finding).collect()
 }
 
 /// Names the fields that the server sets itself.

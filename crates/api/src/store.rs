@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use strongroom_connector::live::Effect;
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 use strongroom_core::record::ClassSchema;
@@ -50,6 +51,33 @@ pub enum RestoreKind {
     IntoEmpty,
 }
 
+/// How the records of a class are recognised when the server assigns their ids. The key is one column with a positive
+/// integer, and the server issues ids in ascending order.
+#[derive(Clone, Copy, Debug)]
+pub struct Identity {
+    /// The columns that a re-created record shares with the original, such as its title and its parent.
+    pub columns: &'static [&'static str],
+    /// A column that never changes, such as the creation time. A record with the same id and another value in it is a
+    /// different record, as on another server. Unless it is one of `columns`, it must be set by the server.
+    pub immutable: Option<&'static str>,
+}
+
+/// Takes a class and an id, and returns the id to use instead, if any. That is an integer, and may be negative.
+pub type IdMapper<'a> = dyn FnMut(&str, &str) -> Option<String> + 'a;
+
+/// A record that the server deletes or changes when it deletes another one.
+#[derive(Clone, Debug)]
+pub struct Cascade {
+    /// The position of the deleted record that causes it.
+    pub of: usize,
+    /// The class of the affected record.
+    pub class: String,
+    /// Its key.
+    pub key: Key,
+    /// What happens to it.
+    pub effect: Effect,
+}
+
 /// A system, before anything is connected.
 pub trait Service: Send + Sync {
     /// Its address without secrets, the same for every login.
@@ -85,6 +113,63 @@ pub trait Store {
         _values: &[String],
     ) -> Result<Vec<Document>, SourceError> {
         Ok(Vec::new())
+    }
+
+    /// The classes and columns whose records are parts of the record of `class` that they refer to.
+    fn cascading(&mut self, _class: &str) -> Result<Vec<(String, String)>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// What the server does to other records when it deletes these. Nothing is written. The caller asks again about the
+    /// records that are deleted in turn. `all` has the class and key of every deletion known so far, including these.
+    /// A store with a [`Self::unique_column`] must also refuse a deletion while it would take another record along.
+    fn cascades(
+        &mut self,
+        _schema: &ClassSchema,
+        _deleted: &[Document],
+        _all: &BTreeSet<(String, Key)>,
+    ) -> Result<Vec<Cascade>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// The classes and keys of the records that the server has created by itself, because of the writes since the last
+    /// call. An undo deletes them.
+    fn take_created(&mut self) -> Vec<(String, Key)> {
+        Vec::new()
+    }
+
+    /// Whether existing records of a class are changed only if the user names the class or the record.
+    fn is_create_only(&mut self, _class: &str) -> Result<bool, SourceError> {
+        Ok(false)
+    }
+
+    /// Why the API can't delete records of a class, if so. Plans leave such deletions out, and say so.
+    fn undeletable(&self, _class: &str) -> Option<&'static str> {
+        None
+    }
+
+    /// `Some` if the server assigns the ids of a class. Its records are then created with [`Self::create`].
+    fn identity(&self, _class: &str) -> Option<Identity> {
+        None
+    }
+
+    /// Another class that gets its ids from the same sequence, so that a reference may mean a record of either.
+    fn shares_ids_with(&self, _class: &str) -> Option<&'static str> {
+        None
+    }
+
+    /// Replaces the ids by which a document refers to other records, in key columns too, but not its own id. The
+    /// document may have only some of its columns. A column without a replaced id must keep its exact text.
+    fn map_references(&self, _class: &str, _document: &mut Document, _map: &mut IdMapper<'_>) {}
+
+    /// Creates records of a class with an [`Identity`]. Returns for each its new id, or why the server refused it.
+    /// A refused record is sent again, so an unknown outcome must be an error.
+    fn create(
+        &mut self,
+        _schema: &ClassSchema,
+        documents: &[Document],
+    ) -> Result<Vec<Result<String, String>>, SourceError> {
+        Ok(vec![Err("the API can't create it".to_owned()); documents.len()])
     }
 
     /// Visits all records of a class.

@@ -14,6 +14,8 @@
 //! the outcome can be determined if a run dies before the COMMIT is acknowledged. An undo is a partial restore whose
 //! wanted rows come from the safety copy.
 
+mod assigned_ids;
+mod cascades;
 mod eligibility;
 mod session;
 mod columns;

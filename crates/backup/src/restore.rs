@@ -17,5 +17,8 @@ mod sequences;
 mod verification;
 
 pub use claim::claim;
-pub use execute::{RestoreError, RestoreJob, RestoreOutcome, overwrites, plan, readiness_problems, restore};
+pub use execute::{
+    RestoreError, RestoreJob, RestoreOutcome, overwrites, plan, plan_deletions, readiness_problems, restore,
+    restore_journaled,
+};
 pub use verification::{ClassVerification, Verification, VerificationJob, verdict};

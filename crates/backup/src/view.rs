@@ -5,6 +5,7 @@
 
 mod by_value;
 mod class;
+mod class_reader;
 mod compare;
 mod fields;
 pub(crate) mod parallel;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 
 pub use by_value::schemas_differ;
 pub use class::{ClassView, FoundRecord};
+pub(crate) use class_reader::with_reader;
 pub use compare::{ClassDifference, RecordChange, RecordVisit, compare, not_compared};
 pub use fields::Fields;
 pub use strongroom_connector::key_text::{KeyTextError, key_text, parse_key};

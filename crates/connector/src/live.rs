@@ -7,11 +7,15 @@
 //! For a system without transactions, the session buffers the changes, shows them to later lookups, and sends them as
 //! idempotent upserts in [`LiveSession::commit`]. The safety copy is durable by then.
 
+use std::collections::BTreeSet;
+
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::{ClassSchema, Column, ColumnId};
 
+use crate::assigned_ids::IdMap;
 use crate::row::{Row, Value};
 use crate::source::{Finding, RowConsumer, SourceError};
+use crate::target::ClassReader;
 
 /// A unique key of a table, its primary key among them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +101,66 @@ pub struct Dependent {
 impl Dependent {
     /// Stands for the key if any row of the table may be a dependent.
     pub const UNREADABLE: &'static str = "(possibly a row that the login may not read)";
+}
+
+/// What a server does about a record when one that it depends on is deleted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// It deletes the record too.
+    Deletes,
+    /// It sets this column to NULL.
+    Clears(String),
+    /// It refuses the deletion while this column refers to the deleted record.
+    Restricts(String),
+}
+
+/// A record of the target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordKey {
+    /// Its class.
+    pub class: String,
+    /// The values of its key columns.
+    pub values: Vec<Value>,
+}
+
+/// A record that a deletion affects by a rule of the server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SideEffect {
+    /// The position of the deleted row.
+    pub of: usize,
+    /// The affected record.
+    pub record: RecordKey,
+    /// What happens to it.
+    pub effect: Effect,
+}
+
+/// The records of a snapshot or a safety copy.
+#[derive(Clone, Copy)]
+pub struct StoredRecords<'a> {
+    /// Their classes.
+    pub classes: &'a [&'a ClassSchema],
+    /// Reads one class.
+    pub read: &'a ClassReader<'a>,
+}
+
+/// A record of the target that refers to the old id of a re-created record.
+#[derive(Clone, Debug)]
+pub struct Relink {
+    /// Its class.
+    pub class: String,
+    /// The record with the old id.
+    pub live: Row,
+    /// The record with the reference to the re-created one.
+    pub wanted: Row,
+}
+
+/// What a server decided by itself during a commit.
+#[derive(Clone, Debug, Default)]
+pub struct CommitReport {
+    /// The records that it created in addition.
+    pub created: Vec<RecordKey>,
+    /// What the result must say, such as the ids that it assigned.
+    pub findings: Vec<Finding>,
 }
 
 /// When a trigger fires.
@@ -276,6 +340,43 @@ pub trait LiveSession {
         Ok(Vec::new())
     }
 
+    /// What the server's own rules do to other records when rows are deleted. The rows before `from` were asked about
+    /// earlier.
+    fn side_effects(&mut self, _deleted: &[(&LiveClass, &Row)], _from: usize) -> Result<Vec<SideEffect>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// Whether existing records of a class are changed only if the user names the class or the record.
+    fn is_create_only(&mut self, _class: &str) -> Result<bool, SourceError> {
+        Ok(false)
+    }
+
+    /// Why records of a class can't be deleted, other than by a side effect.
+    fn undeletable(&self, _class: &str) -> Option<&'static str> {
+        None
+    }
+
+    /// Where the server assigns ids: finds the stored records that the target has under other ids. From then on, the
+    /// session uses the stored ids. `earlier` is the map of the restore that is undone, or empty.
+    fn match_ids(&mut self, _stored: StoredRecords<'_>, _earlier: &IdMap) -> Result<(), SourceError> {
+        Ok(())
+    }
+
+    /// The result of [`Self::match_ids`], with the ids that the commit was assigned.
+    fn id_map(&self) -> IdMap {
+        IdMap::new()
+    }
+
+    /// The stored records whose counterparts in the target still refer to these ids, each given with its class.
+    fn relinks(
+        &mut self,
+        _stored: StoredRecords<'_>,
+        _recreated: &BTreeSet<(String, i64)>,
+        _ids: &IdFunctions,
+    ) -> Result<Vec<Relink>, SourceError> {
+        Ok(Vec::new())
+    }
+
     /// What a plan must say about its writes to a class, such as access that they reopen. Nothing is written.
     fn review(&mut self, _class: &LiveClass, _writes: &[PlannedWrite<'_>]) -> Result<Vec<Finding>, SourceError> {
         Ok(Vec::new())
@@ -339,6 +440,11 @@ pub trait LiveSession {
 
     /// Makes the transaction take effect. After an error whether it did is not known.
     fn commit(&mut self) -> Result<(), SourceError>;
+
+    /// What the server decided during the commit, even if that failed.
+    fn commit_report(&mut self) -> CommitReport {
+        CommitReport::default()
+    }
 
     /// Whether a commit takes effect entirely or not at all.
     fn is_atomic(&self) -> bool {

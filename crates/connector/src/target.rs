@@ -11,7 +11,9 @@ use std::path::Path;
 
 use strongroom_core::record::ClassSchema;
 
+use crate::caveat::Caveat;
 use crate::comparison::Comparison;
+use crate::journal::{JournalEntry, Journals};
 use crate::source::{Finding, NativeBlob, Severity, Source, SourceError, SourceMetadata};
 
 /// The subject of every finding about an owner, account or grant that a restore did not re-create.
@@ -134,6 +136,27 @@ pub struct Upserted {
 pub trait UpsertTarget {
     /// Writes the records that are missing or differ, and reads all of them back.
     fn restore(&self, plan: &LoadPlan<'_>, records: &ClassReader<'_>) -> Result<Upserted, SourceError>;
+
+    /// The same, for a restore that can be undone or that undoes another.
+    fn restore_journaled(
+        &self,
+        plan: &LoadPlan<'_>,
+        records: &ClassReader<'_>,
+        _journals: Journals<'_>,
+    ) -> Result<Upserted, SourceError> {
+        self.restore(plan, records)
+    }
+
+    /// Names the records of a journal that an undo deletes, and those that it must keep. Nothing is written.
+    fn plan_deletions(
+        &self,
+        _plan: &LoadPlan<'_>,
+        _records: &ClassReader<'_>,
+        _undone: &[JournalEntry],
+    ) -> Result<Vec<Finding>, SourceError> {
+        let message = "their deletion, which this connector does not support";
+        Ok(vec![Caveat::LeftOut.finding("records that the restore created", message)])
+    }
 }
 
 /// A place that can take a whole restore.

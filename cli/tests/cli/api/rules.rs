@@ -1,14 +1,28 @@
 //! The rules of `docs/design/adding-a-connector.md` as the commands show them, and for restores in place.
 
+mod catalogs;
+mod new_ids;
+
 use std::fmt::Debug;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use strongroom_testkit::postgres::clusters;
 use strongroom_testkit::slapd::{BASE, Slapd};
 use strongroom_testkit::standin::StandIn;
 
 use super::{Room, call, control, get};
+use crate::harness::Ran;
 use crate::mysql::assert_prints;
+
+/// Undoes the restore with this summary.
+fn undo(room: &Room, summary: &Value, option: &str) -> Ran {
+    room.run(&["restore", "--undo", summary["restore"].as_str().unwrap(), "--to", "app", "--yes", option])
+}
+
+#[track_caller]
+fn summary_of(ran: Ran) -> Value {
+    ran.done().documents().pop().unwrap()
+}
 
 /// Checks that a full restore takes `edit` back, that its undo brings it back, and that the undo can be undone.
 #[track_caller]
@@ -33,11 +47,22 @@ fn a_directory_is_saved_before_it_is_overwritten() {
     let Some(server) = Slapd::start("a_directory_is_saved_before_it_is_overwritten") else { return };
     server.modify(&format!(
         "dn: {BASE}\nobjectClass: dcObject\nobjectClass: organization\no: Example\n\n\
+         dn: cn=bob,{BASE}\nobjectClass: person\nsn: Bob\n\n\
          dn: cn=ann,{BASE}\nobjectClass: person\nsn: Old\n"
     ));
     let room = Room::backed_up(&server.url(), &["--password-file", "password"]);
     let edit = format!("dn: cn=ann,{BASE}\nchangetype: modify\nreplace: sn\nsn: New\n");
     assert_saves_first(&room, || server.entries(), || server.modify(&edit));
+
+    let delete = || server.modify(&format!("dn: cn=ann,{BASE}\nchangetype: delete\n"));
+    assert_saves_first(&room, || server.entries(), delete);
+    delete();
+    let summary = summary_of(room.restore("app", &["--replace", "--json"]));
+    server.modify(&format!("dn: cn=later,{BASE}\nobjectClass: person\nsn: Later\n"));
+    assert_prints(&undo(&room, &summary, "--plan").done(), &["the restore created are deleted", "cn=ann"]);
+    undo(&room, &summary, "--json").done();
+    let entries = format!("{:?}", server.entries());
+    assert!(entries.contains("cn=later") && !entries.contains("cn=ann"), "{entries}");
 }
 
 #[test]
@@ -47,7 +72,21 @@ fn a_servicenow_instance_is_saved_before_it_is_overwritten() {
     let listed = get(server.http, "/api/now/table/cmdb_ci");
     let path = format!("/api/now/table/cmdb_ci/{}", listed["result"][0]["sys_id"].as_str().unwrap());
     let edit = || drop(call(server.http, "PATCH", &path, &json!({"name": "new"})));
-    assert_saves_first(&Room::backed_up(&server.url(), &[]), || get(server.http, &path)["result"]["name"].take(), edit);
+    let room = Room::backed_up(&server.url(), &[]);
+    assert_saves_first(&room, || get(server.http, &path)["result"]["name"].take(), edit);
+
+    let count = |table: &str| get(server.http, &format!("/api/now/table/{table}"))["result"].as_array().unwrap().len();
+    let delete = || drop(call(server.http, "DELETE", &path, &Value::Null));
+    assert_saves_first(&room, || ["cmdb_ci", "cmdb_rel_ci"].map(count), delete);
+    delete();
+    let summary = summary_of(room.restore("app", &["--replace", "--json"]));
+    let later = json!({"parent": listed["result"][0]["sys_id"], "child": listed["result"][1]["sys_id"]});
+    let later = call(server.http, "POST", "/api/now/table/cmdb_rel_ci", &later)["result"]["sys_id"].take();
+    let (later, cis) = (later.as_str().unwrap(), count("cmdb_ci"));
+    assert_prints(&undo(&room, &summary, "--json").ended_with(3), &[&format!("cmdb_rel_ci:{later} depends on it")]);
+    call(server.http, "DELETE", &format!("/api/now/table/cmdb_rel_ci/{later}"), &Value::Null);
+    undo(&room, &summary, "--json").done();
+    assert_eq!(count("cmdb_ci"), cis - 1);
 }
 
 #[test]
@@ -62,7 +101,19 @@ fn an_atlas_catalog_is_saved_before_it_is_overwritten() {
     };
     put("old");
     let state = || get(server.http, "/api/atlas/v2/entity/guid/t")["entity"]["attributes"].take();
-    assert_saves_first(&Room::backed_up(&server.url(), &[]), state, || put("new"));
+    let other = json!({"typeName": "table", "guid": "u", "attributes": {"qualifiedName": "u@prod"}});
+    call(server.http, "POST", "/api/atlas/v2/entity", &json!({ "entity": other }));
+    let room = Room::backed_up(&server.url(), &[]);
+    assert_saves_first(&room, state, || put("new"));
+
+    let path = "/api/atlas/v2/entity/guid/u";
+    let is_active = || server.http.try_send("GET", path, "").unwrap().1.contains("ACTIVE");
+    let delete = || drop(call(server.http, "DELETE", path, &Value::Null));
+    assert_saves_first(&room, is_active, delete);
+    assert_saves_first(&room, is_active, || {
+        delete();
+        call(server.http, "PUT", "/api/atlas/admin/purge", &json!(["u"]));
+    });
 }
 
 #[test]

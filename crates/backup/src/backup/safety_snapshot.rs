@@ -3,14 +3,17 @@
 //! ```text
 //!  DIR/<restore>.full/              a local snapshot cache, encrypted under the host key
 //!  DIR/<restore>.full/description   the manifest body, the id key and the target; encrypted, and written last
+//!  DIR/<restore>.full/journal-N     the records that the restore then creates on an API; encrypted, N from 0
 //! ```
 //!
 //! Records are streamed, so its size is not limited by memory, unlike that of a partial restore's copy.
 
+use std::cell::Cell;
 use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use strongroom_connector::journal::JournalEntry;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Source, SourceClass, SourceError,
     SourceMetadata,
@@ -146,6 +149,46 @@ impl SafetySnapshots<'_> {
             self.host.wrap(&context(restore), &json, self.entropy).map_err(|it| OutputError(Box::new(it)))?;
         durable_write(self.disk, &self.description_of(restore), &encrypted)?;
         Ok(findings)
+    }
+
+    /// The path and the encryption context of a journal's entry.
+    fn journal_file(&self, restore: RestoreId, number: u64) -> (String, Vec<u8>) {
+        let name = format!("journal-{number}");
+        (format!("{}/{name}", self.dir_of(restore)), [&context(restore), name.as_bytes()].concat())
+    }
+
+    /// A function that appends to the journal of a restore whose copy is saved.
+    pub fn journal_writer(&self, restore: RestoreId) -> impl Fn(&JournalEntry) -> Result<(), SourceError> {
+        let next = Cell::new(0);
+        let append = move |entry: &JournalEntry| -> Result<(), BackupError> {
+            while self.disk.exists(&self.journal_file(restore, next.get()).0)? {
+                next.set(next.get() + 1);
+            }
+            let (path, context) = self.journal_file(restore, next.get());
+            let json = serde_json::to_vec(entry).map_err(BackupError::Json)?;
+            let encrypted = self.host.wrap(&context, &json, self.entropy).map_err(|it| OutputError(Box::new(it)))?;
+            Ok(durable_write(self.disk, &path, &encrypted)?)
+        };
+        move |entry| {
+            append(entry).map_err(|error| SourceError::Engine {
+                code: Code::VolumeFailed,
+                subject: self.dir_of(restore),
+                message: "failed to write the journal of created records".to_owned(),
+                source: Some(Box::new(error)),
+            })
+        }
+    }
+
+    /// Reads the journal of a restore.
+    pub fn journal(&self, restore: RestoreId) -> Result<Vec<JournalEntry>, BackupError> {
+        let mut entries = Vec::new();
+        loop {
+            let (path, context) = self.journal_file(restore, entries.len() as u64);
+            let Some(encrypted) = self.disk.read_if_there(&path, DESCRIPTION_BYTES_MAX)? else { return Ok(entries) };
+            let json = self.host.unwrap(&context, &encrypted);
+            let json = json.map_err(|error| SourceError::engine(error.code(), path, error.to_string()))?;
+            entries.push(serde_json::from_slice(&json).map_err(BackupError::Json)?);
+        }
     }
 
     /// The only restore with a finished copy whose id starts with `prefix`.

@@ -3,12 +3,15 @@
 //! Any error before the COMMIT rolls the transaction back. Before the COMMIT, the written rows are read back and
 //! compared, and the safety copy is stored.
 
-use strongroom_connector::live::{Intent, LiveSession, LiveTarget};
+use std::collections::BTreeMap;
+
+use strongroom_connector::live::{CommitReport, Intent, LiveSession, LiveTarget, RecordKey};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::{Finding, Severity, SourceError};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{RestoreId, SnapshotId};
 
+use super::assigned_ids::match_copy;
 use super::error::PartialError;
 use super::plan::{Action, Plan, PlannedRecord};
 use super::planning::{plan_in, rejections_of};
@@ -110,9 +113,9 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     if let Some((_, error)) = altered.into_iter().next() {
         return Err(error);
     }
-    let context = RestoreContext { dangling, ..context };
+    let context = RestoreContext { dangling, ids: session.id_map(), ..context };
     let mut findings = move_sequences(session.as_mut(), &plan)?;
-    let records_written = saved.len() as u64;
+    let mut records_written = saved.len() as u64;
     if saved.is_empty() {
         session.roll_back()?;
         return Ok(Carried { plan, records_written, findings });
@@ -134,10 +137,11 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     (job.observer)(PartialStep::Note)?;
     if !session.is_atomic() {
         let mut session = CachedSession::new(session.as_mut(), job.ids, job.progress);
-        record_result(job, &mut session, &plan, copy, context, committed)?;
+        findings.extend(record_result(job, &mut session, &mut plan, copy, context, committed)?);
+        records_written = plan.records.iter().filter(|record| record.action.is_change()).count() as u64;
     } else if let Err(error) = committed {
         drop(session);
-        if find_out(&copy, job.target, job.ids)? == Outcome::Gone {
+        if find_out(&copy, &context.ids, job.target, job.ids)? == Outcome::Gone {
             // What is not noted, the next run finds out in the same way.
             drop(job.vault.note(job.restore, Outcome::Gone));
             return Err(error.into());
@@ -148,17 +152,26 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
 }
 
 /// After a commit that is not atomic: makes the safety copy list the records as they are now, so that an undo is exact
-/// even if only some were written.
+/// even if only some were written. Returns the findings of the commit.
 fn record_result(
     job: &Job<'_>,
     session: &mut CachedSession<'_>,
-    plan: &Plan,
+    plan: &mut Plan,
     mut copy: SafetyCopy,
     mut context: RestoreContext,
     committed: Result<(), SourceError>,
-) -> Result<(), PartialError> {
+) -> Result<Vec<Finding>, PartialError> {
     let (restore, planned) = (job.restore, copy.records.len());
-    let mut reread = || {
+    let CommitReport { created, mut findings } = session.session.commit_report();
+    findings.retain(|it| !plan.findings.contains(it));
+    context.ids = session.session.id_map();
+    // The records of a request whose response was lost exist under ids that are not known yet.
+    let is_in_doubt = committed.is_err() && context.ids.values().any(|ids| !ids.missing.is_empty());
+    let reread = || {
+        if is_in_doubt {
+            match_copy(session, &copy, &context.ids)?;
+            context.ids = session.session.id_map();
+        }
         for (number, class) in plan.classes.iter().enumerate() {
             let saved: Vec<&mut SavedRecord> = copy.records.iter_mut().filter(|it| it.class == number).collect();
             let rows = saved.iter().filter_map(|record| record.after.as_ref().or(record.before.as_ref()));
@@ -168,22 +181,25 @@ fn record_result(
                 record.after = found.remove(&record.key);
             }
         }
-        Ok::<(), PartialError>(())
+        save_created(job, session, &mut copy, created)
     };
     if reread().is_err() {
-        return committed.map_err(|error| PartialError::Unknown { restore, source: Box::new(error) });
+        return committed
+            .map(|()| findings)
+            .map_err(|error| PartialError::Unknown { restore, source: Box::new(error) });
     }
+    adopt_result(plan, &copy);
     let changed = copy.records.iter().enumerate().filter(|(_, record)| record.before != record.after);
     context.relinked =
         changed.enumerate().filter_map(|(new, (old, _))| context.relinked.contains(&old).then_some(new)).collect();
     copy.records.retain(|record| record.before != record.after);
     if copy.records.is_empty() && committed.is_err() {
         drop(job.vault.note(restore, Outcome::Gone));
-        return Ok(committed?);
+        return Ok(committed.map(|()| findings)?);
     }
     // The copy from before the commit remains valid if it can't be replaced.
     drop(job.vault.replace(&copy, &context));
-    committed.map_err(|error| {
+    committed.map(|()| findings).map_err(|error| {
         drop(job.vault.note(restore, Outcome::Committed));
         let next = format!(
             "Correct the cause and run the same command again, or take the changes back: strongroom restore --undo \
@@ -191,6 +207,48 @@ fn record_result(
         );
         PartialError::Partly { changed: copy.records.len(), planned, source: Box::new(error.advise(next)) }
     })
+}
+
+/// Makes a plan show its overwritten records as the server has stored them. A value that the server keeps, such as one
+/// that it derives, must count neither as written nor, at the next backup, as damaged again.
+fn adopt_result(plan: &mut Plan, copy: &SafetyCopy) {
+    let stored: BTreeMap<_, _> = copy.records.iter().map(|it| ((it.class, it.key.as_slice()), &it.after)).collect();
+    for record in plan.records.iter_mut().filter(|record| record.action == Action::Overwrite) {
+        let after = stored.get(&(record.triple.class, record.triple.key.as_slice())).and_then(|it| (*it).clone());
+        if after == record.triple.live {
+            record.action = Action::Unchanged;
+        }
+        record.triple.wanted = after.or(record.triple.wanted.take());
+    }
+}
+
+/// Adds the records that the server has created by itself to a safety copy, so that an undo deletes them.
+fn save_created(
+    job: &Job<'_>,
+    session: &mut CachedSession<'_>,
+    copy: &mut SafetyCopy,
+    created: Vec<RecordKey>,
+) -> Result<(), PartialError> {
+    let mut by_class = BTreeMap::<String, Vec<Vec<Value>>>::new();
+    for record in created {
+        by_class.entry(record.class).or_default().push(record.values);
+    }
+    for (name, keys) in by_class {
+        let Some(live) = session.class(&name, job.intention.schema(&name))? else { continue };
+        let class = copy.classes.iter().position(|it| it.name == name).unwrap_or_else(|| {
+            copy.classes.push(live.schema.clone());
+            copy.classes.len() - 1
+        });
+        let mut found = session.by_keys(&live, &keys)?;
+        for planned in copy.records.iter().filter(|it| it.class == class) {
+            found.remove(&planned.key);
+        }
+        for (key, row) in found {
+            let key_text = row.key_text(&live.schema);
+            copy.records.push(SavedRecord { class, key, key_text, before: None, after: Some(row) });
+        }
+    }
+    Ok(())
 }
 
 /// Notes that the restore took effect. It did, whether that can be noted or not.

@@ -6,7 +6,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
 
-use strongroom_connector::live::LiveReference;
+use strongroom_connector::assigned_ids::IdMap;
+use strongroom_connector::live::{Effect, LiveReference};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::Finding;
 use strongroom_core::graph::Target;
@@ -14,6 +15,7 @@ use strongroom_core::graph::rules::ReferenceRules;
 use strongroom_core::profile::{Profile, RecordRule, Role};
 use strongroom_core::record::ClassSchema;
 
+use super::assigned_ids::{add_relinks, recreated, with_snapshot};
 use super::error::PartialError;
 use super::full_class::compare_class;
 use super::options::{Adaptation, LaterSnapshots};
@@ -21,7 +23,7 @@ use super::orphans::Dependencies;
 use super::paths::Paths;
 use super::plan::{PlannedClass, Policy};
 use super::related::{Related, Undeclared, Written};
-use super::request::{Asked, Gathered, Known, RestoreContext, RestoreRequest};
+use super::request::{Asked, Gathered, Known, RestoreContext, RestoreRequest, overwrite_option};
 use super::selection::{Inputs, Selection};
 use super::session::CachedSession;
 use super::snapshot::{KeyedRows, Rows, SnapshotRows};
@@ -261,6 +263,13 @@ where
         self.policy
     }
 
+    fn option_for(&self, effect: &Effect) -> Option<&'static str> {
+        if self.changes.is_some() {
+            return overwrite_option(self.policy);
+        }
+        (*effect == Effect::Deletes && !self.asked.with_owned).then_some("--with-owned")
+    }
+
     fn gather(&self, session: &mut CachedSession<'_>) -> Result<Gathered, PartialError> {
         Ok(self.select(session)?.0)
     }
@@ -272,6 +281,7 @@ where
         let schemas: BTreeMap<_, _> = classes.map(|name| (name, self.rows.schema(name))).collect();
         session.describe(&Vec::from_iter(schemas))?;
         self.check_adaptation(session)?;
+        with_snapshot(self.rows.view, |stored| session.session.match_ids(stored, &IdMap::new()))?;
         let Self { rows, related, entities, asked, adaptation, first_keys, filter, .. } = self;
         let (newest, later) = (self.newest.as_ref().map(|it| it as &dyn Rows), self.later);
         let Self { profile, policy, is_target_empty, changes, .. } = *self;
@@ -301,6 +311,11 @@ where
         }
         selection.add_changes()?;
         let (mut gathered, dependencies) = selection.finish()?;
+        let recreated = recreated(&session.session.id_map(), &gathered);
+        if !recreated.is_empty() {
+            let relinks = with_snapshot(rows.view, |stored| session.session.relinks(stored, &recreated, session.ids))?;
+            add_relinks(session, &mut gathered, self, relinks)?;
+        }
         let mut paths = Paths::new(session, rows);
         paths.fill_copied(&mut gathered, &self.context.rules)?;
         let duplicates = duplicates(&mut paths, &gathered, &self.context.rules)?;

@@ -1,11 +1,13 @@
 //! Makes a plan: selects the records, queries the target, and judges them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use strongroom_connector::live::{Intent, LiveTarget, PlannedWrite};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_core::digest::IdFunctions;
 
+use super::assigned_ids;
+use super::cascades::Cascades;
 use super::conflict::Conflict;
 use super::error::PartialError;
 use super::plan::{Action, OnConflict, Plan, Policy, Triple};
@@ -49,9 +51,13 @@ pub(super) fn plan_with(
             .map(|it| PlannedWrite { live: it.triple.live.as_ref(), wanted: it.triple.wanted.as_ref() })
             .collect();
         if !writes.is_empty() {
-            plan.findings.extend(connection.review(&class.live, &writes)?);
+            let mut findings = connection.review(&class.live, &writes)?;
+            let known: HashSet<_> = plan.findings.iter().map(|it| (&it.subject, &it.message)).collect();
+            findings.retain(|it| !known.contains(&(&it.subject, &it.message)));
+            plan.findings.extend(findings);
         }
     }
+    plan.findings.extend(assigned_ids::findings(&connection.id_map(), &plan));
     connection.roll_back()?;
     plan.findings.extend(request.omissions(&plan)?);
     Ok(plan)
@@ -73,12 +79,14 @@ pub(super) fn plan_in(
     intent: Intent,
     rejections: &Rejections,
 ) -> Result<Plan, PartialError> {
-    let (gathered, dependencies) = request.select(session)?;
+    let (mut gathered, dependencies) = request.select(session)?;
+    let mut cascades = Cascades::follow(session, &mut gathered, request)?;
     if intent == Intent::Write {
         lock_deletions(session, &gathered)?;
     }
     let policy = request.policy();
     let mut facts = learn(session, &gathered.classes, &gathered.triples, policy, request)?;
+    facts.children.append(&mut cascades.children);
     enforce(&mut facts, &gathered, request);
     facts.seen.extend(gathered.seen);
     for (at, triple) in gathered.triples.iter().enumerate().filter(|_| !rejections.is_empty()) {
@@ -86,7 +94,8 @@ pub(super) fn plan_in(
     }
     let mut plan = judge(gathered.classes, gathered.triples, &facts, policy);
     while !plan.is_stopped && plan.count(Action::Skipped) > 0 {
-        let orphans = dependencies.orphans(&plan);
+        let mut orphans = dependencies.orphans(&plan);
+        orphans.extend(cascades.orphans(&plan));
         if orphans.is_empty() {
             break;
         }

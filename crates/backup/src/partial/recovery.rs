@@ -8,6 +8,7 @@
 //! The caller must have exclusive use of the vault: the safety copy of a running restore looks like that of a crashed
 //! one.
 
+use strongroom_connector::assigned_ids::IdMap;
 use strongroom_connector::live::{Fate, Intent, LiveTarget};
 use strongroom_connector::row::key_columns;
 use strongroom_connector::source::SourceError;
@@ -15,6 +16,7 @@ use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::RestoreId;
 
+use super::assigned_ids::match_copy;
 use super::error::PartialError;
 use super::safety::{Outcome, SafetyCopy, SafetyVault};
 use super::session::CachedSession;
@@ -49,14 +51,19 @@ fn settle_one(
     if vault.outcome(restore)?.is_some() {
         return Ok(None);
     }
-    let Some(copy) = vault.open_copy_of(&target.place(), restore)? else { return Ok(None) };
-    let outcome = find_out(&copy, target, ids)?;
+    let Some((copy, context)) = vault.open_copy_of(&target.place(), restore)? else { return Ok(None) };
+    let outcome = find_out(&copy, &context.ids, target, ids)?;
     vault.note(restore, outcome)?;
     Ok(Some(outcome))
 }
 
 /// Finds out what became of one restore.
-pub(super) fn find_out(copy: &SafetyCopy, target: &dyn LiveTarget, ids: &IdFunctions) -> Result<Outcome, PartialError> {
+pub(super) fn find_out(
+    copy: &SafetyCopy,
+    map: &IdMap,
+    target: &dyn LiveTarget,
+    ids: &IdFunctions,
+) -> Result<Outcome, PartialError> {
     let unknown = |source| PartialError::Unknown { restore: copy.restore, source: Box::new(source) };
     let mut session = target.connect().map_err(unknown)?;
     session.begin(Intent::Look, &[]).map_err(unknown)?;
@@ -70,7 +77,7 @@ pub(super) fn find_out(copy: &SafetyCopy, target: &dyn LiveTarget, ids: &IdFunct
     // What the engine says of now, an earlier look at the records may not show.
     session.roll_back().map_err(unknown)?;
     session.begin(Intent::Look, &[]).map_err(unknown)?;
-    let by_records = by_records(copy, &mut CachedSession::new(session.as_mut(), ids, &Progress::default()));
+    let by_records = by_records(copy, map, &mut CachedSession::new(session.as_mut(), ids, &Progress::default()));
     let outcome = match (fate, by_records) {
         (Fate::Committed, Ok(Outcome::Gone)) | (Fate::Gone, Ok(Outcome::Committed)) => {
             return Err(untold(copy, "the target's transaction status contradicts its records".to_owned()));
@@ -90,7 +97,8 @@ fn untold(copy: &SafetyCopy, message: String) -> PartialError {
     PartialError::Unknown { restore: copy.restore, source }
 }
 
-fn by_records(copy: &SafetyCopy, asker: &mut CachedSession<'_>) -> Result<Outcome, PartialError> {
+fn by_records(copy: &SafetyCopy, map: &IdMap, asker: &mut CachedSession<'_>) -> Result<Outcome, PartialError> {
+    match_copy(asker, copy, map)?;
     let (mut as_before, mut as_after) = (0_u64, 0_u64);
     for (number, schema) in copy.classes.iter().enumerate() {
         let Some(live) = asker.class(&schema.name, Some(schema))? else { continue };

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use strongroom_connector::live::LiveReference;
+use strongroom_connector::assigned_ids::IdMap;
+use strongroom_connector::live::{Effect, LiveClass, LiveReference};
 use strongroom_connector::row::{Row, Value};
 use strongroom_connector::source::Finding;
 use strongroom_core::profile::{RebuildStep, RecordRule};
@@ -12,7 +13,7 @@ use strongroom_core::record::ClassSchema;
 use super::conflict::Conflict;
 use super::error::PartialError;
 use super::orphans::Dependencies;
-use super::plan::{Plan, PlannedClass, Policy, Triple};
+use super::plan::{OnConflict, Plan, PlannedClass, Policy, Triple};
 use super::related::{Undeclared, Written};
 use super::session::CachedSession;
 
@@ -59,6 +60,9 @@ pub struct RestoreContext {
     pub relinked: BTreeSet<usize>,
     /// In a safety copy: the records that referred to the created ones before the restore, where the engine allows that.
     pub dangling: Option<BTreeSet<String>>,
+    /// In a safety copy: how its ids correspond to the target's, where the server assigns them.
+    #[serde(skip_serializing_if = "IdMap::is_empty")]
+    pub ids: IdMap,
 }
 
 /// What was gathered.
@@ -78,6 +82,22 @@ pub struct Gathered {
     pub findings: Vec<Finding>,
     /// Why nothing can be done.
     pub refusals: Vec<String>,
+}
+
+impl Gathered {
+    /// The position of a class. A new one is added with all its columns.
+    pub(super) fn class_number(&mut self, live: &LiveClass) -> usize {
+        self.classes.iter().position(|it| it.live.schema.name == live.schema.name).unwrap_or_else(|| {
+            let common = live.schema.columns.iter().map(|column| column.id).collect();
+            self.classes.push(PlannedClass { live: live.clone(), common, is_whole: false });
+            self.classes.len() - 1
+        })
+    }
+}
+
+/// The option that lets a revert or an undo change later work, unless it was given.
+pub(super) fn overwrite_option(policy: Policy) -> Option<&'static str> {
+    (policy.changed != OnConflict::Overwrite).then_some("--on-conflict overwrite")
 }
 
 /// What is known beside the target.
@@ -119,6 +139,11 @@ pub trait RestoreRequest: Known {
 
     /// What may be done.
     fn policy(&self) -> Policy;
+
+    /// The option that the user must add before a deletion may have this effect on a record that was not selected.
+    fn option_for(&self, _effect: &Effect) -> Option<&'static str> {
+        overwrite_option(self.policy())
+    }
 
     /// Gathers the records, asking the target for its side of them.
     fn gather(&self, asker: &mut CachedSession<'_>) -> Result<Gathered, PartialError>;

@@ -244,10 +244,14 @@ impl<'a> SafetyVault<'a> {
     }
 
     /// The copy of a restore, if it went into this place.
-    pub(super) fn open_copy_of(&self, place: &str, restore: RestoreId) -> Result<Option<SafetyCopy>, PartialError> {
+    pub(super) fn open_copy_of(
+        &self,
+        place: &str,
+        restore: RestoreId,
+    ) -> Result<Option<(SafetyCopy, RestoreContext)>, PartialError> {
         let bytes = self.read(restore)?;
         let went = self.open_part(PLACE_CONTEXT, restore, Reader::new(&bytes, "safety copy").bytes()?)?;
-        if went.as_slice() == place.as_bytes() { Ok(Some(self.open_copy(restore)?.0)) } else { Ok(None) }
+        if went.as_slice() == place.as_bytes() { Ok(Some(self.open_copy(restore)?)) } else { Ok(None) }
     }
 
     fn read(&self, restore: RestoreId) -> Result<Vec<u8>, PartialError> {

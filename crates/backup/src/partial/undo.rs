@@ -8,6 +8,7 @@ use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_core::profile::RecordRule;
 use strongroom_core::record::{ClassSchema, ColumnId};
 
+use super::assigned_ids::match_copy;
 use super::columns::common_columns;
 use super::error::PartialError;
 use super::plan::{Base, Conflict, Origin, PlannedClass, Policy, Triple};
@@ -74,6 +75,7 @@ impl RestoreRequest for FromSafetyCopy<'_> {
             return Ok(gathered);
         }
         let context = self.context();
+        match_copy(asker, self.copy, &context.ids)?;
         for (number, class) in gathered.classes.iter().enumerate() {
             let rule = RecordRule::of(&context.rules, &class.live.schema.name);
             let derived: Vec<ColumnId> =

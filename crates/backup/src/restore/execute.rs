@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::comparison::Difference;
+use strongroom_connector::journal::{JournalEntry, Journals};
 use strongroom_connector::source::{Finding, NativeBlob, Severity, SourceError, SourceMetadata};
 use strongroom_connector::target::{
     Ending, FeedRecord, Load, LoadPlan, OnDifference, RestoreOptions, SetAside, Target,
@@ -161,8 +162,32 @@ where
     Ok(job.target.readiness_problems(&prepared.load_plan(job))?)
 }
 
+/// What the restore of a safety copy would do with the records in the journal of the restore that it undoes.
+pub fn plan_deletions<S: ObjectStore>(
+    job: &RestoreJob<'_, S>,
+    undone: &[JournalEntry],
+) -> Result<Vec<Finding>, RestoreError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let Some(target) = job.target.upserts() else { return Ok(Vec::new()) };
+    let prepared = Prepared::new(job.view)?;
+    super::in_place::with_records(job, |records| target.plan_deletions(&prepared.load_plan(job), records, undone))
+}
+
 /// Restores a snapshot.
 pub fn restore<S: ObjectStore>(job: &RestoreJob<'_, S>) -> Result<RestoreOutcome, RestoreError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    restore_journaled(job, Journals::default())
+}
+
+/// The same, with the journals that a target needs for an undo if it is restored record by record.
+pub fn restore_journaled<S: ObjectStore>(
+    job: &RestoreJob<'_, S>,
+    journals: Journals<'_>,
+) -> Result<RestoreOutcome, RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
@@ -178,7 +203,7 @@ where
             )
             .into());
         }
-        let mut outcome = super::in_place::restore(job, target, &load_plan)?;
+        let mut outcome = super::in_place::restore(job, target, &load_plan, journals)?;
         outcome.findings.splice(0..0, findings);
         return Ok(outcome);
     }

@@ -1,15 +1,15 @@
 //! A full restore into a system that has no staging location.
 
-use std::cell::RefCell;
 use std::sync::atomic::Ordering;
 
+use strongroom_connector::journal::Journals;
 use strongroom_connector::source::SourceError;
 use strongroom_connector::target::{ClassReader, FeedVisitor, LoadPlan, UpsertTarget};
 use strongroom_core::record::ClassSchema;
 
 use super::execute::{RestoreError, RestoreJob, RestoreOutcome};
 use super::verification::{ClassVerification, Verification};
-use crate::view::{ClassView, ObjectStore};
+use crate::view::{ClassView, ObjectStore, with_reader};
 
 /// Calls a connector with a reader of the snapshot's records.
 pub(super) fn with_records<S: ObjectStore, T>(
@@ -19,21 +19,14 @@ pub(super) fn with_records<S: ObjectStore, T>(
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    // The connector does not know the errors of a view, so one is kept here while it unwinds.
-    let unreadable = RefCell::new(None);
-    let records = |schema: &ClassSchema, visit: &mut FeedVisitor<'_>| {
-        let Some(class) = job.view.classes().find(|class| class.name() == schema.name) else { return Ok(()) };
-        let fed = class.feed(&mut |record| {
-            job.progress.records.fetch_add(1, Ordering::Relaxed);
-            if job.progress.stop.load(Ordering::Relaxed) { Err(SourceError::Stopped) } else { visit(record) }
-        });
-        fed.unwrap_or_else(|error| {
-            unreadable.replace(Some(error));
-            Err(SourceError::Stopped)
+    Ok(with_reader(job.view, |read| {
+        call(&|schema: &ClassSchema, visit: &mut FeedVisitor<'_>| {
+            read(schema, &mut |record| {
+                job.progress.records.fetch_add(1, Ordering::Relaxed);
+                if job.progress.stop.load(Ordering::Relaxed) { Err(SourceError::Stopped) } else { visit(record) }
+            })
         })
-    };
-    let result = call(&records);
-    unreadable.take().map_or_else(|| Ok(result?), |error| Err(RestoreError::View(error)))
+    })??)
 }
 
 /// Lets the target write and verify the snapshot's records.
@@ -41,11 +34,12 @@ pub(super) fn restore<S: ObjectStore>(
     job: &RestoreJob<'_, S>,
     target: &dyn UpsertTarget,
     plan: &LoadPlan<'_>,
+    journals: Journals<'_>,
 ) -> Result<RestoreOutcome, RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    let upserted = with_records(job, |records| target.restore(plan, records))?;
+    let upserted = with_records(job, |records| target.restore_journaled(plan, records, journals))?;
     let verify = |class: ClassView<'_, S>| {
         let (expected, found) = (class.entry().records, upserted.matching.get(class.name()).copied());
         let equal = found.unwrap_or(0) == expected;

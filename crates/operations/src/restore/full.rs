@@ -8,7 +8,8 @@ use strongroom_backup::backup::safety_snapshot::SavedFor;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::masking::{Masker, is_masked};
 use strongroom_backup::profile::Recovery;
-use strongroom_backup::restore::{RestoreJob, RestoreOutcome, overwrites, plan, readiness_problems, restore};
+use strongroom_backup::restore::{RestoreJob, RestoreOutcome, overwrites, plan, readiness_problems, restore_journaled};
+use strongroom_connector::journal::Journals;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
 use strongroom_core::entropy::random_array;
@@ -32,6 +33,7 @@ use crate::installation::host::ScratchSpace;
 use crate::masking::{Masking, require_maskable};
 use crate::observer::Operation;
 use crate::reader::SelectedSnapshot;
+use crate::upload_route::UploadRoute;
 use crate::verify::Walk;
 
 /// How to restore a snapshot.
@@ -105,6 +107,7 @@ pub struct FullRestore<'a> {
 impl<'a> FullRestore<'a> {
     /// Asks the target what the restore would do.
     pub fn prepare(client: &'a Client, selected: SelectedSnapshot, request: FullRequest<'a>) -> Result<Self, Failure> {
+        UploadRoute::refuse(client, &selected.snapshot, "restore", &[])?;
         let (mut findings, obstacle) =
             if selected.reader.is_partial() { check_cache(&selected) } else { (Vec::new(), None) };
         let head = selected.head();
@@ -335,7 +338,11 @@ impl<'a> FullRestore<'a> {
                 &progress,
             )
         });
-        self.with_job(&progress, restore)?.attempt(|| format!("the restore into {} failed", self.plan.target))
+        let saved = (self.takes_safety_copy && operation == Operation::Restore).then_some(self.plan.id);
+        let outcome = safety_snapshot::with_journal(self.client, saved, |own| {
+            self.with_job(&progress, |job| restore_journaled(job, Journals { own, undone: &[] }))
+        })?;
+        outcome.attempt(|| format!("the restore into {} failed", self.plan.target))
     }
 
     /// Counts the foreign key violations of the published database, unless the load has counted them.
@@ -410,8 +417,8 @@ pub fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
         let what = format!("some records in {target} differ from the snapshot's");
         let failure = rejected.unwrap_or_else(|| Failure::new(Code::VerdictFailed, what));
         return Some(failure.advise(
-            "The other records are restored. Correct the causes listed above, then run the restore again with \
-             --replace: it writes only what still differs.",
+            "The other records are restored. Correct the causes listed above, then run the same command again (a \
+             restore with --replace): it writes only what still differs.",
         ));
     }
     if !verdict.has_all_rows() {

@@ -1,4 +1,5 @@
-//! Undoes a full restore in place, by restoring its safety copy in the same way.
+//! Undoes a full restore in place, by restoring its safety copy in the same way. On an API, the records that the
+//! restore created are deleted too.
 
 use std::sync::Arc;
 
@@ -8,8 +9,8 @@ use strongroom_backup::cache::SnapshotCache;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::partial::PartialError;
 use strongroom_backup::profile::Recovery;
-use strongroom_backup::restore::{RestoreError, RestoreJob, overwrites, plan, restore};
-use strongroom_connector::caveat::Caveat;
+use strongroom_backup::restore::{RestoreError, RestoreJob, overwrites, plan, plan_deletions, restore_journaled};
+use strongroom_connector::journal::{JournalEntry, Journals};
 use strongroom_connector::source::Finding;
 use strongroom_connector::target::{OnDifference, RestoreOptions};
 use strongroom_core::entropy::random_array;
@@ -55,6 +56,7 @@ pub struct FullUndo<'a> {
     id: RestoreId,
     options: RestoreOptions,
     copy: SafetySnapshot,
+    journal: Vec<JournalEntry>,
     plan: FullUndoPlan,
     takes_safety_copy: bool,
     scratch: ScratchSpace,
@@ -88,16 +90,14 @@ impl<'a> FullUndo<'a> {
             id: RestoreId(random_array(client.entropy.as_ref()).attempt(what)?),
             options,
             copy,
+            journal: copies.journal(undoes).attempt(what)?,
             plan: FullUndoPlan { undoes, snapshot, source, target: to.shown(client)?, records, findings: Vec::new() },
             takes_safety_copy: false,
             scratch: ScratchSpace::temporary()?,
         };
         undo.plan.findings = undo.with_job(&Progress::default(), plan)?;
-        if to.target(client)?.upserts().is_some() {
-            let message =
-                "their deletion. Accounts among them can still log in, until you delete those that its plan named";
-            undo.plan.findings.push(Caveat::LeftOut.finding("records that the restore re-created", message));
-        }
+        let deletions = undo.with_job(&Progress::default(), |job| plan_deletions(job, &undo.journal))?;
+        undo.plan.findings.extend(deletions);
         if undo.with_job(&Progress::default(), overwrites)? {
             let safety = SafetyPlan::new(client, &to, undo.id, &undo.copy.body)?;
             undo.takes_safety_copy = safety.is_taken;
@@ -141,7 +141,9 @@ impl<'a> FullUndo<'a> {
             self.takes_safety_copy.then(|| safety_snapshot::take(client, to, saved_for, &self.scratch)).transpose()?;
         let progress = Arc::new(Progress::expecting(plan.records.saturating_mul(2)));
         let tracker = client.track(Operation::Restore, format!("restoring into {}", plan.target), &progress);
-        let outcome = self.with_job(&progress, restore);
+        let outcome = safety_snapshot::with_journal(client, self.takes_safety_copy.then_some(id), |own| {
+            self.with_job(&progress, |job| restore_journaled(job, Journals { own, undone: &self.journal }))
+        });
         drop(tracker);
         let failure = match &outcome {
             Ok(outcome) => full::failure(&plan.target, outcome).map(|it| it.code()),

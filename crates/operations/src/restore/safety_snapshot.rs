@@ -6,6 +6,7 @@ use strongroom_backup::backup::safety_snapshot::{SafetySnapshots, SaveJob, Saved
 use strongroom_backup::capture::Progress;
 use strongroom_backup::partial::{Outcome, SafetyVault};
 use strongroom_connector::caveat::Caveat;
+use strongroom_connector::journal::JournalWriter;
 use strongroom_connector::source::{Finding, Inspection, Severity};
 use strongroom_core::id::RestoreId;
 use strongroom_core::manifest::ManifestBody;
@@ -21,6 +22,17 @@ use crate::observer::Operation;
 pub(super) fn copies<'a>(client: &'a Client, directory: &'a SafetyDirectory) -> SafetySnapshots<'a> {
     let SafetyDirectory { disk, root, folder, host, profile, .. } = directory;
     SafetySnapshots { disk, root, dir: folder, host, profile: *profile, entropy: client.entropy.as_ref() }
+}
+
+/// Runs a restore with the writer of its journal. `restore` is its id, if it has a safety copy.
+pub(super) fn with_journal<T>(
+    client: &Client,
+    restore: Option<RestoreId>,
+    run: impl FnOnce(Option<&JournalWriter<'_>>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let Some(restore) = restore else { return run(None) };
+    let directory = client.installation().host.safety_copies(client, false)?;
+    run(Some(&copies(client, &directory).journal_writer(restore)))
 }
 
 /// What a plan says about the safety copy.
@@ -50,9 +62,8 @@ impl SafetyPlan {
             Err(failure) => return Ok(Self::without(&target, &failure.chain().join(": "))),
         };
         let is_by_record = to.target(client)?.upserts().is_some();
-        let effect = if is_by_record { "bring back the overwritten records (re-created ones stay)" } else { "go back" };
         let message = format!(
-            "is first saved in a safety copy on this host. Later writes are not saved, so stop the application. To {effect}: \
+            "is first saved in a safety copy on this host. Later writes are not saved, so stop the application. To go back: \
              strongroom restore --undo {} --to {}",
             text::short(restore),
             text::quoted(if client.is_url(to.url) { &target } else { to.url })

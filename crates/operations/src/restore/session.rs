@@ -166,9 +166,9 @@ impl Run<'_> {
         let took = self.client.clock.monotonic().since(began);
         if !carried.as_ref().is_ok_and(|carried| carried.records_written == 0) {
             let failure = carried.as_ref().err().map(Failure::code);
-            if failure.is_none() {
+            if let Ok(carried) = &carried {
                 let watch = audit::Watch { restore: undoes.unwrap_or(restore), source, ids: self.ids };
-                watch.records(self.client, self.target, undoes.is_none().then_some(&plan));
+                watch.records(self.client, self.target, undoes.is_none().then_some(&carried.plan));
             }
             audit::record(self.client, &Ended { restore, source, snapshot: *snapshot, kind, failure });
         }

@@ -51,10 +51,7 @@ fn every_plan_names_the_access_that_it_reopens() {
     assert_prints(&room.restore("app", &RECORD).done(), &["exists again", "no group lists its DN"]);
 
     server.modify(&format!("{}dn: {SERVICE}\nobjectClass: account\n", deletion(SERVICE)));
-    assert_prints(
-        &room.restore("app", &["--replace", "--plan"]).done(),
-        &["is now another entry", "re-created ones stay"],
-    );
+    assert_prints(&room.restore("app", &["--replace", "--plan"]).done(), &["is now another entry", "To go back"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::live::Hold;
 use strongroom_connector::row::Row;
 use strongroom_connector::server_owned::is_server_owned;
@@ -92,7 +93,11 @@ impl Selection<'_, '_> {
         self.nodes.0.reserve(set.classes.values().map(|it| it.records.len()).sum());
         for (name, changes) in &set.classes {
             let class = self.class(name)?;
+            let is_create_only = class.table.is_ok() && self.session.session.is_create_only(name)?;
             match &class.table {
+                Ok(_) if is_create_only && !changes.class.is_named() => {
+                    self.add_creations(&class, &changes.records, set.purpose)?;
+                }
                 Err(_) if changes.class.is_named() => drop(self.plan_class(&class)),
                 Err(unusable) => self.report_left(&class, changes.records.len(), &unusable.reason),
                 Ok(table) if class.schema.is_keyless() => {
@@ -102,6 +107,19 @@ impl Selection<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Adds only the changes that create a record, and reports the others.
+    fn add_creations(&mut self, class: &Rc<Class>, deltas: &Deltas, purpose: Purpose) -> Result<(), PartialError> {
+        let (name, mut creations) = (&class.schema.name, deltas.clone());
+        creations.retain(|_, delta| delta.sides(purpose).1.is_none());
+        let left = deltas.len() - creations.len();
+        if left > 0 {
+            let message =
+                format!("the changes of existing records ({left}). To write them, run it with --class {name}");
+            self.gathered.findings.push(Caveat::LeftOut.finding(name, message));
+        }
+        self.add_deltas(class, &creations, purpose)
     }
 
     /// The conflict for the parts of a record whose key may have been used again inside the range.

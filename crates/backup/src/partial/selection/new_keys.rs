@@ -53,7 +53,7 @@ impl Selection<'_, '_> {
             let Some(table) = class.target() else { continue };
             let (name, [key]) = (&class.schema.name, key_columns(table.schema())) else { continue };
             let Some(first) = self.first_new_key(&table.planned.live, *key)? else {
-                self.gathered.refusals.push(format!("{name}: the target has no new keys for it"));
+                self.gathered.refusals.push(format!("{name}: the target has no new keys for it; leave --new-keys out"));
                 continue;
             };
             let is_row_id = table.schema().column(*key).is_some_and(|column| column.codec == Codec::Dynamic);

@@ -1,0 +1,109 @@
+//! Restores into a server that assigns ids, on the Alation stand-in.
+
+use serde_json::json;
+
+use super::{summary_of, undo};
+use crate::api::alation::{api, catalog, contents, url};
+use crate::api::{Room, control};
+use crate::mysql::assert_prints;
+
+#[test]
+fn a_deletion_counts_as_repaired_once_all_records_are_back_under_new_ids() {
+    let server = catalog(300);
+    let (room, intact) = (Room::backed_up(&url(&server), &[]), contents(&server));
+    control(&server, &json!({"remove": ["folder", 1]}));
+    assert_prints(&room.backup().done(), &["suspect"]);
+    let (damaged, bad) = (contents(&server), room.0.snapshots().pop().unwrap());
+    let revert = || summary_of(room.run(&["revert", &bad, "--to", "app", "--yes", "--json"]));
+    let is_suspect = || {
+        room.backup().done();
+        room.run(&["status"]).out.contains("suspect")
+    };
+
+    let summary = revert();
+    assert!(summary.to_string().contains("re-created with new ids: 1 -> 2"), "{summary}");
+    assert_eq!(contents(&server), intact);
+    undo(&room, &summary, "--json").done();
+    assert_eq!(contents(&server), damaged);
+
+    room.restore("app", &["--record", "document:1", "--with-references"]).done();
+    assert!(is_suspect());
+    // This one fails after it has written all field values.
+    control(&server, &json!({"reject": "Appendix"}));
+    room.run(&["revert", &bad, "--to", "app", "--yes"]).ended_with(1);
+    control(&server, &json!({"reject": null}));
+    revert();
+    assert_eq!(contents(&server), intact);
+    assert!(!is_suspect());
+    assert_eq!(revert()["records_written"], 0);
+}
+
+#[test]
+fn the_undo_of_an_interrupted_restore_deletes_what_it_created_but_no_namesake() {
+    for selection in [&["--replace"][..], &["--record", "document:1", "--with-owned"]] {
+        let server = catalog(20);
+        let twin = json!([{"title": "Page 0", "description": "No. 0", "document_hub_id": 2, "parent_folder_id": 1, "template_id": 1}]);
+        api(&server, "POST", "v2/document/", &twin);
+        let (room, intact) = (Room::backed_up(&url(&server), &[]), contents(&server));
+        control(&server, &json!({"remove": ["document", 1], "lose_response": 2}));
+        let damaged = contents(&server);
+        let failed = room.restore("app", selection);
+        assert_ne!(contents(&server), damaged);
+        let printed = format!("{}{}", failed.out, failed.err);
+        let restore = printed.rsplit("--undo ").next().unwrap().split(' ').next();
+        undo(&room, &json!({ "restore": restore }), "--json").done();
+        assert_eq!(contents(&server), damaged);
+        assert_eq!(api(&server, "GET", "v2/document/?id=5", &json!(null))[0]["title"], "Page 0");
+
+        room.restore("app", selection);
+        assert_prints(&room.restore("app", selection).done(), &["under other ids: 1 -> 7"]);
+        assert_eq!(contents(&server), intact);
+    }
+}
+
+#[test]
+fn records_that_mention_each_other_get_each_others_new_ids() {
+    let server = catalog(20);
+    let mention = |id: u32| format!(r#"<a data-oid="{id}" data-otype="glossary_term">other</a>"#);
+    let edits = json!([{"id": 1, "description": mention(2)}, {"id": 2, "description": mention(1)}]);
+    api(&server, "PUT", "v2/document/", &edits);
+    let room = Room::backed_up(&url(&server), &[]);
+    control(&server, &json!({"remove": ["folder", 1]}));
+    room.restore("app", &["--record", "folder:1", "--with-owned"]).done();
+    let found = api(&server, "GET", "v2/document/?id=5&id=6", &json!(null));
+    assert_eq!([0, 1].map(|at| found[at]["description"].as_str().unwrap().to_owned()), [6, 5].map(mention));
+}
+
+#[test]
+fn a_revert_takes_later_work_along_only_on_request_and_its_undo_brings_that_back() {
+    let server = catalog(20);
+    let room = Room::backed_up(&url(&server), &[]);
+    api(&server, "POST", "v2/folder/", &json!([{"title": "Imported", "document_hub_id": 2}]));
+    api(&server, "POST", "v2/column/?ds_id=1", &json!([{"key": "1.sales.t0.added", "column_type": "INT"}]));
+    room.backup().done();
+    api(&server, "POST", "v2/document/", &json!([{"title": "Later", "document_hub_id": 2, "parent_folder_id": 2}]));
+    let (before, revert) = (contents(&server), ["revert", "app@latest", "--to", "app", "--yes"]);
+    let named = ["document:5 refers to it", "--on-conflict overwrite", "left out: the deletion of 21"];
+    assert_prints(&room.run(&revert).ended_with(3), &named);
+    assert_eq!(contents(&server), before);
+    let summary = room.0.json(&[&revert[..], &["--on-conflict", "overwrite"]].concat());
+    assert_eq!(summary["records_written"], 2);
+    undo(&room, &summary, "--json").done();
+    assert_eq!(contents(&server), before);
+}
+
+#[test]
+fn a_record_is_moved_out_before_its_new_parent_is_deleted() {
+    let server = catalog(20);
+    let (room, intact) = (Room::backed_up(&url(&server), &[]), contents(&server));
+    api(&server, "POST", "v2/folder/", &json!([{"title": "Imported", "document_hub_id": 2}]));
+    api(&server, "PUT", "v2/document/", &json!([{"id": 1, "parent_folder_id": 2}]));
+    room.backup().done();
+    let (moved, revert) = (contents(&server), ["revert", "app@latest", "--to", "app", "--yes"]);
+    control(&server, &json!({"reject": "parent_folder_id"}));
+    assert_prints(&room.run(&revert).ended_with(1), &["would delete document:1 too"]);
+    assert_eq!(contents(&server), moved);
+    control(&server, &json!({"reject": null}));
+    assert!(!room.run(&revert).done().out.contains("new ids"));
+    assert_eq!(contents(&server), intact);
+}
