@@ -8,7 +8,7 @@ use strongroom_api::store::DocumentVisitor;
 use strongroom_api::{Json, Request, Side};
 use strongroom_connector::source::SourceError;
 
-use crate::kinds::{Kind, OBJECT_CLASS, OTHER};
+use crate::kinds::{Kind, OBJECT, OBJECT_CLASS, OTHER};
 use crate::paging::{Page, Pager};
 use crate::records::{self, from_object};
 use crate::server::{Endpoint, Server};
@@ -258,6 +258,7 @@ impl Catalog {
                 }
             }
             record.insert(OBJECT_CLASS.to_owned(), owner.class().to_owned());
+            record.insert(OBJECT.to_owned(), format!("{}:{}", owner.class(), field(&record, "oid")));
             // The title and the description are built-in fields, and columns of their object.
             let fields = if kind == Kind::Value { self.index(Kind::Field)? } else { None };
             let name = fields.as_ref().and_then(|fields| fields.get(field(&record, "field_id")));

@@ -6,6 +6,8 @@ use strongroom_api::store::Identity;
 pub(crate) const OTHER: &str = "other";
 /// The column with the class of the object that `otype` and `oid` name, if snapshots have that class.
 pub(crate) const OBJECT_CLASS: &str = "object_class";
+/// The column with `CLASS:ID` of an object, in its own record and in those attached to it. The profile joins them by it.
+pub(crate) const OBJECT: &str = "object";
 
 /// A kind of record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,7 +55,7 @@ pub(crate) const LISTS: Names =
 /// Whether a column holds plain text. All others hold JSON.
 pub(crate) fn is_text(column: &str) -> bool {
     let names = "title description name key sql content uri db_username email url tag otype object_class external_id \
-                 flag_reason name_singular name_plural partition_definition";
+                 object flag_reason name_singular name_plural partition_definition";
     Names(names).contains(column) || ["_comment", "_name", "_type", "_text"].iter().any(|it| column.ends_with(it))
 }
 
@@ -155,6 +157,10 @@ impl Kind {
         matches!(self, Self::Folder | Self::Document | Self::Term | Self::Policy | Self::Domain | Self::Dataflow)
     }
 
+    pub(crate) const fn takes_attachments(self) -> bool {
+        matches!(self, Self::DataSource) || self.is_relational() || self.is_deleted_softly()
+    }
+
     /// Why a restore does not delete such records.
     pub(crate) const fn undeletable(self) -> Option<&'static str> {
         match self {
@@ -249,7 +255,7 @@ impl Kind {
         })
     }
 
-    /// All columns but [`OTHER`].
+    /// All columns but [`OBJECT`] and [`OTHER`].
     pub(crate) fn columns(self) -> impl Iterator<Item = &'static str> {
         [self.key(), self.descriptive(), self.fixed(), self.curated(), self.technical(), self.server_owned()]
             .into_iter()

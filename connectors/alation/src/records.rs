@@ -6,21 +6,23 @@ use strongroom_connector::assigned_ids::ASSIGNED_IDS;
 use strongroom_connector::server_owned::SERVER_OWNED;
 use strongroom_core::record::{ClassSchema, Column, Reference};
 
-use crate::kinds::{Kind, LISTS, OTHER, is_text};
+use crate::kinds::{Kind, LISTS, OBJECT, OTHER, is_text};
 use crate::references::{may_hold_ids, sort_set, target};
 
 /// The schema of a kind, with its references to the `captured` kinds.
 pub(crate) fn schema(kind: Kind, earlier: Option<&ClassSchema>, captured: &[Kind]) -> ClassSchema {
     let column = |name: &str| {
         let suffix = match name {
-            _ if name == OTHER || kind.server_owned().contains(name) => SERVER_OWNED,
+            _ if [OBJECT, OTHER].contains(&name) || kind.server_owned().contains(name) => SERVER_OWNED,
             _ if may_hold_ids(name) => ASSIGNED_IDS,
             _ => "",
         };
         (name.to_owned(), format!("{}{suffix}", if is_text(name) { "text" } else { "json" }))
     };
+    let object = (kind.takes_attachments() || Kind::ATTACHED.contains(&kind)).then_some(OBJECT);
     let key: Vec<&str> = kind.key().all().collect();
-    let mut schema = document::schema(kind.class(), &key, kind.columns().chain([OTHER]).map(column), earlier);
+    let mut schema =
+        document::schema(kind.class(), &key, kind.columns().chain(object).chain([OTHER]).map(column), earlier);
     let reference = |column: &Column| {
         let other = if column.name == "tag" { Kind::Tag } else { target(&column.name)? };
         (captured.contains(&other) && !LISTS.contains(&column.name)).then(|| Reference {
@@ -53,12 +55,18 @@ pub(crate) fn from_object(kind: Kind, mut object: Json) -> Document {
     for name in kind.columns() {
         let mut value = object.take(name);
         sort_set(name, &mut value);
+        if let Json::Object(members) = &mut value {
+            members.retain(|_, member| !member.is_null());
+        }
         let text = match value {
             _ if is_empty(&value) => continue,
             Json::String(text) if is_text(name) || name == "oid" => text,
             other => other.into_cell(),
         };
         record.insert(name.to_owned(), text);
+    }
+    if kind.takes_attachments() {
+        record.insert(OBJECT.to_owned(), format!("{}:{}", kind.class(), field(&record, "id")));
     }
     // It changes with each login of the backup itself.
     let _ = object.take("last_login");

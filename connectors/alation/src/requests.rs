@@ -92,14 +92,7 @@ pub(crate) fn creation(kind: Kind, record: &Document) -> Result<Call, String> {
             item.set("db_username", member(record, "db_username"));
             post(Body::Single)
         }
-        Kind::Schema | Kind::Table | Kind::Column => {
-            let mut index = item.take("index").into_members();
-            index.retain(|_, value| !value.is_null());
-            if !index.is_empty() {
-                item.set("index", Json::Object(index));
-            }
-            Route::relational("POST", kind, record)
-        }
+        Kind::Schema | Kind::Table | Kind::Column => Route::relational("POST", kind, record),
         Kind::Field => {
             if field(record, "field_type") != "OBJECT_SET" {
                 let _ = item.take("allow_multiple");

@@ -2,11 +2,11 @@
 
 use strongroom_api::Side;
 use strongroom_api::document::write_row;
-use strongroom_connector::caveat::Caveat;
+use strongroom_connector::caveat::{Caveat, UNREADABLE};
 use strongroom_connector::login_expiry;
 use strongroom_connector::source::{
-    CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Source, SourceClass, SourceError,
-    SourceMetadata,
+    CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Severity, Source, SourceClass,
+    SourceError, SourceMetadata,
 };
 use strongroom_core::error::Code;
 
@@ -15,6 +15,7 @@ use crate::kinds::Kind;
 use crate::server::Endpoint;
 use crate::{ENGINE, records};
 
+const EXCLUDED: &str = "the URL excludes it";
 const NOT_CAPTURED: &str = "articles, conversations, queries, BI and file objects, nested columns, data quality, \
                             permissions, and lineage that the list of dataflows omits";
 
@@ -29,12 +30,18 @@ impl Source for Endpoint {
             is_spread: true,
             ..SourceMetadata::default()
         };
-        let mut kinds = Vec::new();
+        let (mut kinds, mut listed) = (Vec::new(), Vec::new());
         for kind in Kind::ALL {
-            match omission(&catalog, kind, options.earlier.contains_key(kind.class()))? {
-                Some(finding) => facts.findings.push(finding),
-                None => kinds.push(kind),
+            let finding = omission(&catalog, kind, options.earlier.contains_key(kind.class()))?;
+            // A class that is no longer listed would count as deleted.
+            match finding.as_ref().map(|it| it.severity) {
+                None => listed.push((kind, None)),
+                Some(Severity::Info) => listed.push((kind, Some(EXCLUDED.to_owned()))),
+                Some(Severity::Incomplete) => listed.push((kind, Some(UNREADABLE.to_owned()))),
+                Some(Severity::Warning) => {}
             }
+            kinds.extend(finding.is_none().then_some(kind));
+            facts.findings.extend(finding);
         }
         if kinds.iter().all(|kind| kind.is_read_only()) {
             return Err(SourceError::engine(Code::SourcePrivilege, place, "the login can list no catalog objects")
@@ -49,12 +56,12 @@ impl Source for Endpoint {
                 |when| Finding::warning(&place, format!("the refresh token {when}. {}", self.login.renewal(&place)));
             facts.findings.extend(login_expiry::warning(expiry, now).map(warning));
         }
-        kinds.sort_by_key(|kind| kind.class());
-        let class = |kind: &Kind| {
-            let schema = records::schema(*kind, options.earlier.get(kind.class()), &kinds);
-            SourceClass { schema, parts: 1, records_estimate: 0, bytes_estimate: 0, skipped: None }
+        listed.sort_by_key(|(kind, _)| kind.class());
+        let class = |(kind, skipped): (Kind, Option<String>)| {
+            let schema = records::schema(kind, options.earlier.get(kind.class()), &kinds);
+            (kind, SourceClass { schema, parts: 1, records_estimate: 0, bytes_estimate: 0, skipped })
         };
-        let classes = kinds.iter().map(class).collect();
+        let (kinds, classes) = listed.into_iter().map(class).unzip();
         Ok(Box::new(View { catalog, facts, kinds, classes }))
     }
 }
@@ -63,7 +70,7 @@ impl Source for Endpoint {
 fn omission(catalog: &Catalog, kind: Kind, was_captured: bool) -> Result<Option<Finding>, SourceError> {
     let class = kind.class();
     if catalog.server.endpoint.excluded.contains(&kind) {
-        return Ok(Some(Caveat::NotCaptured.note(class, "the URL excludes it")));
+        return Ok(Some(Caveat::NotCaptured.note(class, EXCLUDED)));
     }
     let (is_needed, cause) = match catalog.access(kind)? {
         Access::Readable => return Ok(None),

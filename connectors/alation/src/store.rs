@@ -100,6 +100,19 @@ impl Store for CatalogStore {
         self.catalog.get(kind_of(schema)?, keys)
     }
 
+    fn get_by(&mut self, schema: &ClassSchema, column: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
+        let (values, mut found): (BTreeSet<&str>, _) = (values.iter().map(String::as_str).collect(), Vec::new());
+        if references::target(column).is_some() || ["tag", "oid", OBJECT_CLASS].contains(&column) {
+            // Without its `otype`, an `oid` was not mapped to the target's ids. The caller then selects the records.
+            self.scan(schema, &mut |record| {
+                let column = if column == "oid" { OBJECT_CLASS } else { column };
+                found.extend(values.contains(field(&record, column)).then_some(record));
+                Ok(())
+            })?;
+        }
+        Ok(found)
+    }
+
     fn scan(&mut self, schema: &ClassSchema, visit: &mut DocumentVisitor<'_>) -> Result<(), SourceError> {
         self.catalog.scan(kind_of(schema)?, visit)
     }

@@ -8,6 +8,10 @@ use crate::source::Finding;
 /// The start of the reason with which a backup skips a damaged class. A restore of that snapshot is incomplete.
 pub const UNREADABLE: &str = "it could not be read";
 
+/// Ends the name of a reference that may lead to a class which is not captured. Restores follow it, but integrity checks
+/// can't judge it.
+pub const PARTLY_CAPTURED: &str = " (partly captured)";
+
 /// The kinds of caveat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

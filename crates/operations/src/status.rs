@@ -14,7 +14,6 @@ pub mod quorum;
 pub mod residency;
 pub mod retention;
 mod standby;
-mod login_expiry;
 mod unconfirmed;
 
 pub use gather::gather;

@@ -106,6 +106,23 @@ fn deleted_objects_come_back_with_new_ids_and_their_references() {
 }
 
 #[test]
+fn a_table_is_restored_with_its_columns_and_field_values() {
+    let server = catalog(20);
+    let damage = || {
+        api(&server, "PATCH", "v2/column/?ds_id=1", &json!([{"id": 1, "title": "x"}]));
+        let value =
+            json!({"otype": "table", "oid": 1, "field_id": 10001, "value": [{"otype": "glossary_term", "oid": 1}]});
+        api(&server, "PUT", "v2/custom_field_value/async/", &json!([value]));
+        api(&server, "POST", "tag/PII%20%2F%20EU/subject/", &json!({"otype": "attribute", "oid": 2}));
+    };
+    Room::backed_up(&url(&server), &[]).assert_repairs(
+        || contents(&server),
+        damage,
+        &["--record", "1.sales.t0", "--delete-extra"],
+    );
+}
+
+#[test]
 fn a_full_restore_maps_all_ids_and_continues_without_duplicates() {
     let (source, target) = (catalog(30), StandIn::start("alation"));
     let room = Room::backed_up(&url(&source), &[]);
@@ -183,7 +200,7 @@ fn an_expiring_refresh_token_is_reported_until_it_is_replaced() {
         control(&server, &json!({ "token_days": days }));
         room.backup().done();
         assert_eq!(room.run(&["status", "--json"]).out.contains("login_expiring"), is_reported);
-        assert_eq!(webhook.events("login_expiring").len(), 1);
+        assert_eq!(webhook.events("warning").iter().filter(|it| it["kind"] == "login_expiring").count(), 1);
     }
     control(&server, &json!({"token_days": -1}));
     assert_prints(&room.backup().ended_with(1), &["refresh token is expired", "/account/auth"]);

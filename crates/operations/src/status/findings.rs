@@ -1,5 +1,6 @@
 //! Evaluates a status. A breach is a violated backup policy; other findings may lead to one.
 
+use strongroom_connector::login_expiry;
 use strongroom_core::error::Code;
 use strongroom_model::text::{self, rough};
 
@@ -20,6 +21,8 @@ const UNPROTECTED_MS_MAX: u64 = 15 * 60_000;
 pub const RUN_FAILED: &str = "run_failed";
 /// The kind of finding for a source whose newest protected snapshot is older than its RPO.
 pub const RPO_BREACHED: &str = "rpo_breached";
+/// The kind of finding for a source whose login is about to expire, according to its newest backup.
+pub const LOGIN_EXPIRING: &str = "login_expiring";
 
 /// The findings, breaches first.
 pub fn judge(overview: &Overview) -> Vec<Finding> {
@@ -29,7 +32,7 @@ pub fn judge(overview: &Overview) -> Vec<Finding> {
     findings.extend(overview.sources.iter().flat_map(super::retention::findings));
     findings.extend(overview.sources.iter().filter_map(super::drills::finding));
     findings.extend(overview.sources.iter().filter_map(super::unconfirmed::finding));
-    findings.extend(overview.sources.iter().filter_map(|it| super::login_expiry::finding(it, overview.now)));
+    findings.extend(overview.sources.iter().filter_map(|it| expiring_login(it, overview)));
     findings.extend(members(overview));
     findings.extend(agents(overview));
     findings.extend(super::failover::findings(overview));
@@ -44,6 +47,13 @@ pub fn code(findings: &[Finding]) -> Option<Code> {
         Gravity::Breach => Code::PromiseBroken,
         Gravity::Attention => Code::Degraded,
     })
+}
+
+fn expiring_login(source: &SourceSeen, overview: &Overview) -> Option<Finding> {
+    let (name, expiry) = (&source.name, source.suspects.login_expires.filter(|_| !source.disabled)?);
+    let what = format!("its login token {}", login_expiry::warning(expiry, overview.now)?);
+    let next = format!("Write a new token to the source's token file, then take a backup: strongroom backup {name}");
+    Some(Finding::attention(LOGIN_EXPIRING, format!("source {name}"), what, next))
 }
 
 fn sources(overview: &Overview) -> Vec<Finding> {
