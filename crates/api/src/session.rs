@@ -39,7 +39,13 @@ pub(crate) struct BufferedSession {
 
 impl BufferedSession {
     pub(crate) fn new(store: Box<dyn Store>, place: String) -> Self {
-        Self { store: MappedStore::new(store), place, changes: BTreeMap::new(), dependents: BTreeSet::new(), left_out: Vec::new() }
+        Self {
+            store: MappedStore::new(store),
+            place,
+            changes: BTreeMap::new(),
+            dependents: BTreeSet::new(),
+            left_out: Vec::new(),
+        }
     }
 
     fn live_class(&self, mut schema: ClassSchema) -> LiveClass {
@@ -78,7 +84,8 @@ impl BufferedSession {
     /// longer take them along.
     fn detach_survivors(&mut self) -> Result<(), SourceError> {
         let Self { store, changes, dependents, place, .. } = self;
-        let stays = |class: &String, key: &Key| changes.get(class).and_then(|it| it.1.get(key)).is_some_and(Option::is_some);
+        let stays =
+            |class: &String, key: &Key| changes.get(class).and_then(|it| it.1.get(key)).is_some_and(Option::is_some);
         let parents: BTreeSet<&String> = dependents.iter().filter(|it| stays(&it.0, &it.1)).map(|it| &it.2).collect();
         // A write may need a unique value that a deletion frees. Such a store has to refuse these deletions itself.
         if parents.is_empty() || store.inner.unique_column().is_some() {
@@ -87,7 +94,9 @@ impl BufferedSession {
         let classes: Vec<&ClassSchema> = changes.values().map(|(schema, _)| schema).collect();
         let (last, _) = converge(store, &classes, &|schema, visit| {
             let records = changes.get(&schema.name).into_iter().flat_map(|(_, buffered)| buffered);
-            records.filter(|(_, it)| it.is_some()).try_for_each(|(key, document)| visit((key.clone(), document.clone())))
+            records
+                .filter(|(_, it)| it.is_some())
+                .try_for_each(|(key, document)| visit((key.clone(), document.clone())))
         })?;
         for (schema, buffered) in parents.into_iter().filter_map(|class| changes.get(class)) {
             let keys: Vec<Key> = buffered.iter().filter(|(_, it)| it.is_none()).map(|(key, _)| key.clone()).collect();
@@ -227,7 +236,12 @@ impl LiveSession for BufferedSession {
             let column = lookup.columns.first().and_then(|id| schema.column(*id));
             self.store.get_by(schema, column.map_or("", |column| &column.name), &values.concat())?
         };
-        to_rows(schema, &documents, ids)
+        let mut rows = to_rows(schema, &documents, ids)?;
+        // The store was asked about the first column only.
+        if lookup.columns.len() > 1 && lookup.columns != key_columns(schema) {
+            rows.retain(|row| row.values(lookup.columns).is_some_and(|it| lookup.values.contains(&it)));
+        }
+        Ok(rows)
     }
 
     fn scan(&mut self, class: &LiveClass, ids: &IdFunctions, take: &mut RowConsumer<'_>) -> Result<(), SourceError> {
@@ -278,7 +292,8 @@ impl LiveSession for BufferedSession {
             records.try_for_each(|(key, document)| visit((key.clone(), document.clone())))
         })?;
         let finished = self.store.inner.finish()?;
-        self.left_out = finished.iter().filter(|it| Caveat::of(&it.message) == Some(Caveat::LeftOut)).cloned().collect();
+        self.left_out =
+            finished.iter().filter(|it| Caveat::of(&it.message) == Some(Caveat::LeftOut)).cloned().collect();
         let unfinished = finished.into_iter().filter(|it| it.severity == Severity::Incomplete);
         if let Some((_, error)) = last.forbidden.into_iter().next() {
             return Err(error);

@@ -187,7 +187,8 @@ fn explanation(effect: &Effect, option: Option<&str>) -> String {
 fn released_column(gathered: &Gathered, at: usize, cause: usize) -> Option<String> {
     let (triple, key) = (gathered.triples.get(at)?, &gathered.triples.get(cause)?.key_text);
     let (wanted, live) = (triple.wanted.as_ref()?, triple.live.as_ref()?);
-    let has_key = |text: &str| text.split(|it: char| !it.is_alphanumeric() && !key.contains(it)).any(|word| word == key);
+    let has_key =
+        |text: &str| text.split(|it: char| !it.is_alphanumeric() && !key.contains(it)).any(|word| word == key);
     let refers = |row: &Row, id| row.value(id).is_some_and(|it| has_key(&String::from_utf8_lossy(&it.bytes)));
     let columns = &gathered.classes.get(triple.class)?.live.schema.columns;
     columns.iter().find(|it| refers(live, it.id) && !refers(wanted, it.id)).map(|it| it.name.clone())
