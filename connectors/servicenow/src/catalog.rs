@@ -262,14 +262,14 @@ impl Catalog {
         }
     }
 
-    /// The schema of a table without its `hidden` fields, with the references that `is_declared` accepts by
-    /// their table and their rule.
+    /// The schema of a table without its `hidden` fields, with the references for whose table `suffix` returns
+    /// the end of a name.
     pub(crate) fn schema(
         &self,
         table: &str,
         earlier: Option<&ClassSchema>,
         hidden: &[String],
-        is_declared: &dyn Fn(&str, OnDelete) -> bool,
+        suffix: &dyn Fn(&str) -> Option<&'static str>,
     ) -> ClassSchema {
         let mut fields = self.fields(table);
         fields.retain(|name, _| hidden.iter().all(|it| it != name));
@@ -282,10 +282,9 @@ impl Catalog {
         let mut schema = document::schema(table, &[SYS_ID], std::iter::once(key).chain(columns), earlier);
         // The row referred to may be in any class that extends the table.
         let reference = |(name, field): (&str, &Field)| {
-            let target = field.reference.as_deref()?;
-            let column = schema.column_named(name).filter(|_| is_declared(target, field.on_delete))?;
+            let (column, suffix) = (schema.column_named(name)?, suffix(field.reference.as_deref()?)?);
             let (class, target_columns) = (ANY_CLASS.to_owned(), vec![SYS_ID.to_owned()]);
-            Some(Reference { name: name.to_owned(), columns: vec![column.id], class, target_columns })
+            Some(Reference { name: format!("{name}{suffix}"), columns: vec![column.id], class, target_columns })
         };
         schema.references = fields.into_iter().filter_map(reference).collect();
         schema

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_connector::caveat::{Caveat, UNREADABLE};
+use strongroom_connector::caveat::{Caveat, PARTLY_CAPTURED, UNREADABLE};
 use strongroom_connector::source::{CaptureOptions, Finding, SourceClass, SourceError};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
@@ -150,7 +150,7 @@ impl Selector<'_> {
     /// The fields that ACLs hide. As empty columns, they would make a restore erase the target's values.
     fn hidden_fields(&self, table: &str, filter: &str) -> Result<Vec<String>, SourceError> {
         let sample = self.instance.page(Query { table, filter, fields: &[] }, SAMPLE_ROWS)?;
-        let names = self.catalog.schema(table, None, &[], &|_, _| false).columns.into_iter().map(|column| column.name);
+        let names = self.catalog.schema(table, None, &[], &|_| None).columns.into_iter().map(|column| column.name);
         Ok(names.filter(|name| !sample.is_empty() && sample.iter().all(|row| !row.contains_key(name))).collect())
     }
 
@@ -177,14 +177,12 @@ impl Selector<'_> {
         Ok((Table { name: name.to_owned(), filter, family: family.to_owned(), has_time_ranges }, hidden))
     }
 
-    /// A reference can be checked only if every class that it may lead to is captured. One that leads to a row's owner
-    /// is declared even so, because restores follow it.
-    fn is_declared(&self, table: &str, rule: OnDelete) -> bool {
+    /// The end of the name of a reference to a table; `None` if the table is not captured.
+    fn reference_suffix(&self, table: &str) -> Option<&'static str> {
         let mut absent = self.endpoint.exclude.iter().chain(self.unreadable.keys());
-        let is_followed = rule == OnDelete::Delete && !self.unreadable.contains_key(table);
-        self.family_of(table).is_some()
-            && !self.is_excluded(table)
-            && (is_followed || !absent.any(|class| self.catalog.extends(class, table)))
+        let suffix = if absent.any(|class| self.catalog.extends(class, table)) { PARTLY_CAPTURED } else { "" };
+        let is_captured = self.family_of(table).is_some() && !self.is_excluded(table);
+        (is_captured && !self.unreadable.contains_key(table)).then_some(suffix)
     }
 
     fn source_class(&mut self, schema: ClassSchema, records_estimate: u64) -> SourceClass {
@@ -220,7 +218,11 @@ impl Selector<'_> {
         {
             self.unreadable.insert(name.to_owned(), reason);
         }
-        Ok(Some(self.source_class(kind.schema(self.options.earlier.get(name)), 0)))
+        let mut schema = kind.schema(self.options.earlier.get(name));
+        if owners.classes.iter().any(|class| self.unreadable.contains_key(class)) {
+            schema.references.iter_mut().for_each(|owner| owner.name.push_str(PARTLY_CAPTURED));
+        }
+        Ok(Some(self.source_class(schema, 0)))
     }
 
     fn finish(mut self, mut owners: BTreeSet<String>) -> Result<Selection, SourceError> {
@@ -231,14 +233,17 @@ impl Selector<'_> {
         let (mut selected, mut amounts) = (Vec::new(), AmountTables::default());
         for ((table, hidden), name, count) in probed {
             let earlier = self.options.earlier.get(&name);
-            let schema = self.catalog.schema(&table.name, earlier, &hidden, &|to, rule| self.is_declared(to, rule));
+            let schema = self.catalog.schema(&table.name, earlier, &hidden, &|to| self.reference_suffix(to));
             let mut schema = ClassSchema { name, ..schema };
-            amounts.mark(self.instance, &mut schema, earlier.filter(|_| self.options.is_comparison))?;
+            let compared = earlier.filter(|_| self.options.is_comparison);
+            schema.references.retain(|it| compared.is_none_or(|earlier| earlier.references.contains(it)));
+            amounts.mark(self.instance, &mut schema, compared)?;
             selected.push((self.source_class(schema, count), table));
         }
         self.findings.extend(amounts.findings());
         self.report_limits(&selected);
-        owners.retain(|class| !self.unreadable.contains_key(class));
+        // The rows of a forbidden class keep their entries, which would otherwise look deleted.
+        owners.retain(|class| !self.unreadable.contains_key(self.catalog.family(class)));
         let owners = Owners::new(&self.catalog, owners);
         for kind in Attached::ALL {
             selected.extend(self.attached_class(kind, &owners)?.map(|class| (class, Table::default())));

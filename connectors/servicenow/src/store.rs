@@ -168,7 +168,7 @@ impl Store for TableStore {
         if let Some(kind) = beside.map_or_else(|| Attached::named(class), Attached::of) {
             return Ok(Some(kind.schema(beside)));
         }
-        let mut schema = self.catalog.schema(class, beside, &[], &|_, _| false);
+        let mut schema = self.catalog.schema(class, beside, &[], &|_| None);
         self.amounts.mark(&self.instance, &mut schema, beside)?;
         Ok(Some(schema))
     }

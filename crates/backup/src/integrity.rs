@@ -42,6 +42,7 @@ pub use rule::Rule;
 pub use snapshot::Read;
 use snapshot::SnapshotRows;
 use strongroom_connector::Registry;
+use strongroom_connector::caveat::PARTLY_CAPTURED;
 use strongroom_connector::sequence::Sequence;
 use strongroom_connector::source::ConsistentView;
 use strongroom_core::digest::IdFunctions;
@@ -114,14 +115,14 @@ pub fn snapshot_graph<S: ObjectStore>(
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    plan(&SnapshotRows::new(view, &Progress::default()), rules, &[])
+    plan(&SnapshotRows::new(view, &Progress::default()), rules, &[], |_| true)
 }
 
 fn check(rows: &impl Rows, job: &CheckJob<'_>) -> Result<Report, IntegrityError> {
     let connector = job.connectors.for_engine(rows.engine());
     let sequences =
         connector.map_or(Ok(Vec::new()), |connector| Ok::<_, IntegrityError>(connector.sequences(&rows.blobs()?)?))?;
-    let graph = plan(rows, job.rules, &sequences)?;
+    let graph = plan(rows, job.rules, &sequences, |name| !name.ends_with(PARTLY_CAPTURED))?;
     let counting = Counting { key: job.key, baseline: job.baseline, examples_max: job.examples_max };
     let shown = Shown { naming: job.naming };
     let mut found = Found::default();
@@ -154,8 +155,17 @@ impl Worker for Kept {
     }
 }
 
-fn plan(rows: &impl Rows, rules: &ReferenceRules, sequences: &[Sequence]) -> Result<ReferenceGraph, IntegrityError> {
-    let schemas = rows.schemas();
+/// `is_followed` selects declared references by their names.
+fn plan(
+    rows: &impl Rows,
+    rules: &ReferenceRules,
+    sequences: &[Sequence],
+    is_followed: fn(&str) -> bool,
+) -> Result<ReferenceGraph, IntegrityError> {
+    let mut schemas = rows.schemas();
+    for schema in &mut schemas {
+        schema.references.retain(|reference| is_followed(&reference.name));
+    }
     let mut builder = GraphBuilder::new(&schemas, rules)?;
     builder.elsewhere(rows.elsewhere());
     for sequence in sequences {

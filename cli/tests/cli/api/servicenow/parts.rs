@@ -64,6 +64,24 @@ fn a_ci_comes_back_once_with_everything_that_its_deletion_took() {
 }
 
 #[test]
+fn a_missing_class_neither_breaks_references_nor_separates_other_cis_from_their_parts() {
+    let server = instance(6);
+    let ci = id_of(&server, "ci-0");
+    add_parts(&server, &ci);
+    update(&server, "cmdb_ci", &id_of(&server, "ci-1"), &json!({"u_notes": "kept"}));
+    let (room, intact) = (room(&server, ""), state(&server));
+    control(&server, &json!({"forbidden": ["cmdb_ci_appl"]}));
+    let backup = room.backup().ended_with(3);
+    assert!(!format!("{backup:?}").contains("broken"), "{backup:?}");
+    assert!(json!(room.records()).to_string().contains("kept"));
+    let room = super::room(&server, "&exclude=cmdb_ci_appl");
+    control(&server, &json!({"forbidden": []}));
+    delete(&server, "cmdb_ci", &ci);
+    room.restore("app", &WITH_PARTS).done();
+    assert_eq!(state(&server), intact);
+}
+
+#[test]
 fn a_full_restore_keeps_currencies_and_removes_what_business_rules_add() {
     let (server, target) = (instance(6), StandIn::start("servicenow"));
     add_parts(&server, &id_of(&server, "ci-0"));
