@@ -159,6 +159,42 @@ impl AtlasStore {
         accepted(response)
     }
 
+    fn has_unique_names(&self, class: &str) -> bool {
+        self.types.attributes(class).any(|it| it.get("name").text() == QUALIFIED_NAME && it.get("isUnique").is_true())
+    }
+
+    /// The other active entity that has the qualified name which a write sets. An import overwrites that one and gives
+    /// it the imported GUID (`RegularImport.updateVertexGuid`).
+    fn namesake(&self, class: &str, write: &Write) -> Result<Option<String>, SourceError> {
+        let name = match write {
+            Write::Create(wanted) => wanted.get(QUALIFIED_NAME),
+            Write::Update { wanted, found } => {
+                wanted.get(QUALIFIED_NAME).filter(|it| *it != field(found, QUALIFIED_NAME))
+            }
+            Write::Delete(_) => None,
+        };
+        let Some(name) = name.filter(|_| self.has_unique_names(class)) else { return Ok(None) };
+        let other = self.server.by_name(class, &JsonText::new(&JsonText::of_cell(name)).text())?;
+        let is_namesake = |it: &Entity<'_>| it.class() == class && it.guid != field(write.document(), GUID);
+        Ok(other.as_deref().map(Entity::new).filter(is_namesake).map(|it| it.name()))
+    }
+
+    /// Whether the server has the GUID of a write, so that a namesake would become a second entity with it.
+    fn has_guid(&self, write: &Write) -> bool {
+        !matches!(write, Write::Create(_)) || self.in_other_class.contains(field(write.document(), GUID))
+    }
+
+    fn review_name(&mut self, class: &str, write: &Write) -> Result<(), SourceError> {
+        let Some(other) = self.namesake(class, write)? else { return Ok(()) };
+        let message = if self.has_guid(write) {
+            format!("can't be restored while {other} has its qualified name. Rename or delete that entity")
+        } else {
+            format!("replaces {other}, which has its qualified name: Atlas overwrites that entity and changes its GUID")
+        };
+        self.report(Finding::warning(format!("{class}:{}", field(write.document(), GUID)), message));
+        Ok(())
+    }
+
     /// Prepares the import of a missing entity.
     fn create_entity(&mut self, wanted: &Entity<'_>, import: &mut Option<String>) -> Result<Accepted, SourceError> {
         let earlier = self.with_other_status(&wanted.guid)?;
@@ -284,8 +320,7 @@ impl Store for AtlasStore {
     }
 
     fn get_by(&mut self, schema: &ClassSchema, _: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
-        let is_unique = |it: &Json| it.get("name").text() == QUALIFIED_NAME && it.get("isUnique").is_true();
-        let (mut found, is_unique) = (Vec::new(), self.types.attributes(&schema.name).any(is_unique));
+        let (mut found, is_unique) = (Vec::new(), self.has_unique_names(&schema.name));
         for value in values.iter().filter(|_| is_unique) {
             let text = self.server.by_name(&schema.name, &JsonText::new(&JsonText::of_cell(value)).text())?;
             if let Some(entity) = text.as_deref().map(Entity::new).filter(|it| it.class() == schema.name) {
@@ -343,6 +378,12 @@ impl Store for AtlasStore {
         }
         let (mut imports, mut rejections) = (Vec::new(), Vec::new());
         for (at, write) in writes.iter().enumerate() {
+            if self.has_guid(write)
+                && let Some(other) = self.namesake(&schema.name, write)?
+            {
+                rejections.push((at, format!("{other} has its qualified name. Rename or delete that entity")));
+                continue;
+            }
             let mut import = None;
             let result = match write {
                 Write::Create(wanted) => self.create_entity(&Entity::new(&to_entity(wanted)), &mut import)?,
@@ -400,6 +441,10 @@ impl Store for AtlasStore {
 
     fn review(&mut self, schema: &ClassSchema, writes: &[Write], kind: RestoreKind) -> Result<(), SourceError> {
         for write in writes {
+            // The planner of a partial restore reports a namesake as a conflict.
+            if kind == RestoreKind::Replace {
+                self.review_name(&schema.name, write)?;
+            }
             match write {
                 Write::Update { wanted, found } => self.review_update(schema, wanted, found)?,
                 Write::Create(wanted) if schema.name == DELETED => self.review_deleted(field(wanted, GUID))?,

@@ -160,6 +160,8 @@ class Graph:
         """
         self.validate(given)
         guid = given["guid"]
+        if self.is_importing and given.get("status") != "DELETED":
+            self.take_over_namesake(given)
         is_full = self.is_importing or guid not in self.entities
         defaults = {"status": "ACTIVE", "version": 0, "updateTime": 1, "createTime": 1, "labels": [], "attributes": {}}
         entity = self.entities.setdefault(guid, {**defaults, "typeName": given["typeName"]})
@@ -176,6 +178,24 @@ class Graph:
             self.classify(guid, given.get("classifications") or [])
         if entity["status"] == "DELETED" and given.get("status", "ACTIVE") == "ACTIVE":
             self.revive(given)
+
+    def named(self, type_name: str, name: str) -> str | None:
+        active = (it for it in self.entities.values() if it["typeName"] == type_name and it["status"] == "ACTIVE")
+        return next((it["guid"] for it in active if it["attributes"].get("qualifiedName") == name), None)
+
+    def take_over_namesake(self, given: Json) -> None:
+        """RegularImport.updateVertexGuid: the entity that has the unique name gets the imported GUID."""
+        if not self.attribute_defs(given["typeName"]).get("qualifiedName", {}).get("isUnique"):
+            return
+        new, old = given["guid"], self.named(given["typeName"], given.get("attributes", {}).get("qualifiedName", ""))
+        if old is None or old == new:
+            return
+        assert new not in self.entities, "Atlas would now have two entities with one GUID"
+        self.entities[new], self.links[new] = self.entities.pop(old), self.links.pop(old)
+        for edges in (edges for by_name in self.links.values() for edges in by_name.values() if old in edges):
+            edges[new] = edges.pop(old)
+            for edge in generations(edges[new]):
+                edge["ends"] = [new if end == old else end for end in edge.get("ends", [])]
 
     def revive(self, given: Json) -> None:
         """EntityGraphMapper.importActivateEntity: every edge to an entity that is listed anywhere becomes active."""

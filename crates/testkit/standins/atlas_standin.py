@@ -58,10 +58,6 @@ class Atlas(Graph, Service):
     def typedefs(self) -> Json:
         return {kind: [it for of, it in self.types.values() if of == kind] for kind in LISTS}
 
-    def named(self, type_name: str, name: str) -> str | None:
-        active = (it for it in self.entities.values() if it["typeName"] == type_name and it["status"] == "ACTIVE")
-        return next((it["guid"] for it in active if it["attributes"].get("qualifiedName") == name), None)
-
     def run_import(self, request: Request) -> Response:
         head = f"Content-Type: {request.headers['Content-Type']}\r\n\r\n".encode()
         message = email.parser.BytesParser().parsebytes(head + request.body)

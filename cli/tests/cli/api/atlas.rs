@@ -174,3 +174,18 @@ fn a_revert_keeps_a_later_edit_of_the_same_entity() {
         |label: &str| drop(call(server.http, "POST", "/api/atlas/v2/entity/guid/report/labels", &json!([label])));
     Room::new(&server.url(), &[]).assert_reverts(|| state(&server), damage, edit);
 }
+
+#[test]
+fn a_full_restore_names_a_namesake_and_never_gives_two_entities_one_guid() {
+    let server = catalog();
+    let room = Room::backed_up(&server.url(), &[]);
+    let intact = state(&server);
+    delete(&server, "report");
+    put(&server, "table", "newer", &[], &json!({"attributes": {"qualifiedName": "report@prod"}}));
+    let refused = room.restore("app", &["--replace"]);
+    assert_prints(&refused, &["can't be restored while table:newer", "is missing: table:newer has"]);
+    assert_ne!(refused.code, Some(0));
+    call(server.http, "PUT", "/api/atlas/admin/purge", &json!(["report"]));
+    assert_prints(&room.restore("app", &["--replace"]).done(), &["table:report: replaces table:newer"]);
+    assert_eq!(state(&server), intact);
+}
