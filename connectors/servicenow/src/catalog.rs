@@ -198,6 +198,12 @@ impl Catalog {
         Ok(false)
     }
 
+    /// Whether a CI is deleted with another one.
+    pub(crate) fn is_part_of_ci(&self, class: &str, row: &Document) -> bool {
+        let mut owners = self.fields(class).into_iter().filter(|(_, it)| it.on_delete == OnDelete::Delete);
+        owners.any(|(name, it)| row.contains_key(name) && it.reference.as_deref() != Some(ASSET))
+    }
+
     pub(crate) fn extends(&self, table: &str, ancestor: &str) -> bool {
         self.ancestry(table).any(|name| name == ancestor)
     }

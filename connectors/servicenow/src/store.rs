@@ -1,6 +1,7 @@
 //! Restores rows through the Table API, which accepts a `sys_id` for a new row.
 
 mod cascades;
+mod recreated;
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -277,6 +278,7 @@ impl Store for TableStore {
 
     fn review(&mut self, schema: &ClassSchema, writes: &[Write], _: RestoreKind) -> Result<(), SourceError> {
         let class = &schema.name;
+        self.review_recreated(class, writes)?;
         // An instance without configuration items counts as empty, but it has users.
         if self.catalog.ancestry(class).any(access::controls_access) {
             self.findings.extend(writes.iter().filter_map(|write| access::reopened(class, write)));

@@ -12,7 +12,7 @@ use strongroom_connector::source::{Finding, PreviousClass, SourceError};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use super::{Attached, CONTENT, CREATED_BY, DIGEST, FILE_NAME, Owners, WRITTEN_BY, WRITTEN_ON, digest, unsigned};
+use super::{ASSIGNED_ID, Attached, CONTENT, CREATED_BY, DIGEST, FILE_NAME, Owners, WRITTEN_BY, WRITTEN_ON, digest, unsigned};
 use crate::catalog::Catalog;
 use crate::instance::{CLASS_NAME, CREATED, Instance, Query, SYS_ID, UPDATED, VALUES_AT_ONCE, class_of};
 
@@ -129,10 +129,10 @@ impl<'a> Reader<'a> {
         let result = (previous.records)(&mut |record| {
             let row = from_record(schema, record)?;
             let state = [UPDATED, self.kind.owner_field(), FILE_NAME].map(|name| field(&row, name));
-            if pending.get(field(&row, SYS_ID)).is_none_or(|it| state != [&it.updated, &it.owner, &it.file_name]) {
+            if pending.get(field(&row, ASSIGNED_ID)).is_none_or(|it| state != [&it.updated, &it.owner, &it.file_name]) {
                 return Ok(());
             }
-            pending.remove(field(&row, SYS_ID));
+            pending.remove(field(&row, ASSIGNED_ID));
             let digest = field(&row, DIGEST).split('-').next().unwrap_or_default().to_owned();
             visit(self.keyed(row, &digest))
         });
@@ -151,6 +151,7 @@ impl<'a> Reader<'a> {
             for entry in entries {
                 let Some(mut row) = rows.remove(&entry.id) else { continue };
                 row.insert(self.kind.table_field().to_owned(), entry.table.clone());
+                row.insert(ASSIGNED_ID.to_owned(), entry.id.clone());
                 let digest = match self.kind {
                     Attached::Journal => Some(self.add_origin(&mut row)?),
                     Attached::Files => self.add_content(&mut row)?,

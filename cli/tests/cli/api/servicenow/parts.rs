@@ -137,3 +137,17 @@ fn the_plan_of_a_deletion_shows_its_cascades_and_an_undo_takes_them_back() {
     room.run(&["restore", "--undo", summary["restore"].as_str().unwrap(), "--to", "app", "--yes"]).done();
     assert_eq!(state(&server), before);
 }
+
+#[test]
+fn a_plan_names_a_rediscovered_ci_and_captured_tickets_are_linked_again() {
+    let server = instance(3);
+    let ci = id_of(&server, "ci-0");
+    insert(&server, "incident", &json!({ "cmdb_ci": ci }));
+    let (cmdb_only, with_tasks) = (room(&server, ""), room(&server, "&tables=task"));
+    delete(&server, "cmdb_ci", &ci);
+    let other = insert(&server, "cmdb_ci_linux_server", &json!({"name": "ci-0"}));
+    let plan = cmdb_only.restore("app", &[&WITH_PARTS[..], &["--plan"]].concat()).done();
+    assert_prints(&plan, &["may become a duplicate", &other, "tables=task"]);
+    with_tasks.restore("app", &WITH_PARTS).done();
+    assert_eq!(table(&server, "incident")[0]["cmdb_ci"], ci);
+}
