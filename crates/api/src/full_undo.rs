@@ -73,6 +73,7 @@ impl Deletions {
         let mut later = dependents.iter().map(|it| it.record.clone()).filter(|it| !created.contains(it)).collect();
         remove_saved(&mut later, copy)?;
         this.keep_causes(&dependents, &later);
+        this.keep_parts(&dependents, &later);
         Ok(this)
     }
 
@@ -103,13 +104,24 @@ impl Deletions {
         while let Some(Dependent { cause, record: (class, key), .. }) = pending.pop() {
             let Some(name) = self.records.remove(cause) else { continue };
             let message = format!(
-                "was created by the restore, but stays because {class}:{} depends on it. Delete that record or its \
+                "was created by the restore, but stays with its parts because {class}:{} depends on it. Delete that record or its \
                  reference, then run the undo again",
                 key.join(",")
             );
             self.kept.push(Finding::incomplete(format!("{}:{name}", cause.0), message));
             pending
                 .extend(dependents.iter().filter(|it| it.record == *cause && !matches!(it.effect, Effect::Clears(_))));
+        }
+    }
+
+    /// Keeps the parts of the records that `later` ones depend on, unless they go with another record.
+    fn keep_parts(&mut self, dependents: &[Dependent], later: &BTreeSet<Record>) {
+        let links = || dependents.iter().filter(|it| it.effect == Effect::Deletes);
+        let mut owners: BTreeSet<&Record> = dependents.iter().filter(|it| later.contains(&it.record)).map(|it| &it.cause).collect();
+        while !owners.is_empty() {
+            let taken: BTreeSet<&Record> = links().filter(|it| self.records.contains_key(&it.cause)).map(|it| &it.record).collect();
+            let parts = links().filter(|it| owners.contains(&it.cause)).map(|it| &it.record);
+            owners = parts.filter(|part| !taken.contains(part) && self.records.remove(*part).is_some()).collect();
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_connector::assigned_ids::NEW_IDS;
+use strongroom_connector::assigned_ids::new_ids_note;
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::journal::{JournalEntry, Journals};
 use strongroom_connector::live::{LiveSession, LiveTarget, StoredRecords};
@@ -75,10 +75,9 @@ impl<S: FullRestore> Target for InPlace<S> {
         classes.retain(|class| store.inner.needs_review(&class.name) || store.create_only.contains_key(&class.name));
         let found = review(&mut store, &classes, &|schema, visit| read_wanted(records, schema, visit), kind)?;
         let mut findings = [store.inner.finish()?, not_overwritten(&found.kept)].concat();
-        for (class, ids) in store.ids.map() {
-            findings.extend(ids.matched(class));
-            findings.extend((!ids.missing.is_empty()).then(|| Caveat::Adapted.note(class, NEW_IDS)));
-        }
+        findings.extend(store.ids.map().iter().flat_map(|(class, ids)| ids.matched(class)));
+        let renumbered = store.ids.map().iter().filter(|(_, ids)| !ids.missing.is_empty());
+        findings.extend(new_ids_note(&renumbered.map(|(class, _)| class.as_str()).collect::<Vec<_>>()));
         Ok(findings)
     }
 

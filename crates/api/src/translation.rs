@@ -61,12 +61,14 @@ impl Translation {
 
     pub(crate) fn resolve(&self, class: &str, id: i64) -> Resolved {
         let all = || self.sequence(class).map(|(_, ids)| ids);
-        if !all().any(|ids| ids.missing.contains(&id)) {
-            Resolved::Id(all().find_map(|ids| ids.pairs.get(&id).copied()).unwrap_or(id.saturating_abs()))
-        } else if all().any(|ids| ids.taken.contains(&id)) || self.paired_with(class, id).is_some_and(|old| old != id) {
-            Resolved::Taken
-        } else {
-            Resolved::Missing
+        let is_missing = all().any(|ids| ids.missing.contains(&id));
+        // A reference may lead nowhere in the snapshot, and its id may have been assigned to another record.
+        let is_reassigned = self.paired_with(class, id).is_some_and(|old| old != id);
+        match all().find_map(|ids| ids.pairs.get(&id)) {
+            Some(new) if !is_missing => Resolved::Id(*new),
+            _ if is_reassigned || is_missing && all().any(|ids| ids.taken.contains(&id)) => Resolved::Taken,
+            _ if is_missing => Resolved::Missing,
+            _ => Resolved::Id(id.saturating_abs()),
         }
     }
 

@@ -17,9 +17,6 @@ const PAIRS_PER_FINDING: usize = 20;
 /// Ends the `source_type` of a column that is, or may contain, such an id.
 pub const ASSIGNED_IDS: &str = " with assigned ids";
 
-/// What a plan says about a class in which it creates records.
-pub const NEW_IDS: &str = "re-created records get new ids, so links from other systems to the old ones stay broken";
-
 /// Whether the numbers in a column may change when records are re-created.
 pub fn has_assigned_ids(column: &Column) -> bool {
     column.source_type.ends_with(ASSIGNED_IDS)
@@ -54,6 +51,12 @@ impl ClassIds {
     pub fn matched(&self, class: &str) -> Vec<Finding> {
         list_pairs(class, "found in the target under other ids", self.existing())
     }
+}
+
+/// What a plan says about the classes in which it creates records, if there are any.
+pub fn new_ids_note(classes: &[&str]) -> Option<Finding> {
+    let message = "re-created records get new ids, so links from other systems to the old ones stay broken";
+    (!classes.is_empty()).then(|| Caveat::Adapted.note(classes.join(", "), message))
 }
 
 /// Lists pairs of ids as `OLD -> NEW`.

@@ -83,7 +83,9 @@ fn a_servicenow_instance_is_saved_before_it_is_overwritten() {
     let later = json!({"parent": listed["result"][0]["sys_id"], "child": listed["result"][1]["sys_id"]});
     let later = call(server.http, "POST", "/api/now/table/cmdb_rel_ci", &later)["result"]["sys_id"].take();
     let (later, cis) = (later.as_str().unwrap(), count("cmdb_ci"));
+    let relationships = count("cmdb_rel_ci");
     assert_prints(&undo(&room, &summary, "--json").ended_with(3), &[&format!("cmdb_rel_ci:{later} depends on it")]);
+    assert_eq!(count("cmdb_rel_ci"), relationships);
     call(server.http, "DELETE", &format!("/api/now/table/cmdb_rel_ci/{later}"), &Value::Null);
     undo(&room, &summary, "--json").done();
     assert_eq!(count("cmdb_ci"), cis - 1);

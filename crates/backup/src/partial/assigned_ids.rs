@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use strongroom_connector::assigned_ids::{IdMap, NEW_IDS};
-use strongroom_connector::caveat::Caveat;
+use strongroom_connector::assigned_ids::{IdMap, has_assigned_ids, list_pairs, new_ids_note};
 use strongroom_connector::live::{Relink, StoredRecords};
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::{FeedRecord, FeedVisitor};
 use strongroom_core::record::{ClassSchema, KeyPlan};
 
+use super::conflict::Conflict;
 use super::error::PartialError;
 use super::plan::{Action, Base, Origin, Plan, Triple};
 use super::request::{Gathered, Known};
@@ -84,13 +84,34 @@ pub(super) fn add_relinks(
 
 /// What a plan says about the ids of its classes.
 pub(super) fn findings(map: &IdMap, plan: &Plan) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let (mut findings, mut renumbered) = (Vec::new(), Vec::new());
     for (number, name) in plan.classes.iter().map(|class| &class.live.schema.name).enumerate() {
         let Some(ids) = map.get(name) else { continue };
         findings.extend(ids.matched(name));
+        let overwritten = plan.records.iter().filter(|it| it.triple.class == number && it.action == Action::Overwrite);
+        let edited = overwritten.filter(|it| !it.conflicts.is_empty()).filter_map(|it| it.triple.key_text.parse().ok());
+        let what = "overwritten after a match by name, though they may be someone else's newer records";
+        findings.extend(list_pairs(name, what, edited.filter_map(|old: i64| Some((old, *ids.pairs.get(&old)?)))));
         if plan.records.iter().any(|it| it.triple.class == number && it.action == Action::Create) {
-            findings.push(Caveat::Adapted.note(name, NEW_IDS));
+            renumbered.push(name.as_str());
         }
     }
+    findings.extend(new_ids_note(&renumbered));
     findings
+}
+
+/// The records that an undo would point back to a deleted original, although it keeps the re-created record.
+pub(super) fn orphans(plan: &Plan) -> Vec<(usize, Conflict)> {
+    let kept = plan.records.iter().filter(|it| it.action == Action::Skipped && it.triple.wanted.is_none());
+    let kept: HashMap<Vec<u8>, &Triple> = kept.map(|it| (format!("-{}", it.triple.key_text).into_bytes(), &it.triple)).collect();
+    let owner = |triple: &Triple| {
+        let (class, wanted) = (plan.class_of(triple)?, triple.wanted.as_ref()?);
+        let written = wanted.differing(triple.live.as_ref()?, &class.common).into_iter();
+        written.filter(|id| class.live.schema.column(*id).is_some_and(has_assigned_ids)).find_map(|id| {
+            let value = wanted.value(id)?;
+            value.bytes.split(|byte| !byte.is_ascii_digit() && *byte != b'-').find_map(|number| kept.get(number))
+        })
+    };
+    let overwritten = plan.records.iter().enumerate().filter(|(_, it)| it.action == Action::Overwrite && !kept.is_empty());
+    overwritten.filter_map(|(at, it)| Some((at, Conflict::Orphan { of: Some(plan.name_of(owner(&it.triple)?)) }))).collect()
 }

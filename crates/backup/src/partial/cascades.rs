@@ -28,6 +28,8 @@ pub(super) struct Cascades {
     pub(super) children: Vec<ChildFact>,
     /// The positions of the records that were added to the plan, each with those of the deletions that affect it.
     causes: BTreeMap<usize, Vec<usize>>,
+    /// The same for the records that an undo deletes anyway. A record that it keeps, keeps these parts.
+    parts: BTreeMap<usize, Vec<usize>>,
     /// The positions of all deletions, in the order in which they were found.
     deleted: Vec<usize>,
     /// The positions of the deletions that the target can make only as a side effect, as long as none is known.
@@ -107,7 +109,7 @@ impl Cascades {
         let (schema, class) = (&live.schema, gathered.class_number(live));
         let keys: Vec<_> = effects.iter().map(|it| it.record.values.clone()).collect();
         let found = session.find(live, key_columns(schema), &keys, Hold::Change)?;
-        let mut affected = Vec::new();
+        let (mut affected, ids) = (Vec::new(), session.session.id_map().remove(name).unwrap_or_default());
         for (side, row) in effects.iter().zip(found).filter_map(|(side, mut rows)| Some((side, rows.pop()?))) {
             let Some(&cause) = self.deleted.get(side.of) else { continue };
             affected.push((row.key(&plan)?, cause, &side.effect, row));
@@ -129,10 +131,16 @@ impl Cascades {
                     self.apply(gathered, at, schema, effect);
                 }
             }
+            let is_deleted = |at: &usize| gathered.triples.get(*at).is_some_and(|it| it.wanted.is_none());
+            if let Some(at) = known.filter(|at| *effect == Effect::Deletes && !request.policy().remake && is_deleted(at)) {
+                self.parts.entry(at).or_default().push(cause);
+            }
             let columns = match effect {
                 Effect::Clears(column) | Effect::Restricts(column) => vec![column.clone()],
                 Effect::Deletes => Vec::from_iter(known.and_then(|at| released_column(gathered, at, cause))),
             };
+            let target_id = key_text.parse().ok().and_then(|id: i64| ids.pairs.get(&id));
+            let key_text = target_id.map(|id| format!("{key_text} (id {id} in the target)")).unwrap_or(key_text);
             let (class, checked) = (name.clone(), Checked::AtEnd);
             self.children.push(ChildFact { record: cause, class, columns, checked, key, key_text });
         }
@@ -160,7 +168,7 @@ impl Cascades {
         }
     }
 
-    /// The added records that a plan still writes although a deletion that affects them is skipped.
+    /// The added records and the parts that a plan still writes although a deletion that affects them is skipped.
     pub(super) fn orphans(&self, plan: &Plan) -> Vec<(usize, Conflict)> {
         let orphan = |(at, causes): (&usize, &Vec<usize>)| {
             plan.records.get(*at).filter(|record| record.action.is_change())?;
@@ -168,7 +176,13 @@ impl Cascades {
                 causes.iter().filter_map(|at| plan.records.get(*at)).find(|it| it.action == Action::Skipped)?;
             Some((*at, Conflict::Orphan { of: Some(plan.name_of(&skipped.triple)) }))
         };
-        self.causes.iter().filter_map(orphan).collect()
+        // A part goes with any of its owners, and an owner that stays only for another part's sake keeps no more.
+        let stays = |(_, owners): &(&usize, &Vec<usize>)| {
+            let owners = || owners.iter().filter_map(|at| plan.records.get(*at));
+            owners().all(|owner| owner.action == Action::Skipped)
+                && owners().flat_map(|owner| &owner.conflicts).any(|it| !matches!(it, Conflict::Referred { .. }))
+        };
+        self.causes.iter().chain(self.parts.iter().filter(stays)).filter_map(orphan).collect()
     }
 }
 

@@ -96,6 +96,7 @@ pub(super) fn plan_in(
     while !plan.is_stopped && plan.count(Action::Skipped) > 0 {
         let mut orphans = dependencies.orphans(&plan);
         orphans.extend(cascades.orphans(&plan));
+        orphans.extend(assigned_ids::orphans(&plan));
         if orphans.is_empty() {
             break;
         }

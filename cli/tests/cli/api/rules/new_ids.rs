@@ -1,6 +1,7 @@
 //! Restores into a server that assigns ids, on the Alation stand-in.
 
 use serde_json::json;
+use strongroom_testkit::standin::StandIn;
 
 use super::{summary_of, undo};
 use crate::api::alation::{api, catalog, contents, url};
@@ -106,4 +107,26 @@ fn a_record_is_moved_out_before_its_new_parent_is_deleted() {
     control(&server, &json!({"reject": null}));
     assert!(!room.run(&revert).done().out.contains("new ids"));
     assert_eq!(contents(&server), intact);
+}
+
+#[test]
+fn an_edited_record_keeps_its_parts_in_an_undo_and_is_named_before_it_is_overwritten() {
+    let server = catalog(20);
+    let room = Room::backed_up(&url(&server), &[]);
+    control(&server, &json!({"remove": ["document", 4]}));
+    let summary = summary_of(room.restore("app", &["--record", "term:4", "--with-owned", "--json"]));
+    api(&server, "PUT", "v2/term/", &json!([{"id": 5, "description": "later"}]));
+    let edited = contents(&server);
+    assert_prints(&undo(&room, &summary, "--json"), &["term:4, which is skipped"]);
+    assert_eq!(contents(&server), edited);
+    assert_prints(&room.restore("app", &["--record", "term:4", "--plan"]), &["newer records: 4 -> 5"]);
+}
+
+#[test]
+fn a_broken_reference_does_not_lead_to_the_record_that_gets_its_id_on_another_server() {
+    let (source, target) = (catalog(20), StandIn::start("alation"));
+    control(&source, &json!({"remove": ["document", 2]}));
+    api(&source, "POST", "v2/document/", &json!([{"title": "Unrelated", "document_hub_id": 2}]));
+    assert_prints(&Room::backed_up(&url(&source), &[]).restore(&url(&target), &[]), &["custom_field_value"]);
+    assert_eq!(contents(&target).to_string().matches("Unrelated").count(), 1);
 }
