@@ -166,7 +166,8 @@ fn watching(
             }
             Ok(())
         });
-        let outcome = read(&|| if watcher.is_finished() { Err(SourceError::Stopped) } else { require_running(progress) });
+        let outcome =
+            read(&|| if watcher.is_finished() { Err(SourceError::Stopped) } else { require_running(progress) });
         drop(reading);
         watcher.join().unwrap_or(Err(SourceError::Stopped)).and(outcome)
     })

@@ -120,7 +120,7 @@ fn the_source_is_only_read_and_its_texts_stay_out_of_the_report() {
         }
     }
     let ran = test(&room.0, &["--details"]).ended_with(26);
-    assert_prints(&ran, &["HTTP 400", "0 passed", "SR0124"]);
+    assert_prints(&ran, &["HTTP 400", "0 passed", "SR0124", "the cause that --details shows"]);
     assert!(ran.err.contains("planted") && !ran.out.contains("planted"), "{ran:#?}");
     assert!(written[0] > 0 && writes() == written);
 }

@@ -226,7 +226,12 @@ impl TestReport {
         match (self.count(CheckStatus::Failed), self.count(CheckStatus::NotRun)) {
             (0, 0) => None,
             (0, count) => Some(Failure::new(Code::SourceTestIncomplete, format!("{} could not run", checks(count)))),
-            (count, _) => Some(Failure::new(Code::SourceTestFailed, format!("{} failed", checks(count)))),
+            (count, _) => {
+                let failure = Failure::new(Code::SourceTestFailed, format!("{} failed", checks(count)));
+                let has_error = self.source.checks.iter().any(|it| it.code.is_some());
+                let next = "A request failed. Correct the cause that --details shows, then run the command again.";
+                Some(if has_error { failure.advise(next) } else { failure })
+            }
         }
     }
 }
