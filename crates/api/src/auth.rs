@@ -120,11 +120,13 @@ impl Login {
     }
 }
 
-/// The first line of a file that holds a secret.
+/// The secret in a file: its first line that is not blank.
 pub fn read_secret(path: &Path) -> Result<Zeroizing<String>, SourceError> {
     let content = Secret::new(std::fs::read_to_string(path).map_err(|error| {
         SourceError::engine(Code::SourceLogin, path.display().to_string(), format!("it can't be read: {error}"))
-            .advise("Correct the path in the URL, or let the agent's user read the file.")
+            .advise("Check the path in the URL, that the agent's user may read the file, and that it is UTF-8.")
     })?);
-    Ok(content.lines().next().unwrap_or_default().trim().to_owned().into())
+    let secret = content.trim_start_matches('\u{feff}').lines().map(str::trim).find(|line| !line.is_empty());
+    let empty = || SourceError::engine(Code::SourceLogin, path.display().to_string(), "it is empty");
+    secret.map(|secret| secret.to_owned().into()).ok_or_else(|| empty().advise("Write the secret to it."))
 }

@@ -110,6 +110,12 @@ fn a_bad_change_is_noticed_and_every_way_back_leads_to_the_upload_wizard() {
     ] {
         assert_prints(&run(&room, command).ended_with(2), &["no write API", "--format axon", "bulk upload wizard"]);
     }
+    let edits = json!([["GLOSSARY", 1, 1, {"description": "Better"}], ["GLOSSARY", 2, 2, {"name": "Renamed"}]]);
+    control(&server, &json!({ "edit": edits }));
+    room.backup().done();
+    let export = "export app@latest~2 --format axon --class GLOSSARY --field description --against app@latest";
+    assert_prints(&run(&room, export).done(), &["1 other edit, such as name of GLOSSARY:2"]);
+    assert_prints(&run(&room, &format!("{export}~1")).done(), &["description of GLOSSARY:1, name of GLOSSARY:2"]);
     assert_eq!(counter(&server, "unknown_requests"), 0);
 }
 

@@ -29,6 +29,9 @@ use crate::record_selector::{NOT_FOUND, is_key, resolve};
 
 const FORMAT: &str = "axon";
 
+/// The most edits that a warning names.
+const EDITS_SHOWN_MAX: usize = 20;
+
 type Class<'v> = ClassView<'v, DepotStore>;
 
 /// The records to export.
@@ -224,7 +227,45 @@ fn differing(
         let count = text::plural(others.len() as u64, "record", "records");
         client.warn(format!("{selector} {verb} {count} of {}, which only --template {template} exports", class.name()));
     }
+    if request.template == Template::Update {
+        let newest = manifests.of_source(selected.head().source).last().unwrap_or(manifest);
+        let newest = selected.reader.decryptor().snapshot(manifests, newest)?;
+        let all = compared_columns(schema, &rule, &UploadRequest::default())?;
+        let unselected: Vec<&str> = all.iter().copied().filter(|it| !columns.contains(it)).collect();
+        let mut lost = edits([&before, &after], class.name(), &chosen, &unselected)?;
+        lost.extend(edits([&after, &newest.view()?], class.name(), &chosen, &all)?);
+        if !lost.is_empty() {
+            let examples: Vec<&str> = lost.iter().take(EDITS_SHOWN_MAX).map(String::as_str).collect();
+            client.warn(format!(
+                "an upload of all changed records also overwrites {}, such as {}. To keep an edit, copy it into the \
+                 file, or leave its column unmapped",
+                text::plural(lost.len() as u64, "other edit", "other edits"),
+                examples.join(", ")
+            ));
+        }
+    }
     Ok(chosen)
+}
+
+/// Names the values of some records and columns that differ between two snapshots.
+fn edits(
+    [before, after]: [&SnapshotView<'_, DepotStore>; 2],
+    class: &str,
+    keys: &BTreeSet<String>,
+    columns: &[&str],
+) -> Result<BTreeSet<String>, Failure> {
+    let mut found = BTreeSet::new();
+    let (Ok(earlier), Ok(later)) = (before.class(class), after.class(class)) else { return Ok(found) };
+    let (earlier, later) = (earlier.schema(), later.schema());
+    let mut visit = |_: &str, _, old: Option<&[u8]>, new: Option<&[u8]>| {
+        if let Some(((old, new), key)) = old.zip(new).zip(old.and_then(|old| keys.get(&key(earlier, old)))) {
+            let changed = columns.iter().filter(|it| cell(earlier, old, it) != cell(later, new, it));
+            found.extend(changed.map(|column| format!("{column} of {class}:{key}")));
+        }
+    };
+    compare(before, after, Some(class), &Progress::default(), Some(&mut visit))
+        .attempt(|| "can't compare the snapshots")?;
+    Ok(found)
 }
 
 fn compared_columns<'s>(
