@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use strongroom_api::Side;
 use strongroom_api::document::{Document, Key, field};
 use strongroom_api::store::{
     Cascade, DocumentVisitor, Effect, FullRestore, IdMapper, Identity, Rejections, RestoreKind, Service, Store, Write,
 };
+use strongroom_api::{Json, Side};
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 use strongroom_core::error::Code;
@@ -77,6 +77,25 @@ const fn loss(kind: Kind) -> Option<&'static str> {
 }
 
 impl CatalogStore {
+    /// The rest of a set of objects, if some but not all of them are deleted.
+    fn without_deleted_objects(&self, value: &Document) -> Result<Option<Document>, SourceError> {
+        let (all, mut rest) = (records::member(value, "value").into_items(), Vec::new());
+        for member in &all {
+            let (kinds, id) = (Kind::of_otype(member.get("otype").text()), member.get("oid").text());
+            let mut exists = kinds.is_empty();
+            for kind in kinds {
+                exists |= self.catalog.access(*kind)? != Access::Readable
+                    || !self.catalog.get(*kind, &[vec![id.to_owned()]])?.is_empty();
+            }
+            rest.extend(exists.then(|| member.clone()));
+        }
+        Ok((1..all.len()).contains(&rest.len()).then(|| {
+            let mut reduced = value.clone();
+            reduced.insert("value".to_owned(), Json::Array(rest).into_cell());
+            reduced
+        }))
+    }
+
     fn report(&mut self, finding: Finding) {
         if !self.findings.contains(&finding) {
             self.findings.push(finding);
@@ -184,7 +203,17 @@ impl Store for CatalogStore {
     }
 
     fn write(&mut self, schema: &ClassSchema, writes: &[Write]) -> Result<Rejections, SourceError> {
-        self.writer.write(&self.catalog, kind_of(schema)?, writes)
+        let kind = kind_of(schema)?;
+        let (mut rejections, mut reduced) = (self.writer.write(&self.catalog, kind, writes)?, Vec::new());
+        for (at, reason) in rejections.iter_mut().filter(|_| kind == Kind::Value) {
+            if let Some(Write::Create(wanted) | Write::Update { wanted, .. }) = writes.get(*at)
+                && let Some(value) = self.without_deleted_objects(wanted)?
+            {
+                reason.insert_str(0, "it names a deleted object, so it was sent again with only the others: ");
+                reduced.push(Write::Create(value));
+            }
+        }
+        self.writer.write(&self.catalog, Kind::Value, &reduced).map(|_| rejections)
     }
 
     fn differing(

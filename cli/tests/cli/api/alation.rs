@@ -115,11 +115,21 @@ fn a_table_is_restored_with_its_columns_and_field_values() {
         api(&server, "PUT", "v2/custom_field_value/async/", &json!([value]));
         api(&server, "POST", "tag/PII%20%2F%20EU/subject/", &json!({"otype": "attribute", "oid": 2}));
     };
-    Room::backed_up(&url(&server), &[]).assert_repairs(
-        || contents(&server),
-        damage,
-        &["--record", "1.sales.t0", "--delete-extra"],
-    );
+    let room = Room::backed_up(&url(&server), &[]);
+    // A later tag on a column of another table stays.
+    api(&server, "POST", "tag/new/subject/", &json!({"otype": "attribute", "oid": 12}));
+    room.assert_repairs(|| contents(&server), damage, &["--record", "1.sales.t0", "--delete-extra"]);
+}
+
+#[test]
+fn a_value_that_names_a_deleted_object_gets_its_other_objects_back() {
+    let server = catalog(20);
+    control(&server, &json!({"remove": ["document", 2]}));
+    let room = Room::backed_up(&url(&server), &[]);
+    let cleared = json!([{"otype": "table", "oid": 1, "field_id": 10001, "value": []}]);
+    api(&server, "PUT", "v2/custom_field_value/async/", &cleared);
+    assert_prints(&room.restore("app", &["--replace"]).ended_with(3), &["names a deleted object"]);
+    assert!(contents(&server).to_string().contains("custom_field Related"));
 }
 
 #[test]

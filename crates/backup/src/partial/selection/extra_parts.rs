@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use strongroom_connector::live::Hold;
 use strongroom_connector::row::{Row, Value};
+use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::SourceError;
 use strongroom_core::record::ColumnId;
 
@@ -59,7 +60,10 @@ impl Selection<'_, '_> {
                     let parts = self.live_entity_parts(link, &level, deletes)?;
                     level.extend(self.classify(parts, &mut search)?);
                 }
-                level.clone_from(&search.added);
+                // A target can't be searched by a column that its server sets, so ownership must find those parts.
+                if !entities.links.iter().any(|link| link.rule == *rule && is_server_owned(&link.column)) {
+                    level.clone_from(&search.added);
+                }
             }
             while deletes && !level.is_empty() {
                 let parts = self.live_owned(&level)?;
