@@ -117,9 +117,11 @@ impl Deletions {
     /// Keeps the parts of the records that `later` ones depend on, unless they go with another record.
     fn keep_parts(&mut self, dependents: &[Dependent], later: &BTreeSet<Record>) {
         let links = || dependents.iter().filter(|it| it.effect == Effect::Deletes);
-        let mut owners: BTreeSet<&Record> = dependents.iter().filter(|it| later.contains(&it.record)).map(|it| &it.cause).collect();
+        let mut owners: BTreeSet<&Record> =
+            dependents.iter().filter(|it| later.contains(&it.record)).map(|it| &it.cause).collect();
         while !owners.is_empty() {
-            let taken: BTreeSet<&Record> = links().filter(|it| self.records.contains_key(&it.cause)).map(|it| &it.record).collect();
+            let taken: BTreeSet<&Record> =
+                links().filter(|it| self.records.contains_key(&it.cause)).map(|it| &it.record).collect();
             let parts = links().filter(|it| owners.contains(&it.cause)).map(|it| &it.record);
             owners = parts.filter(|part| !taken.contains(part) && self.records.remove(*part).is_some()).collect();
         }

@@ -103,7 +103,8 @@ pub(super) fn findings(map: &IdMap, plan: &Plan) -> Vec<Finding> {
 /// The records that an undo would point back to a deleted original, although it keeps the re-created record.
 pub(super) fn orphans(plan: &Plan) -> Vec<(usize, Conflict)> {
     let kept = plan.records.iter().filter(|it| it.action == Action::Skipped && it.triple.wanted.is_none());
-    let kept: HashMap<Vec<u8>, &Triple> = kept.map(|it| (format!("-{}", it.triple.key_text).into_bytes(), &it.triple)).collect();
+    let kept: HashMap<Vec<u8>, &Triple> =
+        kept.map(|it| (format!("-{}", it.triple.key_text).into_bytes(), &it.triple)).collect();
     let owner = |triple: &Triple| {
         let (class, wanted) = (plan.class_of(triple)?, triple.wanted.as_ref()?);
         let written = wanted.differing(triple.live.as_ref()?, &class.common).into_iter();
@@ -112,6 +113,9 @@ pub(super) fn orphans(plan: &Plan) -> Vec<(usize, Conflict)> {
             value.bytes.split(|byte| !byte.is_ascii_digit() && *byte != b'-').find_map(|number| kept.get(number))
         })
     };
-    let overwritten = plan.records.iter().enumerate().filter(|(_, it)| it.action == Action::Overwrite && !kept.is_empty());
-    overwritten.filter_map(|(at, it)| Some((at, Conflict::Orphan { of: Some(plan.name_of(owner(&it.triple)?)) }))).collect()
+    let overwritten =
+        plan.records.iter().enumerate().filter(|(_, it)| it.action == Action::Overwrite && !kept.is_empty());
+    overwritten
+        .filter_map(|(at, it)| Some((at, Conflict::Orphan { of: Some(plan.name_of(owner(&it.triple)?)) })))
+        .collect()
 }
