@@ -100,7 +100,8 @@ impl Attached {
         let written = self.key_fields().into_iter().chain([self.table_field()]).chain(own.iter().copied());
         let written =
             written.map(|name| (name.to_owned(), if name == CONTENT { "base64" } else { "string" }.to_owned()));
-        let set = [ASSIGNED_ID, CREATED, CREATED_BY, UPDATED].map(|name| (name.to_owned(), format!("string{SERVER_OWNED}")));
+        let set =
+            [ASSIGNED_ID, CREATED, CREATED_BY, UPDATED].map(|name| (name.to_owned(), format!("string{SERVER_OWNED}")));
         let mut schema = document::schema(self.table(), &self.key_fields(), written.chain(set), earlier);
         let owner = schema.column_named(self.owner_field()).map(|column| Reference {
             name: column.name.clone(),

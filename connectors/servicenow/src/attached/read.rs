@@ -12,7 +12,9 @@ use strongroom_connector::source::{Finding, PreviousClass, SourceError};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use super::{ASSIGNED_ID, Attached, CONTENT, CREATED_BY, DIGEST, FILE_NAME, Owners, WRITTEN_BY, WRITTEN_ON, digest, unsigned};
+use super::{
+    ASSIGNED_ID, Attached, CONTENT, CREATED_BY, DIGEST, FILE_NAME, Owners, WRITTEN_BY, WRITTEN_ON, digest, unsigned,
+};
 use crate::catalog::Catalog;
 use crate::instance::{CLASS_NAME, CREATED, Instance, Query, SYS_ID, UPDATED, VALUES_AT_ONCE, class_of};
 
