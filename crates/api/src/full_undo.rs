@@ -116,7 +116,7 @@ impl Deletions {
 
     /// Keeps the parts of the records that `later` ones depend on, unless they go with another record.
     fn keep_parts(&mut self, dependents: &[Dependent], later: &BTreeSet<Record>) {
-        let links = || dependents.iter().filter(|it| it.effect == Effect::Deletes);
+        let links = || dependents.iter().filter(|it| !matches!(it.effect, Effect::Clears(_)));
         let mut owners: BTreeSet<&Record> =
             dependents.iter().filter(|it| later.contains(&it.record)).map(|it| &it.cause).collect();
         while !owners.is_empty() {
@@ -165,21 +165,13 @@ impl Deletions {
     }
 }
 
-/// The old and new ids of the re-created records that the target has under neither. A reference to the one need not be
-/// changed back to the other, which a server may refuse.
-pub(crate) fn deleted_again(
-    store: &mut dyn Store,
-    copy: StoredRecords<'_>,
-    journal: &[JournalEntry],
-) -> Result<IdMap, SourceError> {
+/// The old and new ids of the re-created records, which the undo deletes again. A reference to the new id is not changed
+/// back to that of the deleted original, which a server may refuse.
+pub(crate) fn deleted_again(copy: StoredRecords<'_>, journal: &[JournalEntry]) -> Result<IdMap, SourceError> {
     let mut pairs = BTreeMap::new();
     for JournalEntry { class, creation } in journal {
         let Creation::Assigned(assigned) = creation else { continue };
-        let Some(schema) = copy.classes.iter().find(|it| it.name == *class) else { continue };
-        let keys: Vec<Key> = assigned.iter().map(|(_, new)| vec![new.to_string()]).collect();
-        let found = if keys.is_empty() { Vec::new() } else { store.get(schema, &keys)? };
-        let existing: BTreeSet<i64> = found.iter().filter_map(|it| own_id(schema, it)).collect();
-        let deleted = assigned.iter().filter(|(_, new)| !existing.contains(new));
+        let deleted = assigned.iter().filter(|(old, new)| old != new);
         pairs.extend(deleted.map(|(old, new)| ((class.clone(), vec![old.to_string()]), (*old, *new))));
     }
     let (mut unused, mut map) = (pairs.keys().cloned().collect(), IdMap::new());

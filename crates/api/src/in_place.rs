@@ -110,7 +110,7 @@ impl<S: FullRestore> InPlace<S> {
             }
         }
         let saved = StoredRecords { classes: &classes, read: records };
-        let earlier = deleted_again(store.inner.as_mut(), saved, undone)?;
+        let earlier = deleted_again(saved, undone)?;
         store.ids = match_ids(store.inner.as_mut(), saved, &earlier)?;
         Ok((store, classes))
     }

@@ -133,7 +133,7 @@ impl Cascades {
             }
             let is_deleted = |at: &usize| gathered.triples.get(*at).is_some_and(|it| it.wanted.is_none());
             if let Some(at) =
-                known.filter(|at| *effect == Effect::Deletes && !request.policy().remake && is_deleted(at))
+                known.filter(|at| !matches!(effect, Effect::Clears(_)) && !request.policy().remake && is_deleted(at))
             {
                 self.parts.entry(at).or_default().push(cause);
             }

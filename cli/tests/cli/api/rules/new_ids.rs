@@ -117,7 +117,7 @@ fn an_edited_record_keeps_its_parts_in_an_undo_and_is_named_before_it_is_overwri
     let summary = summary_of(room.restore("app", &["--record", "term:4", "--with-owned", "--json"]));
     api(&server, "PUT", "v2/term/", &json!([{"id": 5, "description": "later"}]));
     let edited = contents(&server);
-    assert_prints(&undo(&room, &summary, "--json"), &["term:4, which is skipped"]);
+    assert_prints(&undo(&room, &summary, "--json"), &["3 records were skipped"]);
     assert_eq!(contents(&server), edited);
     assert_prints(&room.restore("app", &["--record", "term:4", "--plan"]), &["newer records: 4 -> 5"]);
 }
