@@ -13,7 +13,7 @@ use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use crate::document::{Document, from_record};
+use crate::document::{Document, from_record, key_of};
 use crate::store::{Identity, Store};
 use crate::translation::{Resolved, Translation, only, own_id, with_ids, with_references};
 
@@ -75,7 +75,49 @@ pub(crate) fn match_ids(
             |is_exact| classes.iter_mut().any(|class| class.pair(store, &mut translation, &pending, is_exact));
         while round(true) || round(false) {}
     }
+    if is_same_server == Some(false) {
+        return Ok(Translation::new(with_broken_references(store, stored, translation.map().clone())?));
+    }
     Ok(translation)
+}
+
+/// Marks an id as taken if the snapshot refers to it without having its record, and another server uses it.
+fn with_broken_references(
+    store: &mut dyn Store,
+    stored: StoredRecords<'_>,
+    mut map: IdMap,
+) -> Result<IdMap, SourceError> {
+    let (mut referenced, mut present) = (HashSet::new(), HashSet::new());
+    for schema in stored.classes {
+        let owners = map.get(&schema.name).map(|ids| [Some(schema.name.clone()), ids.shared_with.clone()]);
+        (stored.read)(schema, &mut |record| {
+            let document = from_record(schema, record)?;
+            if let Some(id) = own_id(schema, &document) {
+                present.extend(owners.iter().flatten().flatten().map(|class| (class.clone(), id)));
+            }
+            with_references(&*store, &schema.name, document, &mut |class, id| {
+                referenced.insert((class.to_owned(), id));
+                id
+            });
+            Ok(())
+        })?;
+    }
+    for schema in stored.classes {
+        let Some(ids) = map.get_mut(&schema.name) else { continue };
+        let broken = referenced.difference(&present).filter(|(class, _)| *class == schema.name);
+        let keys: Vec<_> = broken.map(|(_, id)| vec![id.to_string()]).collect();
+        for keys in keys.chunks(store.batch_size(&schema.name)) {
+            let found = match store.get(schema, keys) {
+                Err(error) if error.code() == Code::SourcePrivilege => break,
+                found => found?,
+            };
+            for id in found.iter().filter(|it| keys.contains(&key_of(schema, it))).filter_map(|it| own_id(schema, it)) {
+                ids.missing.insert(id);
+                ids.taken.insert(id);
+            }
+        }
+    }
+    Ok(map)
 }
 
 /// How a class is compared.

@@ -130,3 +130,15 @@ fn a_broken_reference_does_not_lead_to_the_record_that_gets_its_id_on_another_se
     assert_prints(&Room::backed_up(&url(&source), &[]).restore(&url(&target), &[]), &["custom_field_value"]);
     assert_eq!(contents(&target).to_string().matches("Unrelated").count(), 1);
 }
+
+#[test]
+fn a_broken_reference_does_not_lead_to_a_record_that_another_server_already_has() {
+    let (source, target) = (catalog(20), StandIn::start("alation"));
+    control(&source, &json!({"remove": ["document", 2]}));
+    control(&target, &json!({"first_id": 2}));
+    api(&target, "POST", "v2/document/", &json!([{"title": "Unrelated", "document_hub_id": 2}]));
+    assert_eq!(api(&target, "GET", "v2/document/?id=2", &json!(null))[0]["title"], "Unrelated");
+    let restored = Room::backed_up(&url(&source), &[]).restore(&url(&target), &["--replace"]);
+    assert_prints(&restored.ended_with(3), &["custom_field_value"]);
+    assert_eq!(contents(&target).to_string().matches("Unrelated").count(), 1);
+}
