@@ -47,3 +47,24 @@ pub struct Journals<'a> {
     /// That of the restore which it undoes. Those records are deleted.
     pub undone: &'a [JournalEntry],
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_entries_keep_their_encoding() {
+        let keys = vec![vec!["a".to_owned()]];
+        let requested = Creation::Requested { above: 7, identities: vec![[("title".into(), "x".into())].into()] };
+        for (creation, stored) in [
+            (Creation::Keys(keys.clone()), r#"{"class":"c","creation":{"keys":[["a"]]}}"#),
+            (Creation::Refused(keys), r#"{"class":"c","creation":{"refused":[["a"]]}}"#),
+            (requested, r#"{"class":"c","creation":{"requested":{"above":7,"identities":[{"title":"x"}]}}}"#),
+            (Creation::Assigned(vec![(2, 8)]), r#"{"class":"c","creation":{"assigned":[[2,8]]}}"#),
+        ] {
+            let entry = JournalEntry { class: "c".into(), creation };
+            assert_eq!(serde_json::to_string(&entry).unwrap(), stored);
+            assert_eq!(serde_json::from_str::<JournalEntry>(stored).unwrap(), entry);
+        }
+    }
+}
