@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_connector::source::Finding;
+use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::backup::backup;
@@ -112,7 +112,11 @@ pub(super) fn summarise(output: &Output, report: &BackupReport) -> Exit {
         text::span(Duration::from_millis(report.duration_ms)),
     ));
     if let Some(profile) = &details.profile {
-        let left_out = text::plural(details.left_out.len() as u64, "class", "classes");
+        let is_unreadable = |class: &String| {
+            details.findings.iter().any(|it| it.severity == Severity::Incomplete && it.subject == *class)
+        };
+        let excluded = details.left_out.iter().filter(|class| !is_unreadable(class));
+        let left_out = text::plural(excluded.count() as u64, "class", "classes");
         output.say(format!("  profile {profile}, which excluded {left_out}"));
     }
     let late: Vec<Finding> =
