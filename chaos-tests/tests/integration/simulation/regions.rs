@@ -83,3 +83,10 @@ fn a_cluster_that_uses_the_forbidden_depot_is_caught() {
     let careless = |seed| run(Plan { countries: &["DE", "FR", "US"], ..Plan::from_seed(seed) }).err();
     assert!((0..20).filter_map(careless).any(|broken| broken.to_string().contains("Ohio holds data")));
 }
+
+#[test]
+fn a_depot_that_failed_verification_does_not_count_for_snapshots_that_it_never_had() {
+    for seed in [169, 482] {
+        assert_eq!(run(Plan::from_seed(seed)).err().map(|broken| broken.to_string()), None, "seed {seed}");
+    }
+}

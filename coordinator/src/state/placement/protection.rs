@@ -12,7 +12,7 @@ use strongroom_failover::detector::Liveness;
 use strongroom_residency::Residency;
 
 use super::{DepotConditions, holders_of, signers_of};
-use crate::state::catalog::damage::damaged_in;
+use crate::state::catalog::damage::{damaged_in, has_confirmed};
 use crate::state::catalog::heads::SnapshotRow;
 use crate::state::catalog::pending::PendingSnapshots;
 use crate::state::cluster::failover::settings;
@@ -30,9 +30,13 @@ const CONFIRMATIONS_CHECKED: u64 = 64;
 /// The depots that hold the manifest and every pack of a snapshot. Lost depots and damaged copies are left out.
 pub fn snapshot_holders(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Result<BTreeSet<DepotId>, Unreadable> {
     let mut holders = intact(rows, row.source, row.facts.sequence)?;
-    let mut others = confirming(rows, row.source)?;
-    others.extend(damaged_in(rows, row.source, row.facts.sequence)?);
-    holders.extend(pack_holders(rows, id, row.source)?.difference(&others));
+    let damaged = damaged_in(rows, row.source, row.facts.sequence)?;
+    for depot in pack_holders(rows, id, row.source)? {
+        // A failed verification voids a depot's confirmations. That must not make it count as one that sends none.
+        if !damaged.contains(&depot) && !has_confirmed(rows, row.source, depot, CONFIRMS_MANIFESTS)? {
+            holders.insert(depot);
+        }
+    }
     Ok(holders)
 }
 
