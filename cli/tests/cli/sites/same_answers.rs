@@ -53,8 +53,8 @@ const QUERIES: &[(&str, i32)] = &[
     ("site ls", 0),
 ];
 
-/// Measurements of the command itself.
-const MEASURED: &[&str] = &["duration_ms", "bytes_read", "reads", "elapsed_ms"];
+/// Measurements of the command itself. A stopped room has a stored index, so its `opening` takes fewer reads.
+const MEASURED: &[&str] = &["duration_ms", "bytes_read", "reads", "elapsed_ms", "opening"];
 /// What only the host's own files say.
 const LOCAL: &[&str] = &["started", "finished", "bytes_stored", "url", "profile", "added"];
 
