@@ -9,8 +9,11 @@ that reads from a server with `fsync=off` says nothing about a real one.
 import os
 import shutil
 import subprocess
+import time
 from pathlib import Path
 from urllib.parse import quote
+
+from measure import tree_cpu_seconds
 
 SETTINGS = {"shared_buffers": "512MB", "max_wal_size": "4GB", "listen_addresses": "''"}
 SUPERUSER = "postgres"
@@ -50,6 +53,11 @@ class Cluster:
         status = owner_prefix() + [str(self.bin / "pg_ctl"), "-D", str(self.data), "status"]
         return subprocess.run(status, capture_output=True, cwd="/", check=False).returncode == 0
 
+    def cpu_seconds(self) -> float:
+        """The CPU time of all the server's processes so far."""
+        time.sleep(0.2)  # A backend that exits during the count would be missed.
+        return tree_cpu_seconds(int((self.data / "postmaster.pid").read_text().split()[0]))
+
     def environment(self) -> dict[str, str]:
         """The process environment in which PostgreSQL's own tools reach this server."""
         return os.environ | {
@@ -85,15 +93,20 @@ class Cluster:
         """Whether a database of that name exists."""
         return self.query("postgres", f"SELECT 1 FROM pg_database WHERE datname = '{name}'") == "1"
 
-    def _create(self) -> None:
+    def create_directories(self) -> None:
+        """Creates the empty directories, owned by the server's user."""
         self.directory.mkdir(parents=True, exist_ok=True)
         self.directory.chmod(0o755)
         for folder in (self.data, self.socket):
             folder.mkdir(exist_ok=True)
+        self.data.chmod(0o700)
         self.socket.chmod(0o700)  # Whoever reaches the socket is a superuser.
         if os.geteuid() == 0:
             for folder in (self.directory, self.data, self.socket):
                 shutil.chown(folder, user=unprivileged_user())
+
+    def _create(self) -> None:
+        self.create_directories()
         self._as_owner(
             "initdb", "-D", self.data, "-U", SUPERUSER, "-A", "trust", "-E", "UTF8", "--locale=C.UTF-8"
         )

@@ -66,11 +66,11 @@ FIGURES = (
     Figure("memory-incremental", "peak memory, incremental", "bytes", 256 * MIB, 192 * MIB, worst_of_ours),
     Figure("memory-restore", "peak memory, restore", "bytes", 256 * MIB, 192 * MIB, worst_of_ours),
     Figure("first-wall", "first backup, wall, to the faster piped peer", "s", 1.0, 0.7, ratio_to_best_peer),
-    Figure("first-wall-parallel", "first backup, wall, to pg_dump -Fd -j2 -Z1", "s", 1.5, 0.9, ratio_to_best_peer),
+    Figure("first-wall-parallel", "first backup, wall, to pg_dump -Fd -j2 -Z1", "s", 1.1, 0.8, ratio_to_best_peer),
     Figure("sqlite-first-wall", "SQLite first backup, wall, to .dump | restic", "s", 1.0, 0.6, ratio_to_best_peer),
     Figure("scan-wall", "incremental scan, wall, to COPY", "s", 2.0, 1.3, ratio_to_best_peer),
     Figure("restore-wall", "whole restore with verdict, wall, to restic dump | psql", "s", 1.0, 0.7, ratio_to_best_peer),
-    Figure("restore-wall-parallel", "verified restore, wall, to pg_restore -j2", "s", 1.5, 1.0, ratio_to_best_peer),
+    Figure("restore-wall-parallel", "verified restore, wall, to pg_restore -j2", "s", 1.2, 0.9, ratio_to_best_peer),
     Figure("find-warm-reads", "one record found, warm, depot reads", "reads", 8, None, worst_of_ours),
     Figure("find-warm-time", "one record found, warm, time", "ms", 50, 20),
     Figure("find-cold-reads", "one record found, cold, depot reads", "reads", 24, None, worst_of_ours),
@@ -83,6 +83,39 @@ FIGURES = (
     Figure("throughput", "record bytes through the pipeline, a core", "bytes/s", 100e6, 150e6, more_is_better=True),
 )
 NAMES = tuple(figure.name for figure in FIGURES)
+
+
+def _ratio(name: str, what: str, must: float | None = None, reach: float | None = None, unit: str = "s") -> Figure:
+    return Figure(name, what, unit, must, reach, ratio_to_best_peer)
+
+
+# The figures of speed.py.
+SPEED_FIGURES = (
+    Figure("history-increment", "restore of an increment, 40 ms away, long history", "s", 5, 2, worst_of_ours),
+    Figure("history-full", "restore of a full snapshot, 40 ms away, long history", "s", 5, 2, worst_of_ours),
+    Figure("unchanged-stored", "stored by an unchanged backup of many tables", "bytes", 4000, 2000, worst_of_ours),
+    _ratio("day-cpu", "1 % day, CPU with the server's, to the release", 0.6, 0.3),
+    _ratio("day-wall", "1 % day, wall, to the release"),
+    Figure("day-stored", "1 % day, stored", "bytes", 0.7e6, None),
+    Figure("day-memory", "1 % day, peak memory", "bytes", 256 * MIB, None, worst_of_ours),
+    _ratio("no-change-cpu", "no change, CPU with the server's, to the release", 0.4, 0.15),
+    _ratio("no-change-wall", "no change, wall, to the release"),
+    _ratio("search-wall", "search, wall, to the release", None, 0.5),
+    _ratio("diff-wall", "diff of a 1 % day, wall, to the release", None, 0.5),
+    _ratio("size", "first backup, stored, to the smaller of restic and borg", 1.0, 0.9, "bytes"),
+    _ratio("size-wall", "first backup, wall, to the faster of restic and borg"),
+    _ratio("cache", "local cache, to the first backup", unit="bytes"),
+    *(it for it in FIGURES if it.name in ("first-wall-parallel", "restore-wall-parallel", "memory-first", "memory-restore")),
+    _ratio("basebackup-wall", "first backup, wall, to the fastest pg_basebackup"),
+    _ratio("basebackup-stored", "first backup, stored, to the smallest pg_basebackup", unit="bytes"),
+    _ratio("basebackup-recovery", "verified restore, wall, to recovery from pg_basebackup"),
+    *(_ratio(f"sources-{it}", f"apply and first backups ({it}), CPU, to a tenth", 15, 10) for it in ("up", "stopped", "cluster")),
+    *(_ratio(f"large-{it}", f"ten times the items, {it}, wall", 14, 10) for it in ("backup", "day", "restore")),
+    *(
+        Figure(f"large-{it}-memory", f"ten times the items, {it}, peak memory", "bytes", 1024 * MIB, 256 * MIB, worst_of_ours)
+        for it in ("backup", "day", "restore")
+    ),
+)
 
 
 @dataclass

@@ -42,13 +42,13 @@ class Host:
         return ran.stdout
 
     @contextlib.contextmanager
-    def up(self, *options: str) -> Iterator[None]:
-        """Runs the daemons."""
+    def up(self, *options: str) -> Iterator[int]:
+        """Runs the daemons, and yields their process id."""
         command, quiet = [*self._command, "up", *options], subprocess.DEVNULL
         with subprocess.Popen(command, cwd=self._directory, stdout=quiet, stderr=quiet) as process:
             try:
                 time.sleep(5)
-                yield
+                yield process.pid
             finally:
                 process.terminate()
 

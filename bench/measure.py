@@ -7,6 +7,7 @@ peak shorter than a sample is caught by the kernel's own maximum for the largest
 single process, and the greater of the two is reported.
 """
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -32,6 +33,11 @@ class Cost:
     system_seconds: float
     peak_bytes: int
     output: str
+
+    @property
+    def cpu_seconds(self) -> float:
+        """User and system time."""
+        return self.user_seconds + self.system_seconds
 
 
 def run(command: list[str], environment: dict[str, str], keep_output: bool = False) -> Cost:
@@ -60,6 +66,15 @@ def run_pipeline(script: str, environment: dict[str, str]) -> Cost:
 def tree_bytes(folder: Path) -> int:
     """The sum of the sizes of all files below `folder`; 0 if it does not exist."""
     return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
+
+
+def tree_cpu_seconds(root: int) -> float:
+    """The CPU time so far of a running process and its descendants, including those that have exited."""
+    ticks = 0
+    for pid in _descendants(root):
+        with contextlib.suppress(OSError):
+            ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]))
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 def _watch(process: subprocess.Popen, started: float) -> tuple[Cost, str]:

@@ -60,6 +60,10 @@ class Strongroom:
         grown = tree_bytes(self._room / "depot") - before
         return Backup(summary["snapshot"], cost, max(summary["bytes_stored"], grown))
 
+    def cache_bytes(self) -> int:
+        """The size of the room's local cache."""
+        return tree_bytes(self._room / "cache")
+
     def restore(self, snapshot: str, database: str, *options: str) -> Cost:
         """Restores into `database`, which must be empty; the verdict must be that all is equal."""
         cost, summary = self._ask("restore", snapshot, "--to", self._cluster.url(database), "--yes", *options)
@@ -112,9 +116,9 @@ class Strongroom:
         """Searches the newest snapshot; returns the cost of the whole command, and its result."""
         return self._ask("search", f"{SOURCE}@latest", *arguments)
 
-    def diff(self, older: str, newer: str, edits: int) -> float:
-        """Compares two snapshots between which `edits` items were edited; returns milliseconds."""
-        _, document = self._ask("diff", older, newer)
+    def diff(self, older: str, newer: str, edits: int) -> Cost:
+        """Compares two snapshots between which `edits` items were edited."""
+        cost, document = self._ask("diff", older, newer)
         found = {
             entry["class"]: (entry["added"], entry["removed"], entry["changed"])
             for entry in document["classes"]
@@ -122,7 +126,7 @@ class Strongroom:
         }
         expected = {"public.ci": (0, 0, edits), "public.ci_history": (edits, 0, 0)} if edits else {}
         _require(found == expected, "the diff is wrong", found)
-        return document["duration_ms"]
+        return cost
 
     def check_references(self, snapshot: str, references: int) -> Cost:
         """Verifies a snapshot, whose `references` all lead to records: its trees are read once for both."""

@@ -67,7 +67,7 @@ def kept(target: Path) -> dict:
     if not target.exists():
         return {}
     document = json.loads(target.read_text(encoding="utf-8"))
-    return {name: document[name] for name in ("coordinator", "data_plane") if name in document}
+    return {name: document[name] for name in ("coordinator", "data_plane", "speed") if name in document}
 
 
 def write(report: dict, target: Path) -> None:
@@ -109,6 +109,8 @@ def _operation(key: tuple[str, str], costs: list[Cost]) -> dict:
 def _shown(value: float | None, unit: str) -> str:
     if value is None:
         return "–"
+    if unit == "bytes" and value < 1e5:
+        return f"{value / 1e3:.2f} kB"
     if unit.startswith("bytes"):
         return f"{value / 1e6:.2f} M{unit.replace('bytes', 'B')}"
     return f"{value:.2f} ×" if unit == "ratio" else f"{value:.4g} {unit}"

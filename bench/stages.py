@@ -145,12 +145,12 @@ class Run:
             _say("comparing snapshots 1 % apart")
             older, newer = self._snapshots[-2:]
             for _ in range(self._repeats):
-                self.samples["diff-1-percent"].add(self._ours.diff(older, newer, self._last_day_edits))
+                self.samples["diff-1-percent"].add(self._ours.diff(older, newer, self._last_day_edits).wall_seconds * 1000)
         if self._wants("diff-equal"):
             _say("comparing equal snapshots")
             older, newer = self._snapshots[-1], self._back_up("unchanged day").snapshot
             for _ in range(self._repeats):
-                self.samples["diff-equal"].add(self._ours.diff(older, newer, 0))
+                self.samples["diff-equal"].add(self._ours.diff(older, newer, 0).wall_seconds * 1000)
 
     def _reference_checks(self) -> None:
         if not self._wants("reference-check", "memory-reference-check"):
