@@ -142,6 +142,18 @@ impl<'a> Reader<'a> {
     /// Takes a varint in its shortest form.
     #[inline]
     pub fn varint(&mut self) -> Result<u64, Malformed> {
+        // Most varints are one byte, and this path is small enough to be inlined into the loops over cells.
+        match self.rest {
+            [byte @ ..0x80, rest @ ..] => {
+                self.rest = rest;
+                Ok(u64::from(*byte))
+            }
+            _ => self.long_varint(),
+        }
+    }
+
+    #[inline(never)]
+    fn long_varint(&mut self) -> Result<u64, Malformed> {
         let mut value = 0_u64;
         for shift in (0..70).step_by(7) {
             let byte = self.u8()?;

@@ -22,6 +22,7 @@ mod envelope;
 use std::ops::Range;
 
 pub use builder::{Entry, FrameBuilder, PlainFrame};
+pub(crate) use envelope::is_one_frame;
 pub use envelope::{CompressedFrame, Compressor, Decompressor};
 #[cfg(test)]
 use envelope::{STORED, ZSTD};

@@ -68,7 +68,7 @@ pub const FRAME_BYTES_TARGET: usize = 128 * 1024;
 /// A single object, and so a frame that holds one alone, before compression.
 pub const OBJECT_BYTES_MAX: usize = 64 << 20;
 
-/// A pack is closed when its frames reach this size.
+/// A pack is closed just below this size, above which its padding would double.
 pub const PACK_BYTES_TARGET: u64 = 64 << 20;
 
 /// Blobs up to this size are one object; longer ones are cut into chunks.

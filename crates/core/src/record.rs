@@ -19,6 +19,7 @@ mod key;
 mod schema;
 mod value;
 
+pub(crate) use cell::put_cell_head;
 pub use cell::{Cell, CellKind, Cells, put_cell};
 pub use encoder::{Encoded, LargeValue, RecordEncoder};
 pub use key::{Key, KeyError, KeyPlan, keyless_key};

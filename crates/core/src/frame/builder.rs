@@ -1,14 +1,20 @@
 //! Collects objects into the plaintext of frames.
 
-use crate::codec::put_varint;
+use crate::codec::{Malformed, Reader, put_varint};
 use crate::id::ObjectId;
 use crate::limits::{FRAME_BYTES_TARGET, OBJECT_BYTES_MAX};
+use crate::tree::leaf::column_values;
 
 use super::ObjectKind;
-use crate::codec::Malformed;
 
 /// Room for the kind and the length in front of a body.
 const OBJECT_HEADER_MAX: usize = 11;
+
+/// A zstd block has its own entropy tables, which pay off from about this size.
+const BLOCK_BYTES_MIN: usize = 1024;
+
+/// Fewer bytes than this before the values of a long column share the column's block.
+const LEAD_BYTES_MIN: usize = 256;
 
 /// What a frame holds in one slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +41,28 @@ impl PlainFrame {
     /// The length of the plaintext.
     pub fn plain_len(&self) -> usize {
         self.plain.len()
+    }
+
+    /// Where zstd blocks should end, ascending: at the borders of the full leaves' columns, whose statistics differ.
+    pub(super) fn block_ends(&self) -> Result<Vec<usize>, Malformed> {
+        let (mut reader, mut ends) = (Reader::new(&self.plain, "frame"), Vec::new());
+        let mut end_at = |position: usize, least: usize| {
+            if position >= ends.last().copied().unwrap_or(0) + least && position < self.plain.len() {
+                ends.push(position);
+            }
+        };
+        while !reader.is_empty() {
+            let (kind, body) = (reader.u8()?, reader.bytes()?);
+            if kind == ObjectKind::FullLeaf.byte() {
+                column_values(body, self.plain.len() - reader.remaining() - body.len(), |values| {
+                    if values.len() >= BLOCK_BYTES_MIN {
+                        end_at(values.start, LEAD_BYTES_MIN);
+                    }
+                    end_at(values.end, BLOCK_BYTES_MIN);
+                })?;
+            }
+        }
+        Ok(ends)
     }
 }
 

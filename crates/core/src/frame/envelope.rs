@@ -8,7 +8,10 @@
 //! A reader opens the seal first, so the declared length is the writer's; it still allocates no more than the caller's
 //! bound, and the frame must yield exactly what it declares.
 
-use std::io::{self, Cursor, Seek as _, SeekFrom};
+use std::io;
+
+use zstd::zstd_safe::zstd_sys::ZSTD_EndDirective::{ZSTD_e_end, ZSTD_e_flush};
+use zstd::zstd_safe::{self, InBuffer, OutBuffer, ResetDirective};
 
 use super::{Entry, Frame, PlainFrame};
 use crate::codec::{Malformed, Reader, put_varint};
@@ -18,6 +21,9 @@ use crate::limits::FRAME_PLAIN_BYTES_MAX;
 pub(crate) const STORED: u8 = 0;
 /// The flag of a zstd frame.
 pub(crate) const ZSTD: u8 = 1;
+
+/// The header of a zstd block.
+const BLOCK_HEADER_BYTES: usize = 3;
 
 /// A frame that is ready to be sealed, into one pack or several.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,23 +74,39 @@ impl Compressor {
 
     /// Compresses a frame at a zstd level.
     pub fn compress(&mut self, frame: PlainFrame, level: i32) -> io::Result<CompressedFrame> {
-        let envelope = self.envelope(&frame.plain, level)?;
+        // Block borders only affect the size, so a leaf that can't be parsed is compressed without them.
+        let envelope = self.envelope_in_blocks(&frame.plain, &frame.block_ends().unwrap_or_default(), level)?;
         Ok(CompressedFrame { envelope, plain_len: frame.plain.len(), entries: frame.entries })
     }
 
     /// Compresses bytes into an envelope.
     pub(crate) fn envelope(&mut self, plain: &[u8], level: i32) -> io::Result<Vec<u8>> {
+        self.envelope_in_blocks(plain, &[], level)
+    }
+
+    /// The same, ending a zstd block at each of the ascending positions `ends`. Matches still cross blocks.
+    fn envelope_in_blocks(&mut self, plain: &[u8], ends: &[usize], level: i32) -> io::Result<Vec<u8>> {
+        let failed = |code| io::Error::other(zstd_safe::get_error_name(code));
+        self.inner.context_mut().reset(ResetDirective::SessionOnly).map_err(failed)?;
         if self.level != level {
             self.inner.set_compression_level(level)?;
             self.level = level;
         }
-        let mut envelope = Vec::with_capacity(zstd::zstd_safe::compress_bound(plain.len()) + 11);
+        let mut envelope =
+            Vec::with_capacity(zstd_safe::compress_bound(plain.len()) + ends.len() * BLOCK_HEADER_BYTES + 11);
         envelope.push(ZSTD);
         put_varint(&mut envelope, plain.len() as u64);
-        let mut tail = Cursor::new(envelope);
-        tail.seek(SeekFrom::End(0))?;
-        self.inner.compress_to_buffer(plain, &mut tail)?;
-        let mut envelope = tail.into_inner();
+        let context = self.inner.context_mut();
+        context.set_pledged_src_size(Some(plain.len() as u64)).map_err(failed)?;
+        let mut start = 0;
+        for (end, directive) in ends.iter().map(|end| (*end, ZSTD_e_flush)).chain([(plain.len(), ZSTD_e_end)]) {
+            let (mut input, written) = (InBuffer::around(plain.get(start..end).unwrap_or_default()), envelope.len());
+            let mut output = OutBuffer::around_pos(&mut envelope, written);
+            if context.compress_stream2(&mut output, &mut input, directive).map_err(failed)? > 0 {
+                return Err(io::Error::other("the compressed frame exceeds its bound"));
+            }
+            start = end;
+        }
         if envelope.len() > plain.len() {
             envelope.clear();
             envelope.push(STORED);
@@ -118,6 +140,9 @@ impl Decompressor {
             STORED if reader.remaining() <= max => Ok(reader.rest().to_vec()),
             ZSTD => {
                 let len = reader.bounded(max as u64)?;
+                if !is_one_frame(reader.rest()) {
+                    return Err(reader.malformed());
+                }
                 let mut plain = Vec::with_capacity(len);
                 let written = self.inner.decompress_to_buffer(reader.rest(), &mut plain);
                 match written {
@@ -128,4 +153,11 @@ impl Decompressor {
             _ => Err(reader.malformed()),
         }
     }
+}
+
+/// Whether the bytes are exactly one standard zstd frame. The library also decodes sequences of frames, and legacy formats
+/// if another dependency enables them.
+pub(crate) fn is_one_frame(bytes: &[u8]) -> bool {
+    bytes.starts_with(&zstd_safe::MAGICNUMBER.to_le_bytes())
+        && zstd_safe::find_frame_compressed_size(bytes) == Ok(bytes.len())
 }

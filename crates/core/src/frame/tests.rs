@@ -4,6 +4,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::id::{BlobId, ChunkId, LeafId, NodeId};
+use crate::record::{Cell, CellKind, ColumnId, put_cell};
+use crate::tree::block::BlockWriter;
 
 fn id_for(kind: ObjectKind, byte: u8) -> ObjectId {
     match kind {
@@ -91,4 +93,53 @@ fn a_declared_length_bounds_the_memory() {
         assert!(Decompressor::new().unwrap().open(&envelope, 1 << 21, "bomb").is_err());
     }
     assert!(Decompressor::new().unwrap().open(&[STORED, 1, 2, 3], 2, "stored").is_err());
+}
+
+#[test]
+fn an_envelope_holds_exactly_one_zstd_frame() {
+    let half = zstd::bulk::compress(&[7; 50], 3).unwrap();
+    let open = |parts: &[&[u8]]| Decompressor::new().unwrap().open(&parts.concat(), 100, "envelope");
+    assert_eq!(open(&[&[ZSTD, 50], &half]).unwrap(), [7; 50]);
+    assert!(open(&[&[ZSTD, 100], &half, &half]).is_err());
+    let skippable = [0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0];
+    assert!(open(&[&[ZSTD, 50], &skippable, &half]).is_err());
+}
+
+/// A frame of one full leaf whose columns hold random bytes, each from its own `alphabet` of byte values.
+fn leaf_frame(records: u32, alphabet: u8) -> PlainFrame {
+    let (mut writer, mut body) = (BlockWriter::new(), vec![0, 0]);
+    let mut noise = blake3::Hasher::new().finalize_xof();
+    for _ in 0..records {
+        let mut record = Vec::new();
+        for column in 0..8_u8 {
+            let mut bytes = [0; 20];
+            noise.fill(&mut bytes);
+            let bytes = &bytes.map(|byte| (byte % alphabet).wrapping_add(column * 32));
+            let cell = Cell { column: ColumnId(u32::from(column) + 1), kind: CellKind::Canonical, bytes };
+            put_cell(&mut record, ColumnId(column.into()), cell);
+        }
+        writer.push(&record).unwrap();
+    }
+    writer.finish(&mut body);
+    frames_of(&[(ObjectKind::FullLeaf.byte(), body)]).remove(0)
+}
+
+#[test]
+fn blocks_that_end_at_column_borders_make_a_leaf_smaller() {
+    let (frame, mut compressor) = (leaf_frame(200, 16), Compressor::new().unwrap());
+    assert_eq!(frame.block_ends().unwrap().len(), 7);
+    let one_block = compressor.envelope(&frame.plain, 2).unwrap().len();
+    assert!(compressor.compress(frame, 2).unwrap().len() * 10 < one_block * 7);
+}
+
+#[test]
+fn leaves_of_any_size_and_entropy_survive_their_block_borders() {
+    let (mut compressor, mut decompressor) = (Compressor::new().unwrap(), Decompressor::new().unwrap());
+    for records in [0, 1, 7, 52, 1500] {
+        for alphabet in [1, 16, 255] {
+            let frame = leaf_frame(records, alphabet);
+            let compressed = compressor.compress(frame.clone(), 2).unwrap();
+            assert_eq!(decompressor.frame(&compressed.envelope).unwrap().plain, frame.plain);
+        }
+    }
 }

@@ -105,9 +105,14 @@ impl Directory {
         self.end += u64::from(sealed_len);
     }
 
+    /// An upper bound of the length of the footer's plaintext.
+    pub(super) const fn encoded_len_max(&self) -> usize {
+        10 + self.frames.len() * 3 * 5 + self.objects.len() * (1 + Hint::LEN)
+    }
+
     /// The plaintext of the footer.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(10 + self.frames.len() * 8 + self.objects.len() * 7);
+        let mut out = Vec::with_capacity(self.encoded_len_max());
         put_varint(&mut out, self.frames.len() as u64);
         for column in [|f: &FrameInfo| f.sealed_len, |f: &FrameInfo| f.plain_len, |f: &FrameInfo| f.objects] {
             self.frames.iter().for_each(|frame| put_varint(&mut out, u64::from(column(frame))));

@@ -203,3 +203,18 @@ fn refuses_a_key_of_the_other_profile() {
         PackWriter::begin(identity(Profile::Blake3), Recipient::Epoch(key.public()), &Seeded::new(1), &mut Vec::new());
     assert!(matches!(begun, Err(PackError::WrongProfile)));
 }
+
+#[test]
+fn a_full_pack_is_padded_to_the_target_size_and_no_further() {
+    let mut noise = vec![0; crate::limits::CHUNK_BYTES_MAX as usize];
+    blake3::Hasher::new().finalize_xof().fill(&mut noise);
+    let (frame, host) = (frames(&[noise]).remove(0), HostKey::new(Profile::Blake3, [9; 32]));
+    let mut out = Vec::new();
+    let mut writer =
+        PackWriter::begin(identity(Profile::Blake3), Recipient::Host(&host), &Seeded::new(2), &mut out).unwrap();
+    while !writer.is_full() {
+        out.clear();
+        writer.append(&frame, &mut out).unwrap();
+    }
+    assert_eq!(writer.finish(&mut out).unwrap().bytes, crate::limits::PACK_BYTES_TARGET);
+}

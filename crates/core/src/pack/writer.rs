@@ -13,7 +13,7 @@ use crate::digest::Profile;
 use crate::entropy::Entropy;
 use crate::frame::{CompressedFrame, Compressor};
 use crate::id::{MerkleRoot, PackId};
-use crate::limits::{PACK_BYTES_TARGET, PACK_OBJECTS_MAX};
+use crate::limits::{CHUNK_BYTES_MAX, PACK_BYTES_TARGET, PACK_OBJECTS_MAX};
 use crate::merkle::MerkleHasher;
 use crate::seal::{Aead, OpeningKey, Recipient, WrappedKey, aead_overhead, new_data_key};
 
@@ -26,6 +26,9 @@ const FOOTER_LEVEL: i32 = 3;
 
 /// The plaintext of a trailer: offset and length of the footer, length of the padding.
 pub(super) const TRAILER_PLAIN_LEN: usize = 24;
+
+/// The space that an open pack has left: for a frame with the largest chunk, and for the trailer and the seals.
+const RESERVE_BYTES: u64 = CHUNK_BYTES_MAX as u64 + 1024;
 
 /// The number of a frame in its pack, counted from zero.
 pub type FrameNumber = u32;
@@ -94,9 +97,10 @@ impl PackWriter {
         self.directory.end()
     }
 
-    /// Whether it is time for another pack.
+    /// Whether it is time for another pack, because one more frame could take the file past its target size.
     pub fn is_full(&self) -> bool {
-        self.bytes() >= PACK_BYTES_TARGET || self.directory.objects().len() * 10 >= PACK_OBJECTS_MAX * 9
+        self.bytes() + self.directory.encoded_len_max() as u64 + RESERVE_BYTES > PACK_BYTES_TARGET
+            || self.directory.objects().len() * 10 >= PACK_OBJECTS_MAX * 9
     }
 
     /// A key that opens this pack, for a spool on this host. Never leaves the host unwrapped.

@@ -79,6 +79,7 @@ pub struct Cell<'a> {
 
 impl Cell<'_> {
     /// The blob that the cell refers to, and the length of its content.
+    #[inline]
     pub fn blob(&self) -> Result<Option<(BlobId, u64)>, Malformed> {
         if !matches!(self.kind, CellKind::Blob | CellKind::TextBlob) {
             return Ok(None);
@@ -122,11 +123,25 @@ fn parse_time(text: &[u8]) -> Option<i64> {
 }
 
 /// Appends a cell whose column follows `previous`.
-#[inline]
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "runs for every cell, and the call costs more than the work")]
 pub fn put_cell(out: &mut Vec<u8>, previous: ColumnId, cell: Cell<'_>) {
-    put_varint(out, u64::from(cell.column.0 - previous.0));
-    put_varint(out, (cell.bytes.len() as u64) << 2 | u64::from(cell.kind.number()));
+    put_cell_head(out, previous, cell);
     out.extend_from_slice(cell.bytes);
+}
+
+/// Appends what precedes a cell's value.
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "runs for every cell, and the call costs more than the work")]
+pub(crate) fn put_cell_head(out: &mut Vec<u8>, previous: ColumnId, cell: Cell<'_>) {
+    let gap = u64::from(cell.column.0 - previous.0);
+    let head = (cell.bytes.len() as u64) << 2 | u64::from(cell.kind.number());
+    if let (Ok(gap @ ..0x80), Ok(head @ ..0x80)) = (u8::try_from(gap), u8::try_from(head)) {
+        out.extend_from_slice(&[gap, head]);
+    } else {
+        put_varint(out, gap);
+        put_varint(out, head);
+    }
 }
 
 /// Walks the cells of a record.
@@ -143,7 +158,8 @@ impl<'a> Cells<'a> {
     }
 
     /// The next cell, or nothing at the end.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "runs for every cell, and the call costs more than the work")]
     pub fn next_cell(&mut self) -> Result<Option<Cell<'a>>, Malformed> {
         if self.reader.is_empty() {
             return Ok(None);

@@ -9,13 +9,18 @@
 //! flags  = 1 present in every record · 2 all kinds canonical · 4 one length for all
 //! ```
 
+use std::ops::Range;
+
 use crate::codec::{Malformed, Reader, put_varint};
 use crate::limits::{LEAF_RECORDS_MAX, OBJECT_BYTES_MAX, RECORD_COLUMNS_MAX};
-use crate::record::{Cell, CellKind, Cells, ColumnId, put_cell};
+use crate::record::{Cell, CellKind, Cells, ColumnId, put_cell_head};
 
 const ALL_PRESENT: u8 = 1;
 const ALL_CANONICAL: u8 = 2;
 const ONE_LENGTH: u8 = 4;
+
+/// Values up to this length are copied with a fixed length, which needs no call of `memcpy`.
+const SHORT_VALUE_BYTES: usize = 32;
 
 #[derive(Default)]
 struct Gathered {
@@ -166,9 +171,11 @@ impl<'a> Column<'a> {
         Ok(Self { id, presence, kinds, lengths, values, at: 0 })
     }
 
-    fn next(&mut self, record: usize) -> Result<Option<Cell<'a>>, Malformed> {
+    /// Appends the column's cell of the next record, if it has one, and moves `previous` to it.
+    #[inline]
+    fn put_next(&mut self, record: usize, previous: &mut ColumnId, out: &mut Vec<u8>) -> Result<(), Malformed> {
         if self.presence.is_some_and(|bits| packed(bits, 1, record) == 0) {
-            return Ok(None);
+            return Ok(());
         }
         let kind = self.kinds.map_or(CellKind::Canonical, |bits| CellKind::from_number(packed(bits, 2, self.at)));
         self.at += 1;
@@ -176,8 +183,45 @@ impl<'a> Column<'a> {
             Lengths::One(length) => *length,
             Lengths::Each(reader) => reader.bounded(OBJECT_BYTES_MAX as u64)?,
         };
-        Ok(Some(Cell { column: self.id, kind, bytes: self.values.take(length)? }))
+        let ahead = self.values.rest().first_chunk::<SHORT_VALUE_BYTES>();
+        let bytes = self.values.take(length)?;
+        put_cell_head(out, *previous, Cell { column: self.id, kind, bytes });
+        *previous = self.id;
+        match ahead {
+            Some(ahead) if length <= SHORT_VALUE_BYTES => {
+                let end = out.len() + length;
+                out.extend_from_slice(ahead);
+                out.truncate(end);
+            }
+            _ => out.extend_from_slice(bytes),
+        }
+        Ok(())
     }
+}
+
+/// Reads a block's columns, and passes each on with the number of bytes after it. Returns the number of records.
+fn read_columns<'a>(reader: &mut Reader<'a>, mut take: impl FnMut(Column<'a>, usize)) -> Result<usize, Malformed> {
+    let records = reader.bounded(LEAF_RECORDS_MAX as u64)?;
+    let count = reader.bounded(RECORD_COLUMNS_MAX as u64)?;
+    let mut previous = 0_u32;
+    for _ in 0..count {
+        let gap = u32::try_from(reader.bounded(RECORD_COLUMNS_MAX as u64 * 2)?).map_err(|_| reader.malformed())?;
+        if gap == 0 {
+            return Err(reader.malformed());
+        }
+        previous = previous.saturating_add(gap);
+        take(Column::read(reader, ColumnId(previous), records)?, reader.remaining());
+    }
+    Ok(records)
+}
+
+/// Reads a block and passes on the position of each column's values. `end` is the position of the reader's end.
+pub(super) fn value_ranges(
+    reader: &mut Reader<'_>,
+    end: usize,
+    mut take: impl FnMut(Range<usize>),
+) -> Result<(), Malformed> {
+    read_columns(reader, |column, after| take(end - after - column.values.remaining()..end - after)).map(drop)
 }
 
 /// The number of records in the block that comes next, left unread.
@@ -190,29 +234,21 @@ pub fn read_block(
     reader: &mut Reader<'_>,
     mut record: impl FnMut(&[u8]) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
-    let records = reader.bounded(LEAF_RECORDS_MAX as u64)?;
-    let count = reader.bounded(RECORD_COLUMNS_MAX as u64)?;
-    let mut columns = Vec::with_capacity(count.min(reader.remaining()));
-    let mut previous = 0_u32;
-    for _ in 0..count {
-        let gap = u32::try_from(reader.bounded(RECORD_COLUMNS_MAX as u64 * 2)?).map_err(|_| reader.malformed())?;
-        if gap == 0 {
-            return Err(reader.malformed());
-        }
-        previous = previous.saturating_add(gap);
-        columns.push(Column::read(reader, ColumnId(previous), records)?);
-    }
-    let mut buffer = Vec::new();
+    let (mut columns, mut buffer) = (Vec::new(), Vec::new());
+    let records = read_columns(reader, |column, _| columns.push(column))?;
     for at in 0..records {
         buffer.clear();
-        let mut last = ColumnId(0);
-        for column in &mut columns {
-            if let Some(cell) = column.next(at)? {
-                put_cell(&mut buffer, last, cell);
-                last = cell.column;
-            }
-        }
+        put_record(&mut columns, at, &mut buffer)?;
         record(&buffer)?;
+    }
+    Ok(())
+}
+
+/// Appends the next record, which is at position `at`.
+fn put_record(columns: &mut [Column<'_>], at: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
+    let mut previous = ColumnId(0);
+    for column in columns {
+        column.put_next(at, &mut previous, out)?;
     }
     Ok(())
 }
@@ -220,6 +256,7 @@ pub fn read_block(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::put_cell;
     use proptest::prelude::*;
 
     fn record(cells: &std::collections::BTreeMap<u32, (u8, Vec<u8>)>) -> Vec<u8> {

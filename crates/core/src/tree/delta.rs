@@ -209,28 +209,25 @@ fn merge_keyed(
         plan.key_of(record, &mut key)?;
         added.push(&key, context.ids.record(record), record);
     }
-    let mut next = 0;
-    let take_below = |leaf: &mut Leaf, next: &mut usize, bound: Option<&[u8]>| {
-        while *next < added.len() && bound.is_none_or(|bound| added.key(*next) < bound) {
-            if let Some(digest) = added.digest(*next) {
-                leaf.push(added.key(*next), digest, added.record(*next));
-            }
-            *next += 1;
-        }
-    };
+    // Unchanged records are copied in runs.
+    let (mut next, mut run) = (0, 0..0);
     for (at, record) in survivors(base, gone, changed) {
-        take_below(&mut leaf, &mut next, Some(base.key(at)));
-        match (record, base.digest(at)) {
-            (Some(record), _) => {
-                key.clear();
-                plan.key_of(record, &mut key)?;
-                leaf.push(&key, context.ids.record(record), record);
-            }
-            (None, Some(digest)) => leaf.push(base.key(at), digest, base.record(at)),
-            (None, None) => {}
+        let below = (next..added.len()).take_while(|new| added.key(*new) < base.key(at)).count();
+        if at != run.end || below > 0 || record.is_some() {
+            leaf.extend_from(base, std::mem::replace(&mut run, at..at));
+            leaf.extend_from(&added, next..next + below);
+            next += below;
+        }
+        if let Some(record) = record {
+            key.clear();
+            plan.key_of(record, &mut key)?;
+            leaf.push(&key, context.ids.record(record), record);
+        } else {
+            run.end += 1;
         }
     }
-    take_below(&mut leaf, &mut next, None);
+    leaf.extend_from(base, run);
+    leaf.extend_from(&added, next..added.len());
     leaf.check_bounds()?;
     let ascending = (1..leaf.len()).all(|at| leaf.key(at - 1) < leaf.key(at));
     if ascending { Ok(leaf) } else { Err(Malformed::new("delta leaf: keys do not ascend").into()) }

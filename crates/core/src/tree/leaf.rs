@@ -8,13 +8,15 @@
 //! leaf id   = H(for each record: varint(key length) key digest)
 //! ```
 
+use std::ops::Range;
+
 use crate::codec::{Malformed, Reader, put_bytes, put_varint};
 use crate::digest::IdFunctions;
 use crate::id::{LeafId, RecordDigest};
 use crate::limits::{LEAF_RECORD_BYTES_MAX, LEAF_RECORDS_MAX};
 use crate::record::{ClassSchema, KeyError, KeyPlan, keyless_key};
 
-use super::block::{BlockWriter, block_records, read_block};
+use super::block::{BlockWriter, block_records, read_block, value_ranges};
 
 /// Bytes of a key that is one number or uuid.
 const KEY_BYTES_USUAL: usize = 20;
@@ -53,6 +55,15 @@ impl Packed {
     pub fn push(&mut self, item: &[u8]) {
         self.bytes.extend_from_slice(item);
         self.ends.push(self.bytes.len());
+    }
+
+    /// Appends consecutive items of another arena with one copy.
+    fn extend_from(&mut self, other: &Self, items: Range<usize>) {
+        let start = items.start.checked_sub(1).and_then(|before| other.ends.get(before)).copied().unwrap_or(0);
+        let (ends, offset) = (other.ends.get(items).unwrap_or_default(), self.bytes.len());
+        let end = ends.last().copied().unwrap_or(start);
+        self.bytes.extend_from_slice(other.bytes.get(start..end).unwrap_or_default());
+        self.ends.extend(ends.iter().map(|end| end - start + offset));
     }
 
     /// The item at a position; empty beyond the end.
@@ -114,6 +125,13 @@ impl Leaf {
         self.keys.push(key);
         self.digests.push(digest);
         self.records.push(record);
+    }
+
+    /// Appends consecutive records of another leaf. Keys must ascend.
+    pub(super) fn extend_from(&mut self, other: &Self, records: Range<usize>) {
+        self.keys.extend_from(&other.keys, records.clone());
+        self.records.extend_from(&other.records, records.clone());
+        self.digests.extend_from_slice(other.digests.get(records).unwrap_or_default());
     }
 
     /// Forgets all records and keeps the memory.
@@ -235,9 +253,16 @@ impl Leaf {
     }
 }
 
+/// Passes on the position of each column's values in a full form that is stored at position `start`.
+pub(crate) fn column_values(body: &[u8], start: usize, take: impl FnMut(Range<usize>)) -> Result<(), Malformed> {
+    let mut reader = Reader::new(body, "full leaf");
+    let (_generation, _first_ordinal) = (reader.varint()?, reader.varint()?);
+    value_ranges(&mut reader, start + body.len(), take)
+}
+
 /// The id of a leaf from its ordered (key, digest) pairs.
 pub fn leaf_id<'a>(ids: &IdFunctions, pairs: impl Iterator<Item = (&'a [u8], RecordDigest)>) -> LeafId {
-    let mut message = Vec::with_capacity(4096);
+    let mut message = Vec::with_capacity(pairs.size_hint().0 * (1 + KEY_BYTES_USUAL + RecordDigest::LEN));
     for (key, digest) in pairs {
         put_bytes(&mut message, key);
         message.extend_from_slice(digest.as_bytes());

@@ -204,7 +204,7 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
     }
 
     fn walk<X>(
-        &mut self,
+        &self,
         level: u8,
         id: PartId,
         records: u64,
@@ -218,7 +218,8 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
             }
             return Ok(Ok(()));
         }
-        let leaf = self.leaf(LeafId(id.0))?;
+        // A walk visits each leaf once. It keeps none, so the next reuses memory that is still in the CPU's cache.
+        let leaf: Arc<Leaf> = Search::new(self.source, &self.context, &self.recent).part(id)?;
         if leaf.len() as u64 != records {
             return Err(ReadError::Shape { what: "a leaf's record count does not match its parent" });
         }
