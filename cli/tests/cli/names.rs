@@ -43,6 +43,19 @@ fn search_ranks_the_matches_in_name_like_columns() {
 }
 
 #[test]
+fn a_limited_search_counts_every_match_and_finds_a_better_one_late() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    let table = |name: &str, rows: &str| {
+        format!("CREATE TABLE {name} (id INTEGER PRIMARY KEY, name TEXT); INSERT INTO {name} (name) VALUES {rows};")
+    };
+    place.source("cmdb", &[table("a", &["('x-sw')"; 9].join(",")), table("b", "('y-sw'), ('sw'), ('z-sw')")].concat());
+    place.run(&["backup", "cmdb"]).done();
+    let found = place.json(&["search", "latest", "sw", "--limit", "2"]);
+    assert_eq!((column(&found["matches"], "selector"), &found["total"]), (vec!["b:2", "a:1"], &12.into()));
+}
+
+#[test]
 fn deleted_records_are_found_with_the_last_snapshot_that_had_them() {
     let (place, first) = room();
     let mut snapshots = vec![first];

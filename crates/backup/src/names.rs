@@ -75,7 +75,11 @@ impl Needle {
             lower.as_bytes()
         };
         let needle = self.0.as_bytes();
-        match value.windows(needle.len().max(1)).position(|window| window.eq_ignore_ascii_case(needle))? {
+        // Bytes that are equal apart from their case are equal with bit 5 set, which rules out most positions cheaply.
+        let first = needle.first()? | 0x20;
+        let is_match =
+            |window: &[u8]| window.first().is_some_and(|it| it | 0x20 == first) && window.eq_ignore_ascii_case(needle);
+        match value.windows(needle.len()).position(is_match)? {
             0 if value.len() == needle.len() => Some(Rank::Equal),
             0 => Some(Rank::Prefix),
             _ => Some(Rank::Contains),

@@ -22,10 +22,14 @@ mod tests;
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 pub use catch_up::CaughtUp;
 use redb::backends::InMemoryBackend;
-use redb::{Database, DatabaseError, ReadOnlyDatabase, ReadableDatabase, ReadableTable as _, StorageError, TableError};
+use redb::{
+    Database, DatabaseError, ReadOnlyDatabase, ReadOnlyTable, ReadableDatabase, ReadableTable as _, StorageError,
+    TableError, WriteTransaction,
+};
 use strongroom_core::error::Code;
 use strongroom_core::frame::ObjectKind;
 use strongroom_core::id::{ObjectId, PackId};
@@ -110,7 +114,27 @@ pub struct Location {
 
 /// A depot's index. Usable from several threads.
 pub struct Index<D: ?Sized = Database> {
+    /// Kept open until the next commit, because opening them costs more than a lookup.
+    lookup: Mutex<Option<Arc<LookupTables>>>,
     database: D,
+}
+
+/// The tables that locate an object, as of one moment.
+struct LookupTables {
+    objects: ReadOnlyTable<&'static [u8; 14], u8>,
+    frames: ReadOnlyTable<(u32, u32), (u32, u64, u32)>,
+    numbers: ReadOnlyTable<u32, &'static [u8; 16]>,
+}
+
+impl LookupTables {
+    fn open(database: &(impl ReadableDatabase + ?Sized)) -> Result<Self, IndexError> {
+        let read = database.begin_read().map_err(IndexError::database)?;
+        Ok(Self {
+            objects: read.open_table(OBJECTS).map_err(IndexError::database)?,
+            frames: read.open_table(FRAMES).map_err(IndexError::database)?,
+            numbers: read.open_table(NUMBERS).map_err(IndexError::database)?,
+        })
+    }
 }
 
 /// An index for lookups, whether writable or not.
@@ -121,7 +145,7 @@ impl Index<ReadOnlyDatabase> {
     /// reports why or creates one.
     pub fn look(path: &Path) -> Option<Self> {
         let database = Database::builder().set_cache_size(CACHE_BYTES).open_read_only(path).ok()?;
-        let index = Self { database };
+        let index = Self { lookup: Mutex::default(), database };
         matches!(index.version(), Ok(Some(VERSION))).then_some(index)
     }
 
@@ -164,7 +188,7 @@ impl Index {
     }
 
     fn new(database: Database) -> Result<Self, IndexError> {
-        let index = Self { database };
+        let index = Self { lookup: Mutex::default(), database };
         match index.version()? {
             Some(VERSION) => return Ok(index),
             Some(_) => return Err(IndexError::Unusable),
@@ -191,11 +215,26 @@ impl Index {
     pub fn add_directory(&self, header: &PackHeader, bytes: u64, directory: &Directory) -> Result<(), IndexError> {
         let write = self.database.begin_write().map_err(IndexError::database)?;
         tables::insert(&write, header, bytes, directory)?;
-        write.commit().map_err(IndexError::database)
+        self.commit(write)
+    }
+
+    /// Commits a change, and makes it visible to lookups.
+    fn commit(&self, write: WriteTransaction) -> Result<(), IndexError> {
+        let committed = write.commit().map_err(IndexError::database);
+        *self.lookup.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        committed
     }
 }
 
 impl<D: ReadableDatabase + ?Sized> Index<D> {
+    fn lookup(&self) -> Result<Arc<LookupTables>, IndexError> {
+        let mut open = self.lookup.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(tables) = &*open {
+            return Ok(Arc::clone(tables));
+        }
+        Ok(Arc::clone(open.insert(Arc::new(LookupTables::open(&self.database)?))))
+    }
+
     /// The version that the file states; none if it is empty.
     fn version(&self) -> Result<Option<u64>, IndexError> {
         let read = self.database.begin_read().map_err(IndexError::database)?;
@@ -232,10 +271,8 @@ impl<D: ReadableDatabase + ?Sized> Index<D> {
     /// that don't match the id.
     pub fn locate(&self, id: &ObjectId, is_wanted: &dyn Fn(PackId) -> bool) -> Result<Vec<Location>, IndexError> {
         let hint = id.hint();
-        let read = self.database.begin_read().map_err(IndexError::database)?;
-        let objects = read.open_table(OBJECTS).map_err(IndexError::database)?;
-        let frames = read.open_table(FRAMES).map_err(IndexError::database)?;
-        let numbers = read.open_table(NUMBERS).map_err(IndexError::database)?;
+        let lookup = self.lookup()?;
+        let LookupTables { objects, frames, numbers } = &*lookup;
         let (first, last) = (object_key(hint, 0, 0), object_key(hint, u32::MAX, u32::MAX));
         let mut found = Vec::new();
         for entry in objects.range::<&[u8; 14]>(&first..=&last).map_err(IndexError::database)?.rev() {

@@ -19,7 +19,7 @@ use super::parallel::in_order;
 use super::{ObjectStore, ViewError};
 
 /// Leaves that one thread scans at a time. Neighbouring leaves share compressed frames, so short runs repeat work.
-const SCAN_LEAVES: usize = 512;
+const SCAN_LEAVES: usize = 128;
 
 /// A class opened for reading.
 pub struct ClassView<'a, S> {

@@ -8,9 +8,9 @@ use strongroom_backup::view::{ViewError, compare, not_compared};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::decryptor::OpenSnapshot;
 
-use super::matcher::{Basis, ClassMatcher, Query};
+use super::matcher::{ClassMatcher, Query};
 use super::ranking::Best;
-use super::{Deletion, Match};
+use super::{Basis, Deletion, Match};
 
 /// A search for deleted records, from the newest snapshot to the oldest.
 pub(super) struct DeletedSearch<'a, 'v> {

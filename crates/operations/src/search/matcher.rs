@@ -1,7 +1,7 @@
 //! Chooses the classes that a search reads, and matches their records against its text.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use strongroom_backup::entity::{Entities, EntityName};
 use strongroom_backup::identity::{Identity, Likeness};
@@ -13,22 +13,21 @@ use strongroom_core::profile::{Profile, RecordRule, Role, SoftDeletion, Tier};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::store::DepotStore;
 
-use super::{Deletion, Match};
+use super::ranking::Best;
+use super::{Basis, Deletion, Match};
 use crate::qualified_names::Qualifiers;
-
-/// What a text has matched, the most significant first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Basis {
-    Key,
-    Name,
-    OtherColumn,
-}
 
 /// One way in which a record matches.
 struct Candidate {
     order: (Rank, Basis),
     column: String,
     value: String,
+}
+
+/// A matching record of a scan.
+enum Hit {
+    Described(Box<Match>),
+    Outranked,
 }
 
 /// A search, independent of any snapshot.
@@ -99,15 +98,46 @@ impl ClassMatcher<'_> {
     /// The match that a record is, if it is one.
     pub(super) fn matching(&self, record: &[u8]) -> Result<Option<Match>, ViewError> {
         let entity = self.entities.name(self.class.name(), record)?;
-        let candidates =
-            [self.by_key(record)?, self.by_column(record, entity.as_ref())?, self.by_name(record, entity.as_ref())];
-        let Some(Candidate { order, column, value }) = candidates.into_iter().flatten().min_by_key(|it| it.order)
-        else {
-            return Ok(None);
+        self.candidate(record, entity.as_ref())?.map(|it| self.describe(record, entity, it)).transpose()
+    }
+
+    /// Adds the matches of the whole class. Those that can't be among the best are only counted.
+    pub(super) fn search(&self, best: &mut Best) -> Result<(), ViewError> {
+        let cutoff = RwLock::new(best.cutoff());
+        let select = |record: &[u8]| {
+            let entity = self.entities.name(self.class.name(), record)?;
+            let Some(candidate) = self.candidate(record, entity.as_ref())? else { return Ok(None) };
+            let order = (candidate.order.0, candidate.order.1, self.tier);
+            let is_outranked = cutoff.read().unwrap_or_else(PoisonError::into_inner).is_some_and(|it| order >= it);
+            // The records of a group count once, which takes their descriptions.
+            if is_outranked && entity.as_ref().is_none_or(|it| it.key.is_some()) {
+                return Ok(Some(Hit::Outranked));
+            }
+            Ok(Some(Hit::Described(Box::new(self.describe(record, entity, candidate)?))))
         };
+        self.class.scan(select, |hit| match hit {
+            Hit::Outranked => best.count(),
+            Hit::Described(found) => {
+                best.add(*found);
+                *cutoff.write().unwrap_or_else(PoisonError::into_inner) = best.cutoff();
+            }
+        })
+    }
+
+    /// The best way in which a record matches.
+    fn candidate(&self, record: &[u8], entity: Option<&EntityName>) -> Result<Option<Candidate>, ViewError> {
+        if self.query.only.is_none() && entity.is_none() && self.qualifiers.is_none() {
+            return self.by_column(record, None);
+        }
+        let candidates = [self.by_key(record)?, self.by_column(record, entity)?, self.by_name(record, entity)];
+        Ok(candidates.into_iter().flatten().min_by_key(|it| it.order))
+    }
+
+    fn describe(&self, record: &[u8], entity: Option<EntityName>, candidate: Candidate) -> Result<Match, ViewError> {
+        let Candidate { order, column, value } = candidate;
         let (class, key) = (self.class.name().to_owned(), key_text(self.class.schema(), record)?);
         let (group, is_marked) = (entity.clone().filter(|entity| entity.key.is_none()), self.is_marked(record)?);
-        Ok(Some(Match {
+        Ok(Match {
             selector: group
                 .as_ref()
                 .map(|it| it.name.clone())
@@ -135,7 +165,7 @@ impl ClassMatcher<'_> {
             delete_extra: false,
             sequence: self.head.sequence,
             order: (order.0, order.1, self.tier),
-        }))
+        })
     }
 
     /// In a requested class, the text may be a key or `COLUMN=VALUE`. That finds records without a name.

@@ -2,19 +2,20 @@
 
 use std::cmp::Reverse;
 
-use super::Match;
+use super::{Match, Order};
 
 /// The best matches so far.
 pub(super) struct Best {
     matches: Vec<Match>,
     total: u64,
     limit: usize,
+    cutoff: Option<Order>,
 }
 
 impl Best {
     /// Keeps `limit` matches, or all for 0.
     pub(super) const fn new(limit: usize) -> Self {
-        Self { matches: Vec::new(), total: 0, limit: if limit == 0 { usize::MAX } else { limit } }
+        Self { matches: Vec::new(), total: 0, limit: if limit == 0 { usize::MAX } else { limit }, cutoff: None }
     }
 
     /// A group's records follow each other, and count once. The one with the deletion flag stands for the group.
@@ -32,6 +33,16 @@ impl Best {
         self.matches.push(found);
     }
 
+    /// The order that a further match of the same snapshot must beat to be among the best.
+    pub(super) const fn cutoff(&self) -> Option<Order> {
+        self.cutoff
+    }
+
+    /// Counts a match that does not beat the cutoff.
+    pub(super) const fn count(&mut self) {
+        self.total += 1;
+    }
+
     /// The best matches, and the number of all.
     pub(super) fn finish(mut self) -> (Vec<Match>, u64) {
         self.trim();
@@ -41,6 +52,7 @@ impl Best {
     fn trim(&mut self) {
         sort(&mut self.matches);
         self.matches.truncate(self.limit);
+        self.cutoff = self.matches.get(self.limit - 1).filter(|last| last.active).map(|last| last.order);
     }
 }
 
