@@ -49,6 +49,7 @@ mod secrets;
 mod sequences;
 mod state;
 mod statement;
+mod statistics;
 mod step;
 mod table;
 

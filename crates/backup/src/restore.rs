@@ -10,6 +10,7 @@
 //! Verification reads the target back as a source, hashes it with the snapshot's parameters, and compares roots and
 //! counts; the target then compares the definitions. Until then, the target's name refers to its previous contents.
 
+mod checksum;
 mod claim;
 mod execute;
 mod in_place;

@@ -21,9 +21,8 @@ use super::schedule::Schedule;
 use super::statement::{Runner, Statement};
 use super::step::Step;
 use super::table::{Origin, TargetTable, load_table};
-use super::{finish, large_objects, post_data, publish, sequences};
+use super::{finish, large_objects, post_data, publish, sequences, statistics};
 use crate::large_objects::LARGE_OBJECT_CLASS;
-use crate::names::{parse_class_name, qualified};
 use crate::options::PostgresOptions;
 use crate::session::Session;
 use crate::source::PostgresSource;
@@ -100,9 +99,10 @@ impl Load for PostgresLoad {
             }
             loaded => loaded.map_err(|error| error.about(&class.name))?,
         };
-        drop(lane);
         if self.builds_early(&class.name) {
-            self.build_beside(&class.name);
+            let analyze = statistics::analyze_loaded(session, class, loaded)?;
+            drop(lane);
+            self.build_beside(&class.name, analyze);
         }
         Ok(loaded)
     }
@@ -159,21 +159,13 @@ impl PostgresLoad {
     }
 
     /// Queues keys and plain indexes of a class whose rows are in. What depends on other tables waits for all rows.
-    fn build_beside(&self, class: &str) {
+    fn build_beside(&self, class: &str, analyze: Task) {
         let own =
             self.schedule.after.iter().filter(|(step, _)| step.is_early() && step.class().as_deref() == Some(class));
         let pool = locked(&self.pool);
         own.filter_map(|(step, statement)| task(step, statement)).for_each(|task| pool.submit(task));
-        pool.submit(analyze(class));
+        pool.submit(analyze);
     }
-}
-
-/// Gathers statistics, so that the restored database plans well from the first query.
-pub(super) fn analyze(class: &str) -> Task {
-    let (schema, table) = parse_class_name(class).unwrap_or_default();
-    let statement =
-        Statement::new(format!("statistics of {class}"), format!("ANALYZE {};", qualified(&schema, &table)));
-    Task { table: class.to_owned(), is_shared: false, statement: Statement { is_optional: true, ..statement } }
 }
 
 /// The step as a task for the pool, if it is a key or an index.

@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use strongroom_connector::source::{Finding, SourceError};
 
-use super::load::{PostgresLoad, analyze, locked, task};
+use super::lexer::tokens;
+use super::load::{PostgresLoad, locked, task};
 use super::pool::{Pool, Task};
 use super::state;
 use super::statement::Statement;
+use super::statistics::analyze;
 use super::step::Step;
+use crate::names::class_name;
 use crate::session::Session;
 
 /// For each sequence that an extension declares as data: a statement that moves it past the column that uses it.
@@ -20,6 +23,15 @@ const EXTENSION_SEQUENCES: &str = "SELECT n.nspname, s.relname,
     JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.refclassid = 'pg_class'::regclass AND d.refobjid = s.oid
     JOIN pg_attrdef f ON f.oid = d.objid JOIN pg_attribute a ON a.attrelid = f.adrelid AND a.attnum = f.adnum
     WHERE a.atttypid IN (20, 21, 23) AND has_table_privilege(s.oid, 'UPDATE')";
+
+/// The foreign keys whose columns an index-only scan returns in order. A merge join validates them several times faster
+/// than the hash join that the planner prefers. For the others it would have to sort.
+const ORDERED_FOREIGN_KEYS: &str = "SELECT n.nspname, t.relname, k.conname FROM pg_constraint k
+    JOIN pg_class t ON t.oid = k.conrelid JOIN pg_namespace n ON n.oid = t.relnamespace
+    WHERE k.contype = 'f' AND t.relallvisible > t.relpages / 2 AND EXISTS (
+        SELECT FROM pg_index i WHERE i.indrelid = t.oid AND i.indpred IS NULL
+            AND pg_index_column_has_property(i.indexrelid, 1, 'orderable')
+            AND (i.indkey::int2[])[0:cardinality(k.conkey) - 1] @> k.conkey)";
 
 /// Builds what stands on the rows, and closes the pool.
 pub(super) fn build(load: &PostgresLoad, main: &mut Session) -> Result<(), SourceError> {
@@ -74,7 +86,19 @@ fn foreign_keys(load: &PostgresLoad, main: &mut Session, pool: &Pool) -> Result<
             _ => load.runner.run(main, statement)?,
         }
     }
-    for task in validations {
+    let mut ordered = BTreeSet::new();
+    // Names that have no form in UTF-8 would make the query fail.
+    let rows =
+        if load.contents.dialect.encoding.is_none() { main.rows(ORDERED_FOREIGN_KEYS, &[])? } else { Vec::new() };
+    for row in rows {
+        ordered.insert((class_name(&main.text(&row, 0)?, &main.text(&row, 1)?), main.text(&row, 2)?));
+    }
+    for mut task in validations {
+        // The statement ends with the constraint's name and a semicolon.
+        let constraint = tokens(&task.statement.sql).iter().nth_back(1).map(|token| token.name().into_owned());
+        if constraint.is_some_and(|constraint| ordered.contains(&(task.table.clone(), constraint))) {
+            task.statement.settings.push("SET LOCAL enable_hashjoin TO off;".to_owned());
+        }
         pool.submit(task);
     }
     Ok(())

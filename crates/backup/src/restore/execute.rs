@@ -15,9 +15,10 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 use strongroom_core::tree::leaf::Leaf;
 
+use super::checksum::{Checksum, Loaded};
 use super::verification::{Verification, VerificationJob, read_back};
 use crate::capture::{CaptureError, Progress, SpillArea};
-use crate::masking::{Checksum, Masker, RecordMasker};
+use crate::masking::{Masker, RecordMasker};
 use crate::view::{ClassView, ObjectStore, SnapshotView, ViewError};
 
 /// What a whole restore needs.
@@ -248,7 +249,7 @@ where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
     let (written, mut checksums) = load_all(job, load)?;
-    let is_masked = !checksums.is_empty();
+    let is_masked = checksums.values().any(|loaded| matches!(loaded, Loaded::Altered(_)));
     let mut findings = load.after_data()?;
     let mut rejected = Vec::new();
     for class in job.view.classes() {
@@ -258,11 +259,11 @@ where
             if is_rejected(record) {
                 count += 1;
             } else {
-                accepted.add(job.view.ids(), record.record);
+                accepted.add(job.view.ids().record(record.record));
             }
             Ok(())
         })??;
-        checksums.insert(class.name(), accepted);
+        checksums.insert(class.name(), Loaded::Altered(accepted));
         rejected.push((class.name().to_owned(), count));
     }
     let written = written.saturating_sub(rejected.iter().map(|(_, count)| count).sum());
@@ -291,11 +292,11 @@ where
     Ok((written, findings, verdict))
 }
 
-/// Returns the number of records, and the checksums of the classes that masking has changed.
+/// Returns the number of records, and the checksums of the classes that the target has read.
 fn load_all<'a, S: ObjectStore>(
     job: &RestoreJob<'a, S>,
     load: &dyn Load,
-) -> Result<(u64, BTreeMap<&'a str, Checksum>), RestoreError>
+) -> Result<(u64, BTreeMap<&'a str, Loaded>), RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
@@ -305,20 +306,19 @@ where
     classes.sort_by_key(|class| std::cmp::Reverse(weight(class)));
     let work = Mutex::new(classes.into_iter().collect::<VecDeque<_>>());
     let written = AtomicU64::new(0);
-    let masked = Mutex::new(BTreeMap::new());
+    let sums = Mutex::new(BTreeMap::new());
     let stop = AtomicBool::new(false);
     let error: Mutex<Option<RestoreError>> = Mutex::new(None);
     std::thread::scope(|scope| {
         for lane in 0..job.loaders {
-            let (work, written, masked, stop, error) = (&work, &written, &masked, &stop, &error);
+            let (work, written, sums, stop, error) = (&work, &written, &sums, &stop, &error);
             scope.spawn(move || {
                 while !stop.load(Ordering::Relaxed) {
                     let next = work.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
                     let Some(class) = next else { break };
                     match load_class(job, load, lane, &class, stop) {
                         Ok((records, checksum)) => {
-                            masked
-                                .lock()
+                            sums.lock()
                                 .unwrap_or_else(PoisonError::into_inner)
                                 .extend(checksum.map(|it| (class.name(), it)));
                             written.fetch_add(records, Ordering::Relaxed);
@@ -334,7 +334,7 @@ where
     });
     match error.into_inner().unwrap_or_else(PoisonError::into_inner) {
         Some(error) => Err(error),
-        None => Ok((written.into_inner(), masked.into_inner().unwrap_or_else(PoisonError::into_inner))),
+        None => Ok((written.into_inner(), sums.into_inner().unwrap_or_else(PoisonError::into_inner))),
     }
 }
 
@@ -355,20 +355,19 @@ fn load_class<S: ObjectStore>(
     lane: usize,
     class: &ClassView<'_, S>,
     stop: &AtomicBool,
-) -> Result<(u64, Option<Checksum>), RestoreError>
+) -> Result<(u64, Option<Loaded>), RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
     let (mut view_error, ids) = (None, job.view.ids());
     let mut masker = RecordMasker::new(job.masker, ids, class.schema());
-    let (mut checksum, mut is_changed) = (Checksum::default(), false);
+    let (mut original, mut checksum, mut is_changed) = (Checksum::default(), Checksum::default(), false);
     let mut feed = |take: &mut dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError>| {
-        let mut records = 0_u64;
-        checksum = Checksum::default();
+        (original, checksum) = (Checksum::default(), Checksum::default());
         let mut take = |record: &FeedRecord<'_>| {
             let Some(masker) = &mut masker else { return take(record) };
             is_changed |= masker.feed(record, |masked| {
-                checksum.add(ids, masked.record);
+                checksum.add(ids.record(masked.record));
                 take(masked)
             })?;
             Ok(())
@@ -382,12 +381,12 @@ where
                 let large = class.large_values(record)?;
                 take(&FeedRecord { record, large: &large }).map_err(FeedStop::Target)?;
             }
-            records += leaf.len() as u64;
+            (0..leaf.len()).filter_map(|at| leaf.digest(at)).for_each(|digest| original.add(digest));
             job.progress.records.fetch_add(leaf.len() as u64, Ordering::Relaxed);
             Ok(())
         });
         match walked {
-            Ok(()) => Ok(records),
+            Ok(()) => Ok(original.records),
             Err(FeedStop::Target(error)) => Err(error),
             Err(FeedStop::View(error)) => {
                 view_error = Some(error);
@@ -398,6 +397,7 @@ where
     let loaded = load.load(lane, class.schema(), &mut feed);
     match (loaded, view_error) {
         (_, Some(error)) => Err(error.into()),
-        (loaded, None) => Ok((loaded?, is_changed.then_some(checksum))),
+        (loaded, None) if is_changed => Ok((loaded?, Some(Loaded::Altered(checksum)))),
+        (loaded, None) => Ok((loaded?, (original.records == class.entry().records).then_some(Loaded::Exact(original)))),
     }
 }

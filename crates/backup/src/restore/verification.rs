@@ -8,8 +8,8 @@ use strongroom_connector::source::{CaptureOptions, ConsistentView, NativeBlob, S
 use strongroom_core::manifest::ManifestBody;
 use strongroom_core::record::ClassSchema;
 
+use super::checksum::{ChecksumView, Loaded};
 use crate::capture::{CaptureError, CaptureJob, ClassBase, Mode, NullOutput, Progress, SpillArea, capture};
-use crate::masking::{Checksum, ChecksumView};
 use crate::view::{ObjectStore, SnapshotView};
 
 /// What one class came to.
@@ -140,11 +140,11 @@ where
     Ok(Verification::new(classes, Comparison::exact(native, &found)))
 }
 
-/// Reads the system, compares the roots of its classes with the snapshot's, and returns its native blobs. Classes with
-/// masked or rejected records are compared by their `checksums` instead.
+/// Reads the system, compares its classes with the snapshot's, and returns its native blobs. The `loaded` classes are
+/// compared by their checksums, the others by their roots.
 pub(super) fn read_back<S: ObjectStore>(
     job: &VerificationJob<'_, S>,
-    checksums: &BTreeMap<&str, Checksum>,
+    loaded: &BTreeMap<&str, Loaded>,
 ) -> Result<(Vec<ClassVerification>, Vec<NativeBlob>), CaptureError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
@@ -153,7 +153,7 @@ where
     let options = CaptureOptions { earlier, readers: job.readers, records_only: false, is_comparison: true };
     let cut = job.source.open(&options)?;
     let bases: Vec<ClassBase> = cut.classes().iter().map(|class| base(job.view, &class.schema)).collect();
-    let summing = ChecksumView::new(cut.as_ref(), job.view.ids(), checksums.keys().copied());
+    let summing = ChecksumView::new(cut.as_ref(), job.progress, loaded);
     let capture_job = CaptureJob {
         ids: job.view.ids(),
         cut: &summing,
@@ -172,11 +172,18 @@ where
     });
     let (captured, found_blobs) = (captured?, found_blobs?);
     let mut classes = class_verdicts(job.view.body(), cut.as_ref(), &captured);
-    for class in &mut classes {
-        if let Some(expected) = checksums.get(class.class.as_str()) {
-            class.equal = class.found.is_some() && summing.sum(&class.class) == Some(*expected);
-        }
+    let digest = |schema: &ClassSchema| schema.digest(job.view.ids());
+    let schemas: BTreeMap<_, _> = cut.classes().iter().map(|it| (&it.schema.name, digest(&it.schema))).collect();
+    for class in classes.iter_mut().filter(|class| class.found.is_some()) {
+        let Some((loaded, found)) = summing.sums(&class.class) else { continue };
+        let has_schema = schemas.get(&class.class).copied() == options.earlier.get(&class.class).map(digest);
+        class.found = Some(found.records);
+        class.equal = match loaded {
+            Loaded::Exact(expected) => found == expected && has_schema,
+            Loaded::Altered(expected) => found == expected,
+        };
     }
+    drop(schemas);
     drop(summing);
     cut.close()?;
     Ok((classes, found_blobs))
