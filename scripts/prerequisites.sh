@@ -20,7 +20,7 @@ readonly VAULT_VERSION=2.0.1
 
 # All tests run on the PostgreSQL that is installed, and those of the engine on these too: the oldest that is supported,
 # and the two newest.
-readonly POSTGRESQL_VERSIONS="13.23 17.10 18.6"
+readonly POSTGRESQL_VERSIONS="13.23 14.23 16.14 17.10 18.6"
 # The gate uses the MariaDB that is installed. These come from conda-forge.
 readonly MYSQL_VERSIONS="8.0 8.4"
 # The MariaDB of a newer Debian release.

@@ -24,8 +24,8 @@ pub use strongroom_proto::agents::v1::BaseState;
 use strongroom_proto::agents::v1::agents_client::AgentsClient;
 use strongroom_proto::agents::v1::{
     ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Done, GetDepotsRequest, GetSourcesRequest,
-    GetSuspectsRequest, OpenSessionRequest, OpenUploadRequest, Session, SetProgress, SetStepRequest, change_reply,
-    get_depots_reply, get_sources_reply, get_suspects_reply, set_step_reply,
+    GetSuspectsRequest, OpenSessionRequest, OpenUploadRequest, Session, SetProgress, SetStepRequest, Source, Sources,
+    change_reply, get_depots_reply, get_sources_reply, get_suspects_reply, set_step_reply,
 };
 use strongroom_proto::common::v1::Failure;
 use tonic::transport::Channel;
@@ -141,22 +141,9 @@ pub struct OpenedUpload {
 pub async fn sources(members: &Members) -> Result<Vec<Protected>, GroupError> {
     let (mut protected, mut after) = (Vec::new(), Vec::new());
     for _ in 0..PAGES_MAX {
-        let asked = GetSourcesRequest { after, feature_level: FeatureLevel::SUPPORTED.0 };
-        let page = ask(members, |mut client| {
-            let asked = asked.clone();
-            async move {
-                Ok(match client.get_sources(asked).await?.into_inner().result {
-                    Some(get_sources_reply::Result::Sources(sources)) => Ok(sources),
-                    Some(get_sources_reply::Result::Failure(failure)) => Err(failure),
-                    None => Err(Failure::default()),
-                })
-            }
-        });
-        let page = page.await?;
-        for it in page.sources {
-            let source = SourceId(fixed(&it.source, "a source")?);
-            let contract = serde_json::from_slice(&it.contract).map_err(|_| GroupError::Senseless("a contract"))?;
-            protected.push(Protected { source, contract, is_active: !it.is_paused && !it.is_disabled });
+        let page = sources_after(members, after).await?;
+        for it in &page.sources {
+            protected.push(decode_source(it)?);
         }
         if page.next_after.is_empty() {
             return Ok(protected);
@@ -164,6 +151,31 @@ pub async fn sources(members: &Members) -> Result<Vec<Protected>, GroupError> {
         after = page.next_after;
     }
     Err(GroupError::Senseless("the end of its list of sources"))
+}
+
+/// One of them. The listing is sorted by id, so only the page that starts with it is read.
+pub(crate) async fn find_source(members: &Members, source: SourceId) -> Result<Option<Protected>, GroupError> {
+    let previous = u128::from_be_bytes(source.0).checked_sub(1).map(|id| id.to_be_bytes().to_vec());
+    let page = sources_after(members, previous.unwrap_or_default()).await?;
+    page.sources.iter().find(|it| it.source == source.0).map(decode_source).transpose()
+}
+
+async fn sources_after(members: &Members, after: Vec<u8>) -> Result<Sources, GroupError> {
+    let request = &GetSourcesRequest { after, feature_level: FeatureLevel::SUPPORTED.0 };
+    ask(members, |mut client| async move {
+        Ok(match client.get_sources(request.clone()).await?.into_inner().result {
+            Some(get_sources_reply::Result::Sources(sources)) => Ok(sources),
+            Some(get_sources_reply::Result::Failure(failure)) => Err(failure),
+            None => Err(Failure::default()),
+        })
+    })
+    .await
+}
+
+fn decode_source(listed: &Source) -> Result<Protected, GroupError> {
+    let source = SourceId(fixed(&listed.source, "a source")?);
+    let contract = serde_json::from_slice(&listed.contract).map_err(|_| GroupError::Senseless("a contract"))?;
+    Ok(Protected { source, contract, is_active: !listed.is_paused && !listed.is_disabled })
 }
 
 /// Reports a step of a recovery set's capture to the leader, which waits briefly for the other members.

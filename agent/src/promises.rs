@@ -146,6 +146,11 @@ impl Promises {
         self.sources != before
     }
 
+    /// The number of sources.
+    pub(crate) fn source_count(&self) -> usize {
+        self.sources.len()
+    }
+
     /// The contract of a source, as it was last known.
     pub fn contract(&self, source: SourceId) -> Option<&Contract> {
         self.sources.get(&source).map(|promise| &promise.contract)

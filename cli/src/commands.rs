@@ -64,6 +64,7 @@ use crate::exit::Exit;
 
 /// Runs a verb.
 pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
+    crate::stopwatch::restart();
     // These commands create their installation, or outlive changes of it.
     let is_open_ended = verb.is_daemon()
         || matches!(verb, Verb::Init(_) | Verb::Join(_) | Verb::Up(_) | Verb::Demo(_) | Verb::Console(_));

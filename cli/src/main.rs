@@ -9,6 +9,7 @@ mod passphrase;
 #[cfg(test)]
 mod reference;
 mod render;
+mod stopwatch;
 
 use std::process::ExitCode;
 

@@ -87,5 +87,7 @@ fn can_ask() -> bool {
 }
 
 fn ask(prompt: &str) -> Result<Secret, Failure> {
-    rpassword::prompt_password(prompt).map(Zeroizing::new).attempt(|| "can't ask for the passphrase")
+    crate::stopwatch::paused(|| rpassword::prompt_password(prompt))
+        .map(Zeroizing::new)
+        .attempt(|| "can't ask for the passphrase")
 }

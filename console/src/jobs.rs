@@ -218,6 +218,7 @@ impl Observer for Job {
 
 impl Job {
     fn carry_out(&self, client: &Client) -> Result<Done, Failure> {
+        let began = client.clock.monotonic();
         let is_confirmed = |subject: &Subject, plan: &Plan| Ok(PlanView::new(subject, plan).digest() == self.confirmed);
         let report = self.order.run(client, false, &is_confirmed)?.ok_or_else(|| {
             Failure::new(Code::RestoreMoved, "nothing was written: the records have changed since you saw the plan")
@@ -227,7 +228,8 @@ impl Job {
             locked(&self.state).activity = Some(("running the after_restore hook".to_owned(), Arc::default()));
             hook.run()
         });
-        let PartialReport { subject, restore, carried, took } = report;
+        let PartialReport { subject, restore, carried, .. } = report;
+        let took = client.clock.monotonic().since(began);
         locked(&self.state)
             .warnings
             .extend(carried.findings.iter().map(|it| format!("{}: {}", it.subject, it.message)));

@@ -66,6 +66,15 @@ impl RoomRepositories {
         keep_keyring(&self.of(source)?, keyring)
     }
 
+    /// Stores the keyrings of several sources. The file of a shared repository is written once.
+    pub fn add_keyrings(&self, keyrings: &[(SourceId, Keyring)]) -> Result<(), Refusal> {
+        let Some((first, _)) = keyrings.first() else { return Ok(()) };
+        match self.of(*first)?.view().and_then(|_| merge_all(keyrings)) {
+            Some(all) => self.add_keyring(*first, &all),
+            None => keyrings.iter().try_for_each(|(source, keyring)| self.add_keyring(*source, keyring)),
+        }
+    }
+
     /// Applies a revision of the key domain, as a depot daemon would.
     pub fn update_keys(&self, revision: &KeyRevision) -> Result<(), Refusal> {
         // A shared repository has a keyring even without sources, and any id leads to it.
@@ -86,6 +95,14 @@ impl RoomRepositories {
             clock,
         }))
     }
+}
+
+fn merge_all(keyrings: &[(SourceId, Keyring)]) -> Option<Keyring> {
+    if keyrings.len() < 2 {
+        return keyrings.first().map(|(_, keyring)| keyring.clone());
+    }
+    let (left, right) = keyrings.split_at(keyrings.len() / 2);
+    merge_all(left)?.merged_with(&merge_all(right)?)
 }
 
 impl Stores for Arc<SharedRepository> {

@@ -14,6 +14,7 @@ use strongroom_connector::source::Severity;
 
 use strongroom_backup::backup::BackupOutcome;
 use strongroom_backup::capture::Progress;
+use strongroom_backup::scan::ScanMode;
 use strongroom_core::contract::{Contract, Period};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -27,7 +28,7 @@ use super::job::{JobError, JobOptions};
 use super::run_log::RunLog;
 use super::site::Site;
 use crate::courier::Standing;
-use crate::group::{BaseState, sources};
+use crate::group::{BaseState, find_source};
 use crate::orders::{RunCause, RunEnd, RunHandle, RunOrder, Runner};
 use crate::promises::Promises;
 use crate::sets::ClusterBarrier;
@@ -168,11 +169,11 @@ async fn snapshot(
     named: (Period, u32),
     order: Option<Ordered<'_>>,
 ) -> Result<(BackupOutcome, watch::Receiver<Standing>), Failed> {
-    site.remember(|promises, now| promises.began(source, named, now));
+    site.remember_run(|promises, now| promises.began(source, named, now));
     let cut = site.machine().clock.wall();
     let taken = spooled(site, source, contract, order).await;
     let is_complete = taken.as_ref().is_ok_and(|(outcome, _)| outcome.complete);
-    site.remember(|promises, now| promises.ended(source, is_complete.then_some(cut), now));
+    site.remember_run(|promises, now| promises.ended(source, is_complete.then_some(cut), now));
     taken
 }
 
@@ -198,9 +199,9 @@ async fn spooled(
 
 /// What was promised for a source, as the group says now, or as it was last known.
 async fn contract(site: &Site, source: SourceId) -> Result<Contract, Failed> {
-    match sources(site.members()).await {
+    match find_source(site.members(), source).await {
         Ok(known) => {
-            let found = known.into_iter().find(|it| it.source == source).map(|it| it.contract);
+            let found = known.map(|it| it.contract);
             found.ok_or_else(|| Failed::new(Code::NotFound, "the cluster has no such source for this agent"))
         }
         Err(error) => site.promises().contract(source).cloned().ok_or_else(|| Failed::of(error.code(), &error)),
@@ -284,7 +285,14 @@ fn take(
             progress,
             set: barrier.map(|barrier| barrier as _),
         };
-        context.take_with(&options, &context.with_own_restores(&source, known.clone()), site.folder().disk(), &|_| {})
+        let scan = if request.is_some_and(|job| job.request.is_full_scan) { ScanMode::Full } else { ScanMode::Auto };
+        context.take_with(
+            &options,
+            &context.with_own_restores(&source, known.clone()),
+            scan,
+            site.folder().disk(),
+            &|_| {},
+        )
     });
     site.tally().note(spool.source(), clock.monotonic().since(begun), &taken);
     taken

@@ -4,7 +4,7 @@
 
 use super::requests::Jobs;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use strongroom_backup::rate_limit::RateLimiter;
@@ -32,6 +32,9 @@ use crate::spool::{SourceSpool, Spool};
 /// What was promised, as far as this agent knows.
 const PROMISES: &str = "promises.json";
 const PROMISES_BYTES_MAX: u64 = 64 << 20;
+/// The file holds all sources, so one change of a run may stay unsaved for every so many. A crash then costs an agent without
+/// a coordinator a few early backups.
+const SOURCES_PER_UNSAVED_CHANGE: usize = 32;
 
 /// An agent on its host.
 pub(super) struct Site {
@@ -50,6 +53,7 @@ pub(super) struct Site {
     /// Who takes a snapshot of a source.
     turns: Mutex<BTreeMap<SourceId, Turn>>,
     promises: Mutex<Promises>,
+    unsaved_changes: AtomicUsize,
     is_stopping: AtomicBool,
     /// When this process began, and how it counts time since.
     began: MonotonicTime,
@@ -86,6 +90,7 @@ impl Site {
             couriers,
             turns,
             promises,
+            unsaved_changes: AtomicUsize::new(0),
             is_stopping,
             began,
             reckoning,
@@ -108,11 +113,22 @@ impl Site {
         let json = {
             let mut promises = self.promises();
             note(&mut promises, self.now());
+            self.unsaved_changes.store(0, Ordering::Relaxed);
             promises.to_json()
         };
         let Ok(json) = json else { return };
         if let Err(error) = durable_replace(self.context.folder.disk(), PROMISES, &json) {
             tracing::warn!(%error, "failed to save the backup policies");
+        }
+    }
+
+    /// The same for the start or the end of a run, at a cost that does not grow with the number of sources.
+    pub(super) fn remember_run(&self, note: impl FnOnce(&mut Promises, Now)) {
+        let allowed = self.promises().source_count() / SOURCES_PER_UNSAVED_CHANGE;
+        if self.unsaved_changes.fetch_add(1, Ordering::Relaxed) < allowed {
+            note(&mut self.promises(), self.now());
+        } else {
+            self.remember(note);
         }
     }
 
@@ -238,6 +254,9 @@ impl Site {
         for turn in turns {
             // Whoever takes a snapshot has the turn until it has let go of the folder.
             drop(turn.lock_owned().await);
+        }
+        if self.unsaved_changes.load(Ordering::Relaxed) > 0 {
+            self.remember(|_, _| ());
         }
         let couriers = std::mem::take(&mut *self.couriers.lock().unwrap_or_else(PoisonError::into_inner));
         for (_, courier) in couriers.into_values() {

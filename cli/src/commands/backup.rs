@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use strongroom_backup::scan::{Scan, ScanMode};
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
@@ -25,14 +26,16 @@ pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
         readers: options.readers,
         is_full: options.full,
     };
-    let app = app.through(&options.access).with_tools(&options.tools);
+    let scan = if options.full_scan { ScanMode::Full } else { ScanMode::Auto };
+    let app = app.through(&options.access).with_tools(&options.tools).with_scan(scan);
     if app.has_scheduler() && options.tools.pg_dump.is_some() {
         app.output.warn("--pg-dump has no effect in a cluster: set pg_dump in the agent's config.toml");
     }
     if let Some(name) = &options.set {
         return of_set(&app, name, &request);
     }
-    let report = backup(&app, &request)?;
+    let mut report = backup(&app, &request)?;
+    report.duration_ms = crate::stopwatch::elapsed_ms();
     let exit = summarise(&app.output, &report);
     warn_if_suspect(&app, &report);
     app.output.message(Schema::Backup, MessageType::Summary, &report);
@@ -111,6 +114,10 @@ pub(super) fn summarise(output: &Output, report: &BackupReport) -> Exit {
         text::size(totals.bytes_stored),
         text::span(Duration::from_millis(report.duration_ms)),
     ));
+    let method_only = || totals.method.iter().map(|method| ("method", method.replace('_', " "))).collect();
+    for (label, line) in details.scan.as_ref().map_or_else(method_only, Scan::lines) {
+        output.say(format!("  {label}: {}", text::shown(&line)));
+    }
     if let Some(profile) = &details.profile {
         let is_unreadable = |class: &String| {
             details.findings.iter().any(|it| it.severity == Severity::Incomplete && it.subject == *class)

@@ -15,6 +15,6 @@ pub(super) fn confirm(question: &str, what: &str, refused: &str) -> Result<(), F
     }
     crate::render::write_err(&format!("{question} [y/N]"));
     let mut answer = String::new();
-    std::io::stdin().lock().read_line(&mut answer).attempt(|| "can't read the answer")?;
+    crate::stopwatch::paused(|| std::io::stdin().lock().read_line(&mut answer)).attempt(|| "can't read the answer")?;
     if matches!(answer.trim(), "y" | "Y" | "yes") { Ok(()) } else { Err(unasked(refused)) }
 }

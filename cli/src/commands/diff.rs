@@ -28,7 +28,8 @@ pub(super) fn run(options: &Diff, app: &App) -> Result<Exit, Failure> {
     let Diff { before, after, class, filter, records, stored } = options;
     let (before, after) = selectors(before, after.as_deref())?;
     let request = DiffRequest { before, after: &after, class: None, records: *records };
-    let differences = diff_filtered(&app.reading(stored), &request, &filter.request(class))?;
+    let mut differences = diff_filtered(&app.reading(stored), &request, &filter.request(class))?;
+    differences.duration_ms = text::fine_ms(crate::stopwatch::elapsed());
     show(&app.output, &differences);
     app.output.document(Schema::Diff, &differences);
     Ok(Exit::Done)

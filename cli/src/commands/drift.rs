@@ -14,7 +14,8 @@ use crate::render::{Output, text};
 
 /// Compares a source with its newest snapshot.
 pub(super) fn run(options: &Drift, app: &App) -> Result<Exit, Failure> {
-    let drifted = drift(&app.through(&options.access), &options.source, options.readers)?;
+    let mut drifted = drift(&app.through(&options.access), &options.source, options.readers)?;
+    drifted.duration_ms = crate::stopwatch::elapsed_ms();
     show(&app.output, &drifted);
     app.output.document(Schema::Drift, &drifted);
     Ok(Exit::Done)

@@ -54,7 +54,8 @@ fn rehearse(DrillRunNow { junit, drill: options }: &DrillRunNow, app: &App) -> R
         return Ok(Exit::Done);
     }
     let run = || load(options, app).and_then(|(app, drill)| strongroom_drill::run(&app, &drill));
-    let report = junit::record(junit.as_deref(), "drill", run)?;
+    let mut report = junit::record(junit.as_deref(), "drill", run)?;
+    report.duration_ms = crate::stopwatch::elapsed_ms();
     print_report(&report, app);
     app.output.document(Schema::Drill, &report);
     Ok(report.failure().map_or(Exit::Done, |failure| {

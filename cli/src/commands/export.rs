@@ -61,7 +61,8 @@ pub(super) fn write(
     let Some(path) = path else {
         return export::to_stream(app, selected, request, stdout_sink()).map(|()| Exit::Done);
     };
-    let report = export::to_file(app, selected, request, path)?;
+    let mut report = export::to_file(app, selected, request, path)?;
+    report.duration_ms = crate::stopwatch::elapsed_ms();
     app.output.result(summary(report.records, &report.output, report.bytes, report.duration_ms));
     app.output.message(Schema::Export, MessageType::Summary, &report);
     Ok(Exit::Done)
@@ -76,7 +77,8 @@ fn write_upload(
     let Some(path) = path else {
         return upload::to_stream(app, selected, request, stdout_sink()).map(|()| Exit::Done);
     };
-    let report = upload::to_file(app, selected, request, path)?;
+    let mut report = upload::to_file(app, selected, request, path)?;
+    report.duration_ms = crate::stopwatch::elapsed_ms();
     app.output.result(summary(report.records, &report.output, report.bytes, report.duration_ms));
     app.output.say(&report.next);
     app.output.message(Schema::Export, MessageType::Summary, &report);

@@ -134,7 +134,8 @@ fn run_here(schedule: Schedule, options: &ScheduleRun, app: &App) -> Result<Exit
         return Ok(document.show(app));
     }
     let run = new_run(app)?;
-    let report = schedule.run_here(app, run)?;
+    let mut report = schedule.run_here(app, run)?;
+    report.duration_ms = crate::stopwatch::elapsed_ms();
     let exit = super::backup::summarise(&app.output, &report);
     ChangeDocument { run: Some(run.to_string()), ..document }.show(app);
     Ok(exit)

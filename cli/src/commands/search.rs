@@ -15,7 +15,8 @@ use crate::render::{Output, text};
 pub(super) fn run(options: &Search, app: &App) -> Result<Exit, Failure> {
     let Search { snapshot, text, deleted, class, limit, stored } = options;
     let request = SearchRequest { snapshot, text, class: class.as_deref(), deleted: *deleted, limit: *limit };
-    let found = search(&app.reading(stored), &request)?;
+    let mut found = search(&app.reading(stored), &request)?;
+    found.duration_ms = text::fine_ms(crate::stopwatch::elapsed());
     app.output.document(Schema::Search, &found);
     if found.total > 0 {
         show(&app.output, &found);

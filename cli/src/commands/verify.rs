@@ -25,7 +25,8 @@ pub(super) fn run(options: &Verify, app: &App) -> Result<Exit, Failure> {
         report_unused_rules: app.output.verbose > 0,
     };
     let run = || verify(&app.through(&options.access).with_reader(&options.reader), &request);
-    let summary = junit::record(options.junit.as_deref(), "verify", run)?;
+    let mut summary = junit::record(options.junit.as_deref(), "verify", run)?;
+    summary.duration_ms = crate::stopwatch::elapsed_ms();
     report(&app.output, options, &summary);
     if summary.ok { Ok(Exit::Done) } else { Ok(Exit::Found(Code::VerifyFailed)) }
 }

@@ -120,3 +120,19 @@ fn a_plan_fails_like_the_real_run_and_names_the_line() {
     }
     assert_eq!(shown(&place), before);
 }
+
+#[test]
+fn several_new_sources_are_registered_together_each_with_its_own_settings_and_keys() {
+    let place = room();
+    let entry = |number| format!("[sources.s{number}]\nurl = \"sqlite:cmdb.db\"\nowner = \"team {number}\"\n");
+    let entries: Vec<String> = (0..5).map(entry).collect();
+    apply(&place, &entries[3], &[]).done();
+    apply(&place, &entries.concat(), &[]).done();
+    assert!(apply(&place, &entries.concat(), &[]).done().out.contains("No changes."));
+    for source in ["s0", "s3", "s4"] {
+        place.run(&["backup", source]).done();
+    }
+    place.run(&["verify", "--read-data"]).done();
+    apply(&place, &entries[..2].concat(), &["--prune", "--yes"]).done();
+    assert_eq!(shown(&place).matches("[sources.").count(), 2);
+}

@@ -29,6 +29,19 @@ fn a_backup_needs_no_passphrase_and_reading_does() {
 }
 
 #[test]
+fn a_printed_duration_includes_opening_the_snapshot() {
+    let place = protected();
+    place.run(&["backup", "small"]).done();
+    for command in
+        [["restore", "latest", "--to", "sqlite:timed.db"], ["export", "latest", "--format=jsonl", "--output=timed"]]
+    {
+        let slow = ["--json", "--passphrase-command", "sleep 1; echo open sesame"];
+        let summary = place.run(&[command.as_slice(), &slow].concat()).done().documents().pop().unwrap();
+        assert!(summary["duration_ms"].as_u64().unwrap() >= 1_000, "{summary}");
+    }
+}
+
+#[test]
 fn a_passphrase_comes_from_a_file_a_command_or_the_configuration() {
     let place = protected();
     place.run(&["backup", "small"]).done();

@@ -46,8 +46,9 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::common::v1::JobRequest;
 use strongroom_proto::operators::v1::operators_server::Operators;
 use strongroom_proto::operators::v1::{
-    AskAgentReply, GetResidencyReply, GetResidencyRequest, GetRetentionReply, GetRetentionRequest, TakeLeaseReply,
-    TakeLeaseRequest, ask_agent_reply, get_residency_reply, get_retention_reply, take_lease_reply,
+    AskAgentReply, FindEventsReply, FindEventsRequest, GetResidencyReply, GetResidencyRequest, GetRetentionReply,
+    GetRetentionRequest, TakeLeaseReply, TakeLeaseRequest, ask_agent_reply, find_events_reply, get_residency_reply,
+    get_retention_reply, take_lease_reply,
 };
 use strongroom_proto::operators::v1::{
     BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, Done, Events, ExecuteReply, ExecuteRequest,
@@ -509,6 +510,13 @@ impl Operators for OperatorService {
         let result = access::read(&self.engine, peer, "audit.list", look).await;
         let result = result.unwrap_or_else(list_events_reply::Result::Failure);
         Ok(Response::new(ListEventsReply { result: Some(result) }))
+    }
+
+    async fn find_events(&self, request: Request<FindEventsRequest>) -> Result<Response<FindEventsReply>, Status> {
+        let (peer, request) = (access::peer(&request)?, request.into_inner());
+        let look = move |rows: &_| audit::find(rows, request).map(find_events_reply::Result::Events);
+        let result = access::read(&self.engine, peer, "audit.list", look).await;
+        Ok(Response::new(FindEventsReply { result: Some(result.unwrap_or_else(find_events_reply::Result::Failure)) }))
     }
 
     async fn prove_event(&self, request: Request<ProveEventRequest>) -> Result<Response<ProveEventReply>, Status> {

@@ -14,7 +14,7 @@ use strongroom_core::contract::Terms;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::{Caps, Now};
 use strongroom_core::time::AccruedMs;
-use strongroom_platform::clock::Clock;
+use strongroom_platform::clock::{Clock, MonotonicTime};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -36,6 +36,8 @@ use crate::state::{Command, Outcome, Rows, Unreadable, query};
 const TURN: Duration = Duration::from_secs(1);
 /// Pages of sources that one turn reads, until all were read once.
 const PAGES_MAX: usize = 4;
+/// Up to this number of sources, every turn reads all of them.
+const FEW_SOURCES: usize = 64;
 /// Pages of sources that were touched that one turn reads: those whose contract is new are read twice.
 const STALE_PAGES_MAX: usize = 4;
 /// Runs of all sources at once: above this, the coordinator's own log and the depots are what runs wait for.
@@ -52,6 +54,8 @@ pub struct SchedulerLoop {
     /// Contracts that this host's zone data do not bear out, each with its version.
     unfit: BTreeMap<SourceId, u32>,
     reign: Option<Reign>,
+    /// When the next page of sources is due.
+    next_page: MonotonicTime,
     outlook: watch::Sender<Arc<Outlook>>,
     forecast: watch::Sender<Arc<Forecast>>,
 }
@@ -93,6 +97,7 @@ impl SchedulerLoop {
             terms: Arc::default(),
             unfit: BTreeMap::new(),
             reign: None,
+            next_page: MonotonicTime::ORIGIN,
             outlook: watch::Sender::default(),
             forecast: watch::Sender::default(),
         }
@@ -203,7 +208,12 @@ impl SchedulerLoop {
 
     /// Reads the next pages and what was touched, and checks the contracts that are new.
     async fn refresh(&mut self, scheduler: &mut Scheduler) -> Result<(), Missed> {
-        for _ in 0..PAGES_MAX {
+        // Each finished run causes a turn. Among many sources, that one reads only those that were touched.
+        let (now, roll) = (self.clock.monotonic(), &scheduler.roll);
+        let is_due = now >= self.next_page || !roll.is_whole() || roll.sources().nth(FEW_SOURCES).is_none();
+        let pages = if is_due { PAGES_MAX } else { 0 };
+        for _ in 0..pages {
+            self.next_page = now.plus(TURN / 2);
             let (after, terms) = (scheduler.roll.after(), Arc::clone(&self.terms));
             let mut page = self.read(move |rows| source_views(rows, &terms, after.as_ref(), PAGE_SOURCES)).await?;
             let unknown = std::mem::take(&mut page.without_terms);

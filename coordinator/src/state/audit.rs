@@ -5,6 +5,7 @@
 //! changed or removed. Nothing is signed here, because a signature is not a function of the log.
 
 pub mod incidents;
+pub mod index;
 pub mod proofs;
 pub mod refused;
 pub mod restores;
@@ -80,7 +81,7 @@ fn append_as(
     }
     cx.put::<AuditFrontier>(&(), &frontier.encode())?;
     cx.count_up(Counter::AuditEvents)?;
-    Ok(())
+    index::extend(cx, appended.leaf.0 + 1)
 }
 
 fn event(

@@ -23,7 +23,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use strongroom_backup::backup::disk_code;
 use strongroom_core::digest::Profile;
@@ -145,6 +145,8 @@ pub struct AgentFolder {
     layout: (&'static str, &'static str),
     disk: Arc<dyn Disk>,
     entropy: Arc<dyn Entropy>,
+    /// The ids by name, as last read. Other processes change the directory, so each is checked before it is used.
+    ids: Arc<Mutex<BTreeMap<String, SourceId>>>,
 }
 
 impl AgentFolder {
@@ -165,12 +167,21 @@ impl AgentFolder {
             layout: (SOURCES, HOST_KEY),
             disk: Arc::new(disk),
             entropy,
+            ids: Arc::default(),
         })
     }
 
     /// An agent directory on the given disk, with the given identity.
     pub fn on(disk: Arc<dyn Disk>, identity: SpiffeId, entropy: Arc<dyn Entropy>) -> Self {
-        Self { path: PathBuf::new(), identity, profile: PROFILE, layout: (SOURCES, HOST_KEY), disk, entropy }
+        Self {
+            path: PathBuf::new(),
+            identity,
+            profile: PROFILE,
+            layout: (SOURCES, HOST_KEY),
+            disk,
+            entropy,
+            ids: Arc::default(),
+        }
     }
 
     /// The same disk, as the room in `path`. A room has its own places for the sources' state and the host key.
@@ -286,8 +297,14 @@ impl AgentFolder {
 
     /// Reads a source by name, if it exists.
     pub fn named(&self, name: &str) -> Result<Option<RegisteredSource>, FolderError> {
-        let mut all = self.all()?.into_values().filter_map(Result::ok);
-        Ok(all.find(|source| source.name == name))
+        let ids = || self.ids.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = ids().get(name).copied();
+        if let Some(source) = cached.and_then(|id| self.source(id).ok()?).filter(|source| source.name == name) {
+            return Ok(Some(source));
+        }
+        let all: Vec<_> = self.all()?.into_values().filter_map(Result::ok).collect();
+        *ids() = all.iter().rev().map(|source| (source.name.clone(), source.facts.id)).collect();
+        Ok(all.into_iter().find(|source| source.name == name))
     }
 
     /// Deletes a source's state irreversibly.

@@ -26,7 +26,7 @@ pub struct Change {
 /// What `apply` does, or did.
 #[derive(Default, Serialize, schemars::JsonSchema)]
 pub struct Plan {
-    /// The changes, in the order in which they are made.
+    /// The changes.
     pub changes: Vec<Change>,
     /// Parts of the file that have to wait for another host, each with the next step.
     pub waiting: Vec<String>,

@@ -27,8 +27,8 @@ use crate::sources::Details;
 pub(super) enum Action {
     CreatePlace(Step),
     RemoveSite(String),
-    /// Saves a new source on this host, and registers it.
-    Add(Details, Contract),
+    /// Saves new sources on this host, and registers them.
+    Add(Vec<(Details, Contract)>),
     /// Saves a new source on this host only.
     Save(Box<Draft>),
     /// Registers a source that its agent already has.
@@ -58,14 +58,17 @@ impl Action {
         match self {
             Self::CreatePlace(step) => open()?.add_site(vec![step]),
             Self::RemoveSite(name) => open()?.remove_site(&name),
-            Self::Add(details, policy) => source::register(client, &details.as_new()?, Some(&policy)).map(drop),
+            Self::Add(sources) => {
+                let sources = sources.iter().map(|(details, policy)| Ok((details.as_new()?, policy)));
+                source::register_all(client, &sources.collect::<Result<Vec<_>, Failure>>()?)
+            }
             Self::Save(draft) => draft.save(client),
             Self::Register { name, agent, description, policy } => {
                 registration::register(&mut open()?, &name, agent, &description, &policy)
             }
             Self::Connection(name, change) => {
                 change.save()?;
-                if client.is_without_operator() || !open()?.sources()?.contains_key(&name) {
+                if client.is_without_operator() || open()?.source_named(&name)?.is_none() {
                     return Ok(());
                 }
                 change.announce(&mut Schedule::read(open()?, &name)?)

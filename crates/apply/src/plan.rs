@@ -61,7 +61,7 @@ impl LocalAgent {
 pub(super) fn plan(client: &Client, file: &File, prune: bool) -> Result<Plan, Failure> {
     let mut plan = Plan { host_only: client.is_without_operator(), ..Plan::default() };
     let local = LocalAgent::read(client)?;
-    let mut planner = sources::Planner { client, file, prune, plan: &mut plan };
+    let mut planner = sources::Planner::new(client, file, prune, &mut plan);
     if planner.plan.host_only {
         local.map(|local| planner.on_host(local)).transpose()?;
     } else {

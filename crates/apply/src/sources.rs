@@ -1,5 +1,6 @@
 //! Plans the sources of a file: their connection details on this host, and their registrations and policies.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use strongroom_agent_state::folder::AgentFolder;
@@ -19,7 +20,7 @@ use strongroom_operations::residency_plan::ResidencyPlan;
 use strongroom_operations::schedule::validate;
 use strongroom_operations::source::NewSource;
 use strongroom_operations::source::connection::{Connection, ConnectionChange, ConnectionUpdate};
-use strongroom_operations::source::registration::{self, Draft, describe};
+use strongroom_operations::source::registration::{self, DepotKeyring, Draft, describe};
 use strongroom_operations::source::standby::TargetChange;
 use strongroom_operations::source::thresholds::{self, ThresholdChange};
 use strongroom_operations::source::time_zone::{self, TimeZoneChange};
@@ -82,10 +83,15 @@ impl Details {
 
 /// Adds the changes of sources to a plan.
 pub(super) struct Planner<'a> {
-    pub(super) client: &'a Client,
-    pub(super) file: &'a File,
-    pub(super) prune: bool,
+    client: &'a Client,
+    file: &'a File,
+    prune: bool,
     pub(super) plan: &'a mut Plan,
+    keyring: DepotKeyring,
+    /// The new sources of this host's agent, which are registered together.
+    additions: Vec<(Details, Contract)>,
+    /// The ids of removed sources, once they are needed.
+    removed: Option<BTreeSet<String>>,
 }
 
 fn created(key: &str, value: String) -> KeyChange {
@@ -98,7 +104,11 @@ impl LocalAgent {
     }
 }
 
-impl Planner<'_> {
+impl<'a> Planner<'a> {
+    pub(super) fn new(client: &'a Client, file: &'a File, prune: bool, plan: &'a mut Plan) -> Self {
+        Self { client, file, prune, plan, keyring: DepotKeyring::default(), additions: Vec::new(), removed: None }
+    }
+
     /// Plans only the connection details of the sources that name this host's agent.
     pub(super) fn on_host(&mut self, mut local: LocalAgent) -> Result<(), Failure> {
         let own = self.client.installation().agent_files.name(&local.folder)?;
@@ -183,7 +193,7 @@ impl Planner<'_> {
     fn new_on_host(&mut self, details: &Details) -> Result<(), Failure> {
         let url = self.test(details)?;
         self.plan.push("create", format!("connection details of {}", details.name), vec![url]);
-        self.plan.actions.push(Action::Save(Box::new(Draft::new(self.client, &details.as_new()?)?)));
+        self.plan.actions.push(Action::Save(Box::new(Draft::new(self.client, &details.as_new()?, &self.keyring)?)));
         self.plan.waiting.push(format!("source {}: to register it, apply this file as an operator too", details.name));
         Ok(())
     }
@@ -253,6 +263,9 @@ impl Planner<'_> {
                     .and_then(|()| self.register(details, &agent, policy, local)),
             };
             planned.map_err(|failure| self.file.at(&["sources", name], failure))?;
+        }
+        if !self.additions.is_empty() {
+            self.plan.actions.push(Action::Add(std::mem::take(&mut self.additions)));
         }
         for (name, current @ (row, policy)) in &cluster.sources {
             if !self.prune {
@@ -341,9 +354,9 @@ impl Planner<'_> {
                 let saved = local.take(|it| it.name == name);
                 let Some(saved) = saved else {
                     settings.insert(0, self.test(&details)?);
-                    Draft::new(client, &details.as_new()?)?;
+                    Draft::new(client, &details.as_new()?, &self.keyring)?;
                     self.plan.push("create", format!("source {name}"), settings);
-                    self.plan.actions.push(Action::Add(details, policy));
+                    self.additions.push((details, policy));
                     return Ok(());
                 };
                 let description = describe(client, &local.folder, &saved)?;
@@ -353,7 +366,7 @@ impl Planner<'_> {
             None => ask_agent(client, id, &name)?,
         };
         match description {
-            Ok(description) if is_removed(client, &description)? => {
+            Ok(description) if self.is_removed(&description)? => {
                 let what = format!("agent {} still has the keys of the removed source {name}", agent.name);
                 let next = "Apply a file without the source on that host, with --prune, and then this file.";
                 return Err(Failure::new(Code::GroupRefused, what).advise(next));
@@ -366,10 +379,14 @@ impl Planner<'_> {
         }
         Ok(())
     }
-}
 
-fn is_removed(client: &Client, description: &SourceDescription) -> Result<bool, Failure> {
-    Ok(Coordinator::look(client)?.removed_sources()?.iter().any(|row| row.source == description.id.to_string()))
+    fn is_removed(&mut self, description: &SourceDescription) -> Result<bool, Failure> {
+        if self.removed.is_none() {
+            let rows = Coordinator::look(self.client)?.removed_sources()?;
+            self.removed = Some(rows.into_iter().map(|row| row.source).collect());
+        }
+        Ok(self.removed.as_ref().is_some_and(|ids| ids.contains(&description.id.to_string())))
+    }
 }
 
 /// Asks an agent to describe a source. The inner error says why it can't, and what to do.

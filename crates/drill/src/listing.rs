@@ -53,7 +53,7 @@ pub fn list(client: &Client, source: Option<&str>, is_history: bool) -> Result<D
         let removed = if source.is_none() { coordinator.removed_sources()? } else { Vec::new() };
         let rows = sources.values().chain(&removed);
         let names: BTreeMap<&str, &str> = rows.map(|row| (row.source.as_str(), rows::name(row))).collect();
-        history::read_done(&mut coordinator, |entry| {
+        history::read_period(&mut coordinator, None, |entry| {
             let report =
                 Some(&entry).filter(|it| it.action == DRILL_ACTION).and_then(|it| ReportDrill::from_object(&it.object));
             results.extend(report.and_then(|report| {

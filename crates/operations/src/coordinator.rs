@@ -28,7 +28,8 @@ use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
 use strongroom_proto::operators::v1::row::Row;
 use strongroom_proto::operators::v1::{
-    DocumentReply, ListRequest, Listing, Page, SnapshotRow, SourceRow, document_reply, list_reply,
+    DocumentReply, GetSourceRequest, ListRequest, Listing, Page, SnapshotRow, SourceRow, document_reply,
+    get_source_reply, list_reply,
 };
 use tonic::Status;
 use tonic::transport::Channel;
@@ -220,6 +221,29 @@ impl Coordinator {
             _ => None,
         });
         Ok(named.collect())
+    }
+
+    /// The registered source with a name. All sources are listed only if the direct lookup is refused.
+    pub fn source_named(&mut self, name: &str) -> Result<Option<SourceRow>, Failure> {
+        let found = self.read("can't list the sources", |mut rpc| async move {
+            Ok(match rpc.get_source(GetSourceRequest { source: name.to_owned() }).await?.into_inner().result {
+                Some(get_source_reply::Result::Source(details)) => Ok(details.row),
+                Some(get_source_reply::Result::Failure(failure)) => Err(failure),
+                None => Err(strongroom_proto::common::v1::Failure::default()),
+            })
+        });
+        match found {
+            Ok(Some(row)) if rows::name(&row) == name => Ok(Some(row)),
+            Err(failure) if failure.code() != Code::GroupRefused => Err(failure),
+            _ => Ok(self.sources()?.remove(name)),
+        }
+    }
+
+    /// Whether any source is registered.
+    pub(crate) fn has_sources(&mut self) -> Result<bool, Failure> {
+        let request = ListRequest { listing: Listing::Sources.into(), limit: 1, ..ListRequest::default() };
+        let first = self.read("can't list the sources", |rpc| page(rpc, request.clone()))?;
+        Ok(!first.rows.is_empty() || !first.next.is_empty())
     }
 
     /// The removed sources, the most recently removed first. An older leader lists none.

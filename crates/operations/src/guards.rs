@@ -44,8 +44,7 @@ pub(crate) fn refuse_or_warn(client: &Client, coordinator: &mut Coordinator, ref
 
 /// Turns guards on in an installation that has never had a source, unless an operator has turned them off.
 pub(crate) fn enable_if_new(coordinator: &mut Coordinator) -> Result<(), Failure> {
-    if stored(coordinator)?.is_none() && coordinator.sources()?.is_empty() && coordinator.removed_sources()?.is_empty()
-    {
+    if stored(coordinator)?.is_none() && !coordinator.has_sources()? && coordinator.removed_sources()?.is_empty() {
         coordinator.execute(Command::SetGuards(SetGuards { is_on: true, is_initial: true }), "the guards are off")?;
     }
     Ok(())

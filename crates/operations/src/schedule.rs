@@ -55,6 +55,9 @@ impl Schedule {
 
     /// The same, with an error that lists the known names.
     pub fn find(mut coordinator: Coordinator, source: &str) -> Result<Self, Failure> {
+        if coordinator.source_named(source)?.is_some() {
+            return Self::read(coordinator, source);
+        }
         let known = coordinator.sources()?;
         if !known.iter().any(|(name, row)| name == source || row.source == source) {
             let failure = rows::unknown(source, &known.into_keys().collect::<Vec<_>>());

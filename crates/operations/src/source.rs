@@ -139,10 +139,20 @@ pub fn add(client: &Client, new: &NewSource<'_>) -> Result<Registration, Failure
 /// Registers a source. The jurisdictions of its policy must exist.
 pub fn register(client: &Client, new: &NewSource<'_>, policy: Option<&Contract>) -> Result<Registration, Failure> {
     let registration = registration::add(client, new, policy)?;
+    warn_of_url(client, new).map(|()| registration)
+}
+
+/// Registers several sources, in time proportional to their number. After a failure, the earlier ones stay registered.
+pub fn register_all(client: &Client, sources: &[(NewSource<'_>, &Contract)]) -> Result<(), Failure> {
+    registration::add_all(client, &sources.iter().map(|(new, policy)| (new, Some(*policy))).collect::<Vec<_>>())?;
+    sources.iter().try_for_each(|(new, _)| warn_of_url(client, new))
+}
+
+fn warn_of_url(client: &Client, new: &NewSource<'_>) -> Result<(), Failure> {
     for warning in crate::connect::url_warnings(&client.connectors, &client.resolve_url(new.url)?) {
         client.warn(warning);
     }
-    Ok(registration)
+    Ok(())
 }
 
 /// Lists the sources by name. In a cluster, a URL is known only if the source's agent is on this host.

@@ -151,7 +151,7 @@ impl Repositories {
             let view = shared.view(source);
             return Ok(self.is_open(source)
                 || !view.sequences(source)?.is_empty()
-                || !view.backend().list_packs()?.items.is_empty());
+                || shared.has_known_packs(source)?);
         }
         Ok(match self.root.join(&path_of(source, domain)) {
             Storage::Directory(directory) => directory.is_dir(),

@@ -64,10 +64,13 @@ impl KeptKeyring {
             stored => stored,
         };
         let has_spare = !matches!(stored, Ok(None));
-        let spare = stored.ok().flatten().and_then(|bytes| {
-            let (_, json) = bytes.split_first_chunk().filter(|(said, json)| **said == digest(depot, json))?;
-            Keyring::from_json(json).ok()
-        });
+        let stored = stored.ok().flatten().unwrap_or_default();
+        let json =
+            stored.split_first_chunk().filter(|(said, json)| **said == digest(depot, json)).map(|(_, json)| json);
+        if let Some(keyring) = json.and_then(|json| shared_if_equal(depot, json)) {
+            return Ok(Some(Self { keyring, files: Files::Sound }));
+        }
+        let spare = json.and_then(|json| Keyring::from_json(json).ok());
         let (keyring, files) = match (spare, depot.read_keyring()) {
             (_, Err(DepotError::Backend(error))) if is_request_failure(&error) => return Err(error.into()),
             (Some(spare), Ok(Some(keyring))) if spare == keyring => (keyring, Files::Sound),
@@ -85,6 +88,17 @@ impl KeptKeyring {
     }
 }
 
+/// The keyring of a shared repository, if its file equals the spare's content.
+fn shared_if_equal(depot: &Depot, spare: &[u8]) -> Option<Keyring> {
+    let view = depot.view()?;
+    let json = depot.backend().read_keyring(depot.domain()).ok()?.filter(|json| json == spare)?;
+    view.parse_keyring(&json).filter(|keyring| is_of(depot, keyring))
+}
+
+fn is_of(depot: &Depot, keyring: &Keyring) -> bool {
+    (keyring.domain(), keyring.profile()) == (depot.domain(), depot.profile())
+}
+
 fn digest(depot: &Depot, json: &[u8]) -> [u8; 32] {
     labelled_hash(depot.profile(), "spare keyring", json)
 }
@@ -98,7 +112,7 @@ pub(super) fn read_keyring(
 ) -> Result<Keyring, Refusal> {
     let keyring = Keyring::from_json(json).map_err(DepotError::from)?;
     require_size(&keyring)?;
-    let is_its = (keyring.domain(), keyring.profile()) == (depot.domain(), depot.profile())
+    let is_its = is_of(depot, &keyring)
         && keyring.newest_epoch().is_some()
         && keyring.sources().eq([source])
         && signers.iter().any(|signer| keyring.signers(source).contains(signer));
@@ -179,14 +193,21 @@ pub(super) fn change(
     }
     match next(before.as_ref())? {
         Some(keyring) if before.is_none_or(|kept| kept.files != Files::Sound || kept.keyring != keyring) => {
-            write(depot, &keyring)
+            write(depot, keyring)
         }
         _ => Ok(()),
     }
 }
 
-fn write(depot: &Depot, keyring: &Keyring) -> Result<(), Refusal> {
+fn write(depot: &Depot, keyring: Keyring) -> Result<(), Refusal> {
+    if !is_of(depot, &keyring) {
+        return Err(DepotError::ForeignDomain { found: keyring.domain() }.into());
+    }
     let json = keyring.to_json().map_err(DepotError::from)?;
     depot.backend().put_spare(depot.domain(), &[&digest(depot, &json), json.as_slice()].concat())?;
-    Ok(depot.put_keyring(keyring)?)
+    depot.backend().put_keyring(depot.domain(), &json).map_err(DepotError::from)?;
+    if let Some(view) = depot.view() {
+        view.cache_keyring(json, keyring);
+    }
+    Ok(())
 }

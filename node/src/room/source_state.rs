@@ -63,9 +63,9 @@ impl Room {
         Ok(keyring)
     }
 
-    /// Adds the keys of a new source to the depot's keyring.
-    pub(crate) fn add_keyring(&self, id: SourceId, keyring: &Keyring) -> Result<(), Failure> {
-        let added = self.repositories.add_keyring(id, keyring);
+    /// Adds the keys of new sources to the depot's keyring.
+    pub(crate) fn add_keyrings(&self, keyrings: &[(SourceId, Keyring)]) -> Result<(), Failure> {
+        let added = self.repositories.add_keyrings(keyrings);
         added.map_err(|refusal| Failure::because(refusal.code, "can't add the source to the keyring", refusal))
     }
 

@@ -73,7 +73,8 @@ pub(super) fn show(output: &Output, planned: &Planned, restored: &Restored, has_
     let (target, snapshot) = (planned.target.as_str(), planned.snapshot);
     let references_broken = restored.references_broken;
     let RestoreOutcome { records_written, findings, verdict, published, set_aside } = &restored.outcome;
-    let (records, took) = (text::plural(*records_written, "record", "records"), text::span(restored.took));
+    let (records, took) =
+        (text::plural(*records_written, "record", "records"), text::span(crate::stopwatch::elapsed()));
     if *published {
         output.result(format!("Restored {records} into {target}, in {took}."));
         output.say(claim(verdict, &[planned.findings.as_slice(), findings].concat()));
@@ -124,7 +125,7 @@ pub(super) fn show(output: &Output, planned: &Planned, restored: &Restored, has_
             after_restore_hook: has_hook,
             findings,
             plan_findings: &planned.findings,
-            duration_ms: text::ms(restored.took),
+            duration_ms: crate::stopwatch::elapsed_ms(),
         },
     );
 }

@@ -89,3 +89,22 @@ fn the_capacity_report_forecasts_from_two_days_of_growth() {
     let bytes: u64 = listed.iter().map(|it| it["bytes_stored"].as_u64().unwrap()).sum();
     assert_eq!((&source["stored_bytes"], &source["added_bytes"]), (&json!(bytes), &json!(bytes)));
 }
+
+#[test]
+fn snapshots_that_retention_has_deleted_still_count_for_the_rpo() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.source("cmdb", "CREATE TABLE ci (id INTEGER PRIMARY KEY); INSERT INTO ci VALUES (1)");
+    place.run(&["source", "set", "cmdb", "--keep", "last=1", "--rpo", "30h"]).done();
+    for day in 1..=3 {
+        place.set_clocks_ahead(day);
+        place.run(&["backup", "cmdb", "--full"]).done();
+    }
+    place.run(&["forget", "--yes"]).done();
+    let collected = place.json(&["gc", "--trash-period", "0s", "--yes"]);
+    assert!(collected["sources"][0]["freed_bytes"].as_u64() > Some(0), "{collected}");
+    for from in ["10d", "36h"] {
+        let report = place.json(&["report", "compliance", "--from", from]);
+        assert_eq!(first_row(&report, "rpo")["values"]["result"], "met", "{report}");
+    }
+}

@@ -3,8 +3,11 @@
 //! Owns the reading; what an event, a proof and a checkpoint are is [`strongroom_core::audit`]'s to say.
 
 use strongroom_core::audit::{LeafIndex, SignedCheckpoint};
+use strongroom_core::time::WallTime;
 use strongroom_proto::common::v1::{Class, Failure};
-use strongroom_proto::operators::v1::{AuditStanding, Events, ListEventsRequest};
+use strongroom_proto::operators::v1::{
+    AuditStanding, Events, FindEventsRequest, FoundEvent, FoundEvents, ListEventsRequest,
+};
 
 use super::listings::limit;
 use crate::server::failure::{failure, rejected, unreadable};
@@ -18,6 +21,14 @@ pub(super) fn events(rows: &Rows, request: ListEventsRequest) -> Result<Events, 
     let page = page.map_err(|error| unreadable(&error))?;
     let events = page.rows.into_iter().map(|(_, (bytes, _))| bytes).collect();
     Ok(Events { from: request.from, events, has_more: page.has_more })
+}
+
+/// The events that a report on a period needs.
+pub(super) fn find(rows: &Rows, request: FindEventsRequest) -> Result<FoundEvents, Failure> {
+    let period = WallTime(request.first_us)..=WallTime(request.last_us);
+    let found = audit::index::find(rows, request.from, &period).map_err(|error| unreadable(&error))?;
+    let events = found.events.into_iter().map(|(position, event)| FoundEvent { position, event }).collect();
+    Ok(FoundEvents { events, next: found.next.unwrap_or_default() })
 }
 
 /// The proof of an event against the newest checkpoint.

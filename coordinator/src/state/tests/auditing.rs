@@ -6,15 +6,20 @@ use strongroom_core::audit::{
     SignedCheckpoint, TreeHead, TreeSize, TrustedKeys, empty_root, leaf_hash, node_hash, prove_consistency,
     prove_inclusion, root_at, verify_consistency, verify_export, verify_inclusion,
 };
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::TreeHash;
+use strongroom_core::time::WallTime;
 
-use super::world::{World, name, source_id};
+use super::world::{World, name, run_id, source_id};
 use crate::state::audit::proofs::{AuditHashes, EventUnproven, prove_event};
-use crate::state::audit::{AuditTiles, head};
+use crate::state::audit::{AuditTiles, head, index};
 use crate::state::base::actor::{Actor, Verdict};
+use crate::state::cluster::features::EnableFeatures;
 use crate::state::query::audit_events;
 use crate::state::registry::places::RemoveSite;
 use crate::state::registry::sources::PauseSource;
+use crate::state::schedule::runs::RunOutcome;
+use crate::state::schedule::runs::commands::FinishRun;
 use crate::state::{Outcome, Refusal, Rows};
 
 /// RFC 9162 §2.1.1 word for word.
@@ -189,5 +194,42 @@ proptest! {
             let proven = EventProof::parse(&text).unwrap().verify(&trusted()).unwrap();
             prop_assert_eq!(&proven.event, &events[leaf].1);
         }
+    }
+}
+
+/// The positions that a search finds, and its number of pages.
+fn search(rows: &Rows, first: i64, last: i64) -> (Vec<u64>, usize) {
+    let (mut found, mut pages, mut next) = (Vec::new(), 0, Some(0));
+    while let Some(from) = next {
+        let page = index::find(rows, from, &(WallTime(first)..=WallTime(last))).unwrap();
+        found.extend(page.events.iter().map(|(position, _)| *position));
+        (pages, next) = (pages + 1, page.next);
+    }
+    (found, pages)
+}
+
+#[test]
+fn a_search_skips_routine_events_outside_its_period_even_if_the_clock_has_jumped() {
+    let mut world = World::installed();
+    for number in 0..3_000 {
+        if number == 2_000 {
+            assert!(search(world.machine.rows(), 1_500, 1_510).1 > 3, "there is no index below its feature level");
+            world.done(EnableFeatures { level: FeatureLevel::COMPACT_HISTORY });
+        }
+        let mut request = if number % 700 == 0 {
+            world.request(RemoveSite { name: name("nowhere") })
+        } else {
+            world.request(FinishRun { run: run_id(1), outcome: RunOutcome::Abandoned })
+        };
+        request.stamp.wall = WallTime(if number == 2_500 { 1_505 } else { number });
+        world.send(&request);
+    }
+    let rows = world.machine.rows();
+    for (first, last, pages_max) in [(1_500, 1_510, 2), (i64::MAX, i64::MIN, 1), (0, 3_000, 7)] {
+        let is_wanted = |it: &AuditEvent| it.action.as_str() != "run.finish" || (first..=last).contains(&it.wall.0);
+        let wanted: Vec<u64> = (0..).zip(events(rows)).filter(|(_, (_, it))| is_wanted(it)).map(|(at, _)| at).collect();
+        let (found, pages) = search(rows, first, last);
+        assert_eq!(found, wanted);
+        assert!(pages <= pages_max, "{pages} pages");
     }
 }

@@ -74,6 +74,8 @@ fn effects(rows: Dump) -> Dump {
         tables::AUDIT_EVENTS,
         tables::AUDIT_FRONTIER,
         tables::AUDIT_TILES,
+        tables::AUDIT_BLOCKS,
+        tables::AUDIT_INDEXED,
         tables::REFUSED_REQUESTS,
     ];
     let counters = [

@@ -5,7 +5,7 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 
 use super::connection::Connection;
-use super::registration::{self, Draft};
+use super::registration::{self, DepotKeyring, Draft};
 use super::{NewSource, Registration};
 use crate::Client;
 use crate::coordinator::Coordinator;
@@ -30,7 +30,7 @@ impl Addition {
     pub fn plan(client: &Client, new: &NewSource<'_>, terms: &Terms) -> Result<Self, Failure> {
         let name = new.name.unwrap_or("the source");
         new.name.map(registration::fit_name).transpose()?;
-        let Draft { folder, keyring, .. } = Draft::new(client, new)?;
+        let Draft { folder, keyring, .. } = Draft::new(client, new, &DepotKeyring::default())?;
         let agent = folder.agent();
         let connection = Connection::of_new(client, new)?;
         let mut coordinator = Coordinator::look(client)?;

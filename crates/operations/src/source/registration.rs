@@ -3,6 +3,7 @@
 //! The agent's directory is written first. An interrupted registration is repeated with the same id and keys, so a source
 //! never exists twice. Nothing is removed while the coordinator's answer is unknown.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -22,7 +23,7 @@ use strongroom_proto::operators::v1::{RegisterSource, SourceFacts as WireFacts, 
 use strongroom_retention::change::Change;
 
 use super::connection::Connection;
-use super::{NewSource, Registration, document};
+use super::{NewSource, Registration, SourceDocument, document};
 use crate::Client;
 use crate::connect::derived_name;
 use crate::connect::host_group::host_group;
@@ -38,9 +39,23 @@ pub struct Draft {
     source: RegisteredSource,
 }
 
+/// The depot's keyring, which is read once for any number of drafts.
+#[derive(Default)]
+pub struct DepotKeyring(OnceCell<Option<Keyring>>);
+
+impl DepotKeyring {
+    fn get(&self, client: &Client) -> Result<Option<Keyring>, Failure> {
+        if let Some(keyring) = self.0.get() {
+            return Ok(keyring.clone());
+        }
+        let keyring = client.installation().depots.keyring(client)?.as_ref().map(Keyring::without_sources);
+        Ok(self.0.get_or_init(|| keyring).clone())
+    }
+}
+
 impl Draft {
     /// Validates all that needs no coordinator.
-    pub fn new(client: &Client, options: &NewSource<'_>) -> Result<Self, Failure> {
+    pub fn new(client: &Client, options: &NewSource<'_>, depot: &DepotKeyring) -> Result<Self, Failure> {
         options.name.map(fit_name).transpose()?;
         if client.location.agent.is_none() {
             client.require_installation()?;
@@ -51,8 +66,7 @@ impl Draft {
                  which a coordinator must not know.",
             )
         })?;
-        let keyring =
-            client.installation().depots.keyring(client)?.map_or_else(|| given_keyring(client, options), Ok)?;
+        let keyring = depot.get(client)?.map_or_else(|| given_keyring(client, options), Ok)?;
         if keyring.profile() != folder.profile() {
             let (has, lacks) = if folder.profile() == Profile::Fips {
                 ("the agent", "the keyring")
@@ -68,7 +82,31 @@ impl Draft {
 
     /// Saves the source in the agent's directory.
     pub fn save(&self, client: &Client) -> Result<(), Failure> {
-        keep(&self.folder, &self.source, &self.keyring, client)
+        let keyring = self.new_keyring(client)?;
+        client.installation().depots.add_keyrings(client, keyring.as_slice())?;
+        self.save_with(keyring.as_ref().map(|(_, keyring)| keyring))
+    }
+
+    /// The source's keyring, unless one is saved: its id key is wrapped only once, so that depots recognise it.
+    fn new_keyring(&self, client: &Client) -> Result<Option<(SourceId, Keyring)>, Failure> {
+        let (id, secrets, what) = (self.source.facts.id, &self.source.secrets, || self.not_saved());
+        if self.folder.keyring(id).attempt(what)?.is_some_and(|saved| saved.domain() == self.keyring.domain()) {
+            return Ok(None);
+        }
+        let signer = secrets.signer(self.folder.profile()).attempt(what)?;
+        let own = self.keyring.for_source(id, &secrets.id_key(), signer.verifying_key(), client.entropy.as_ref());
+        Ok(Some((id, own.attempt(what)?)))
+    }
+
+    fn save_with(&self, new_keyring: Option<&Keyring>) -> Result<(), Failure> {
+        if let Some(keyring) = new_keyring {
+            self.folder.keep_keyring(self.source.facts.id, keyring).attempt(|| self.not_saved())?;
+        }
+        self.folder.keep(&self.source).attempt(|| self.not_saved())
+    }
+
+    fn not_saved(&self) -> String {
+        format!("can't save the source {}", self.source.name)
     }
 }
 
@@ -87,33 +125,67 @@ pub(crate) fn add(
     options: &NewSource<'_>,
     policy: Option<&Contract>,
 ) -> Result<Registration, Failure> {
-    let mut draft = Draft::new(client, options)?;
-    let Draft { folder, source, .. } = &mut draft;
+    let added = add_all(client, &[(options, policy)])?.pop();
+    added.ok_or_else(|| Failure::new(Code::Internal, "the source was not registered"))
+}
+
+/// A draft that the coordinator's state allows.
+struct Admitted {
+    draft: Draft,
+    policy: Contract,
+    /// Whether it resumes an interrupted registration.
+    is_begun: bool,
+}
+
+/// Registers sources of this host's agent in order. The existing sources are read once, whatever the number of new ones.
+pub(crate) fn add_all(
+    client: &Client,
+    sources: &[(&NewSource<'_>, Option<&Contract>)],
+) -> Result<Vec<Registration>, Failure> {
+    let depot = DepotKeyring::default();
+    let drafts = sources.iter().map(|(new, _)| Draft::new(client, new, &depot)).collect::<Result<Vec<_>, _>>()?;
+    let Some(folder) = drafts.first().map(|draft| draft.folder.clone()) else { return Ok(Vec::new()) };
     let mut coordinator = Coordinator::open_to_register(client)?;
     if folder.identity().trust_domain != coordinator.own().trust_domain {
         return Err(Failure::new(Code::Usage, "the agent belongs to a different cluster than your identity"));
     }
-    let known = coordinator.sources()?;
-    if options.name.is_none() {
-        source.name = free_name(&source.name, &known.keys().cloned().collect());
-    }
-    let begun = begun(folder, &known, source)?;
-    let is_begun = begun.is_some();
-    if let Some(begun) = begun {
-        source.facts.id = begun.facts.id;
-        source.secrets = begun.secrets;
-    }
-    let Draft { folder, source, .. } = &draft;
-    let topology = Topology::read(&mut coordinator)?;
-    let jurisdiction = topology.jurisdiction_of_agent(folder.agent())?;
+    let mut taken: BTreeSet<String> = coordinator.sources()?.into_keys().collect();
+    let (mut saved, topology) = (saved_by_name(&folder)?, Topology::read(&mut coordinator)?);
+    let (jurisdiction, agent) =
+        (topology.jurisdiction_of_agent(folder.agent())?, topology.agent(&folder.agent().to_string()));
     let default = stored::contract(jurisdiction)?.with_defaults(&topology.places.defaults, true);
-    let policy = policy.unwrap_or(&default);
-    topology
-        .agent(&folder.agent().to_string())
-        .map_or(Ok(()), |agent| topology.require_agent(&source.name, policy, agent))?;
-    draft.save(client)?;
+    let (mut admitted, mut keyrings) = (Vec::new(), Vec::new());
+    for (mut draft, (new, policy)) in drafts.into_iter().zip(sources) {
+        let (source, policy) = (&mut draft.source, policy.unwrap_or(&default).clone());
+        if new.name.is_none() {
+            source.name = free_name(&source.name, &taken);
+        }
+        let begun = begun(&mut saved, &taken, source)?;
+        let is_begun = begun.is_some();
+        if let Some(begun) = begun {
+            source.facts.id = begun.facts.id;
+            source.secrets = begun.secrets;
+        }
+        agent.map_or(Ok(()), |agent| topology.require_agent(&source.name, &policy, agent))?;
+        taken.insert(source.name.clone());
+        keyrings.extend(draft.new_keyring(client)?);
+        admitted.push(Admitted { draft, policy, is_begun });
+    }
+    client.installation().depots.add_keyrings(client, &keyrings)?;
+    let (keyrings, mut added) = (BTreeMap::from_iter(keyrings), Vec::new());
+    for it in &admitted {
+        it.draft.save_with(keyrings.get(&it.draft.source.facts.id))?;
+        let source = submit(client, &mut coordinator, it)?;
+        added.push(Registration { source, jurisdiction: Some(jurisdiction.to_owned()) });
+    }
+    Ok(added)
+}
+
+/// Registers a saved draft, and removes it from the agent if it is new and refused.
+fn submit(client: &Client, coordinator: &mut Coordinator, admitted: &Admitted) -> Result<SourceDocument, Failure> {
+    let (Draft { folder, source, .. }, is_begun) = (&admitted.draft, admitted.is_begun);
     let description = describe(client, folder, source)?;
-    if let Err(failure) = register(&mut coordinator, &source.name, folder.agent(), &description, policy) {
+    if let Err(failure) = register(coordinator, &source.name, folder.agent(), &description, &admitted.policy) {
         if failure.code() == Code::GroupUnknown {
             return Err(failure.advise("Run the same command again: it resumes with the same id and keys."));
         }
@@ -129,8 +201,7 @@ pub(crate) fn add(
         };
     }
     let row = SourceRow { facts: Some(wire_facts(&source.name, folder.agent(), &description)), ..SourceRow::default() };
-    let source = document(&source.name, source.facts.id, Some(source), &row);
-    Ok(Registration { source, jurisdiction: Some(jurisdiction.to_owned()) })
+    Ok(document(&source.name, source.facts.id, Some(source), &row))
 }
 
 /// The description of a source that is saved in an agent's directory.
@@ -189,22 +260,6 @@ pub fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> {
     folder.forget(id).attempt(|| format!("can't remove the agent's state for source {id}"))
 }
 
-/// Saves a source's state and keyring. An existing keyring is kept: its id key is wrapped only once, so that depots
-/// recognise it.
-fn keep(folder: &AgentFolder, source: &RegisteredSource, keyring: &Keyring, client: &Client) -> Result<(), Failure> {
-    let what = || format!("can't save the source {}", source.name);
-    let (id, secrets) = (source.facts.id, &source.secrets);
-    let before = folder.keyring(id).attempt(what)?.filter(|before| before.domain() == keyring.domain());
-    if before.is_none() {
-        let signer = secrets.signer(folder.profile()).attempt(what)?;
-        let own = keyring.for_source(id, &secrets.id_key(), signer.verifying_key(), client.entropy.as_ref());
-        let own = own.attempt(what)?;
-        client.installation().depots.add_keyring(client, id, &own)?;
-        folder.keep_keyring(id, &own).attempt(what)?;
-    }
-    folder.keep(source).attempt(what)
-}
-
 /// Creates a source with a new id and new keys.
 fn new_source(
     options: &NewSource<'_>,
@@ -231,18 +286,23 @@ fn new_source(
     })
 }
 
+fn saved_by_name(folder: &AgentFolder) -> Result<BTreeMap<String, RegisteredSource>, Failure> {
+    let all = folder.all().attempt(|| format!("can't list the sources in {}", folder.path().display()))?;
+    Ok(all.into_values().flatten().map(|source| (source.name.clone(), source)).collect())
+}
+
 /// Finds an interrupted registration of this source. Refuses a name that is in use.
 fn begun(
-    folder: &AgentFolder,
-    known: &BTreeMap<String, SourceRow>,
+    saved: &mut BTreeMap<String, RegisteredSource>,
+    known: &BTreeSet<String>,
     source: &RegisteredSource,
 ) -> Result<Option<RegisteredSource>, Failure> {
     let name = source.name.as_str();
     let taken = |what: String| Err(Failure::new(Code::Usage, what).advise("Choose another name."));
-    if known.contains_key(name) {
+    if known.contains(name) {
         return taken(format!("a source {name} already exists"));
     }
-    match kept_as(folder, name)? {
+    match saved.remove(name) {
         Some(begun) if begun.secrets.url != source.secrets.url => {
             taken(format!("the agent already has another source {name}, at {}", begun.facts.url))
         }
@@ -324,25 +384,25 @@ mod tests {
 
     #[test]
     fn a_registration_that_broke_off_goes_on_with_its_id_and_keys() {
-        let (folder, none) = (in_memory(), BTreeMap::new());
-        assert!(begun(&folder, &none, &source(1, URL)).unwrap().is_none());
+        let (folder, none) = (in_memory(), BTreeSet::new());
+        assert!(begun(&mut saved_by_name(&folder).unwrap(), &none, &source(1, URL)).unwrap().is_none());
         folder.keep(&source(1, URL)).unwrap();
-        let found = begun(&folder, &none, &source(2, URL)).unwrap().unwrap();
+        let found = begun(&mut saved_by_name(&folder).unwrap(), &none, &source(2, URL)).unwrap().unwrap();
         let key =
             |source: &RegisteredSource| source.secrets.signer(PROFILE).unwrap().verifying_key().as_bytes().to_vec();
         assert_eq!((found.facts.id, key(&found)), (SourceId([1; 16]), key(&source(1, URL))));
         folder.forget(found.facts.id).unwrap();
-        assert!(begun(&folder, &none, &source(2, URL)).unwrap().is_none());
+        assert!(begun(&mut saved_by_name(&folder).unwrap(), &none, &source(2, URL)).unwrap().is_none());
     }
 
     #[test]
     fn a_name_that_is_taken_on_either_side_is_refused() {
-        let (folder, none) = (in_memory(), BTreeMap::new());
-        let known = BTreeMap::from([("crm".to_owned(), SourceRow::default())]);
-        let refused = begun(&folder, &known, &source(1, URL)).err().unwrap();
+        let (folder, none) = (in_memory(), BTreeSet::new());
+        let known = BTreeSet::from(["crm".to_owned()]);
+        let refused = begun(&mut saved_by_name(&folder).unwrap(), &known, &source(1, URL)).err().unwrap();
         assert_eq!(refused.code(), Code::Usage);
         folder.keep(&source(1, "postgres://ann@db.example/other")).unwrap();
-        let refused = begun(&folder, &none, &source(2, URL)).err().unwrap();
+        let refused = begun(&mut saved_by_name(&folder).unwrap(), &none, &source(2, URL)).err().unwrap();
         assert!(refused.to_string().contains("another source crm"), "{refused}");
     }
 }

@@ -41,8 +41,7 @@ impl Removal {
     pub fn plan(client: &Client, name: &str) -> Result<Self, Failure> {
         client.require_installation()?;
         let (agent, mut coordinator) = (client.local_agent()?, Coordinator::look(client)?);
-        let mut known = coordinator.sources()?;
-        let row = known.remove(name);
+        let row = coordinator.source_named(name)?;
         let stored = match (&agent, &row) {
             (Some(agent), Some(row)) => super::local::of_row(agent, row),
             // An interrupted command may have left the source with the agent alone.
@@ -51,7 +50,9 @@ impl Removal {
         };
         let stored = stored.inspect_err(|failure| client.warn(failure.chain().join(": "))).ok().flatten();
         let id = row.as_ref().map(rows::id_of).transpose()?.or(stored.as_ref().map(|it| it.facts.id));
-        let id = id.ok_or_else(|| rows::unknown(name, &known.into_keys().collect::<Vec<_>>()))?;
+        let Some(id) = id else {
+            return Err(rows::unknown(name, &coordinator.sources()?.into_keys().collect::<Vec<_>>()));
+        };
         let snapshots = match coordinator.snapshots(&id.to_string()) {
             Err(failure) if failure.code() == Code::GroupRefused && row.is_none() => 0,
             listed => listed?.len() as u64,

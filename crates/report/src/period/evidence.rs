@@ -86,10 +86,19 @@ impl Source {
         }
     }
 
-    /// The times of its complete snapshots, forgotten ones included, in order.
+    /// The times of its complete snapshots, in order. The catalog lacks collected ones, so the ends of their runs are used.
     pub(super) fn complete_times(&self) -> Vec<WallTime> {
+        let history = &self.retention.history;
+        let listed: BTreeSet<_> = history.iter().map(|it| it.snapshot).collect();
+        let collected =
+            self.ever(&[RUN_RESULT_ACTION]).filter_map(|it| match RunResult::from_object(&it.object)?.outcome {
+                RunOutcome::Succeeded { snapshot } | RunOutcome::Durable { snapshot } => {
+                    (!listed.contains(&snapshot)).then_some(it.time)
+                }
+                RunOutcome::Failed { .. } | RunOutcome::Abandoned => None,
+            });
         let mut times: Vec<WallTime> =
-            self.retention.history.iter().filter(|it| it.is_complete).map(|it| it.taken).collect();
+            history.iter().filter(|it| it.is_complete).map(|it| it.taken).chain(collected).collect();
         times.sort();
         times
     }
@@ -123,11 +132,17 @@ impl Evidence {
             .flat_map(|it| it.retention.history.iter().map(|entry| (entry.snapshot, it.row.source.as_str())))
             .collect();
         let (mut finished, mut recorded) = (0_u64, 0);
-        history::read_done(&mut coordinator, |entry| {
+        // The runs just before the period decide the age at its start.
+        let rpo_s = sources.iter().filter_map(Source::policy).map(|policy| policy.rpo_s).max().unwrap_or_default();
+        let margin_us = i64::try_from(rpo_s.saturating_mul(2_000_000)).unwrap_or(i64::MAX);
+        let read = Period { from: WallTime(period.from.0.saturating_sub(margin_us)), ..period };
+        history::read_period(&mut coordinator, Some(read.from..=read.to), |entry| {
             let (action, is_within) = (entry.action.as_str(), period.contains(entry.time));
             finished += u64::from(is_within && action == "run.finish");
             recorded += u64::from(is_within && action == RUN_RESULT_ACTION);
-            if IGNORED.contains(&action) || (!is_within && [RUN_RESULT_ACTION, "placement.confirm"].contains(&action)) {
+            if IGNORED.contains(&action)
+                || (!read.contains(entry.time) && [RUN_RESULT_ACTION, "placement.confirm"].contains(&action))
+            {
                 return;
             }
             let first = entry.object.split(' ').next().unwrap_or_default();

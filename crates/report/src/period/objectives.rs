@@ -40,7 +40,7 @@ fn exposure(times: &[WallTime], period: Period, rpo_ms: u64) -> Exposure {
 
 pub(super) fn rpo(evidence: &Evidence) -> Section {
     let note = "The greatest age of the newest complete snapshot during the period, against today's policy. Time in which a \
-                source was paused or disabled counts too.";
+                source was paused or disabled counts too. A snapshot that retention has deleted counts from the end of its run.";
     let columns = [
         ("source", "source"),
         ("rpo_ms", "#RPO"),

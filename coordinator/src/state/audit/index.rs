@@ -1,0 +1,115 @@
+//! An index of the audit log, with which a report skips the routine events outside its period.
+//!
+//! The wall clock can jump, so the log is not sorted by time. Each block of events has a row with its earliest and latest
+//! time, and the positions of its other than routine events. Blocks without a row are read in full.
+
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::audit::{AuditEvent, LeafIndex};
+use strongroom_core::features::FeatureLevel;
+use strongroom_core::time::WallTime;
+
+use super::AuditEvents;
+use crate::state::base::context::Context;
+use crate::state::base::outcome::Fault;
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::base::tables;
+use crate::state::base::tables::tables;
+use crate::state::registry::settings::Features;
+
+const BLOCK_EVENTS: u64 = 256;
+/// A search returns once it has read this many rows, because it runs on the member's thread.
+const SEARCH_ROWS: usize = 512;
+
+/// The actions that schedules repeat. The stored index depends on this list, so a change needs a feature level.
+const ROUTINE: [&str; 15] = [
+    "certificate.issue",
+    "certificate.renew",
+    "group.backup",
+    "placement.confirm",
+    "receipt.register",
+    "retention.collect",
+    "run.finish",
+    "run.force",
+    "run.queue",
+    "run.request",
+    "run.result",
+    "run.start",
+    "snapshot.commit",
+    "snapshot.forget",
+    "source.read",
+];
+
+tables! {
+    /// The summaries of blocks, by the position of their first event.
+    AuditBlocks = AUDIT_BLOCKS: u64 => BlockSummary;
+    /// The number of events in the summarised blocks.
+    AuditIndexed = AUDIT_INDEXED: () => u64;
+}
+
+/// The summary of a block of events.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlockSummary {
+    earliest: WallTime,
+    latest: WallTime,
+    /// The positions of the events that are not routine.
+    notable: Vec<u64>,
+}
+
+/// One page of a search.
+#[derive(Debug, Default)]
+pub(crate) struct Matches {
+    /// Positions and canonical bytes.
+    pub(crate) events: Vec<(u64, Vec<u8>)>,
+    /// Where the search continues, unless the log has ended.
+    pub(crate) next: Option<u64>,
+}
+
+/// Summarises the next block, if it is complete in a log of `size` events. An older log catches up by a block for each event.
+pub(super) fn extend(cx: &mut Context<'_>, size: u64) -> Result<(), Fault> {
+    let start = cx.change.get::<AuditIndexed>(&())?.unwrap_or_default();
+    let end = start + BLOCK_EVENTS;
+    if size < end || cx.change.get::<Features>(&())?.unwrap_or_default() < FeatureLevel::COMPACT_HISTORY {
+        return Ok(());
+    }
+    let mut summary = BlockSummary { earliest: WallTime(i64::MAX), latest: WallTime(i64::MIN), notable: Vec::new() };
+    for position in start..end {
+        let event = decode(&cx.change.get::<AuditEvents>(&LeafIndex(position))?.unwrap_or_default())?;
+        (summary.earliest, summary.latest) = (summary.earliest.min(event.wall), summary.latest.max(event.wall));
+        summary.notable.extend(is_notable(&event).then_some(position));
+    }
+    cx.put::<AuditBlocks>(&start, &summary)?;
+    cx.put::<AuditIndexed>(&(), &end)
+}
+
+/// Finds the events that are in a period or are not routine, from a position on.
+pub(crate) fn find(rows: &Rows, mut from: u64, period: &RangeInclusive<WallTime>) -> Result<Matches, Unreadable> {
+    let (size, mut events, mut read) = (super::frontier(rows)?.size().0, Vec::new(), 0);
+    while from < size && read < SEARCH_ROWS {
+        let start = from - from % BLOCK_EVENTS;
+        let end = size.min(start + BLOCK_EVENTS);
+        let candidates = match rows.get::<AuditBlocks>(&start)? {
+            Some(block) if block.latest < *period.start() || block.earliest > *period.end() => block.notable,
+            _ => (start..end).collect(),
+        };
+        read += 1 + candidates.len();
+        for position in candidates.into_iter().filter(|position| *position >= from) {
+            let bytes = rows.get::<AuditEvents>(&LeafIndex(position))?.unwrap_or_default();
+            let event = decode(&bytes)?;
+            if is_notable(&event) || period.contains(&event.wall) {
+                events.push((position, bytes));
+            }
+        }
+        from = end;
+    }
+    Ok(Matches { events, next: (from < size).then_some(from) })
+}
+
+fn is_notable(event: &AuditEvent) -> bool {
+    !ROUTINE.contains(&event.action.as_str())
+}
+
+fn decode(bytes: &[u8]) -> Result<AuditEvent, Unreadable> {
+    AuditEvent::decode(bytes).map_err(|_| Unreadable::Malformed { table: tables::AUDIT_EVENTS })
+}
