@@ -2,16 +2,21 @@
 //!
 //! The view holds the root open and locks nothing. Each part walks the tree and reads the paths assigned to it.
 
+use std::ops::RangeInclusive;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use rustix::io::Errno;
+use strongroom_connector::changes::{Baseline, ChangeTracker, ClassChanges, RowVersion, Stamp};
 use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, SourceClass, SourceError, SourceMetadata,
 };
 use strongroom_core::error::Code;
+use strongroom_core::time::WallTime;
 
+use super::changes;
 use super::findings::Findings;
 use super::links::SharedNames;
 use super::owners::Owners;
@@ -20,6 +25,8 @@ use super::read::PartReader;
 use super::record;
 use super::source::Allowed;
 use super::walk::{Met, walk};
+
+const AUDIT_INTERVAL: Duration = Duration::from_hours(7 * 24);
 
 /// What a first walk found.
 #[derive(Default)]
@@ -36,6 +43,8 @@ pub(super) struct Survey {
 pub(super) struct FilesView {
     pub(super) root: OwnedFd,
     pub(super) survey: Survey,
+    /// A time before any entry was examined.
+    pub(super) started: WallTime,
     pub(super) facts: SourceMetadata,
     classes: Vec<SourceClass>,
     /// Where copies of long files go.
@@ -46,7 +55,14 @@ pub(super) struct FilesView {
 }
 
 impl FilesView {
-    pub(super) fn new(root: OwnedFd, shown: String, survey: Survey, parts: usize, options: &CaptureOptions) -> Self {
+    pub(super) fn new(
+        root: OwnedFd,
+        shown: String,
+        survey: Survey,
+        started: WallTime,
+        parts: usize,
+        options: &CaptureOptions,
+    ) -> Self {
         let mut schema = record::schema();
         if let Some(earlier) = options.earlier.get(&schema.name) {
             schema.adopt_ids(earlier);
@@ -66,7 +82,7 @@ impl FilesView {
             ..SourceMetadata::default()
         };
         let (allowed, findings) = (Allowed::default(), Findings::default());
-        Self { root, survey, facts, classes: vec![class], spool: None, allowed, findings }
+        Self { root, survey, started, facts, classes: vec![class], spool: None, allowed, findings }
     }
 
     pub(super) fn with_spool(self, spool: Option<PathBuf>) -> Self {
@@ -75,6 +91,22 @@ impl FilesView {
 
     pub(super) fn allowing(self, allowed: Allowed) -> Self {
         Self { allowed, ..self }
+    }
+
+    fn read_paths(
+        &self,
+        mut reader: PartReader<'_, '_>,
+        is_selected: impl Fn(&TreePath) -> bool,
+    ) -> Result<PartRead, SourceError> {
+        if is_selected(&TreePath::root()) {
+            reader.root()?;
+        }
+        walk(&self.root, &self.survey.set_apart, walk_failed, |path, met| {
+            let is_later = matches!(met, Met::Entry { .. }) && self.survey.shared.has(path);
+            if is_selected(path) && !is_later { reader.meet(path, &met) } else { Ok(()) }
+        })?;
+        self.survey.shared.selected(is_selected).try_for_each(|names| reader.names_of_one(names))?;
+        Ok(reader.finish())
     }
 }
 
@@ -93,16 +125,11 @@ impl ConsistentView for FilesView {
             return Err(SourceError::engine(Code::Internal, class.to_string(), "there is no such class or part"));
         }
         let ids = rows.ids().clone();
-        let mut reader = PartReader::new(self, &ids, rows);
-        if TreePath::root().part_of(parts) == part {
-            reader.root()?;
-        }
-        walk(&self.root, &self.survey.set_apart, walk_failed, |path, met| {
-            let is_later = matches!(met, Met::Entry { .. }) && self.survey.shared.has(path);
-            if path.part_of(parts) == part && !is_later { reader.meet(path, &met) } else { Ok(()) }
-        })?;
-        self.survey.shared.of_part(part, parts).try_for_each(|names| reader.names_of_one(names))?;
-        Ok(reader.finish())
+        self.read_paths(PartReader::new(self, &ids, rows, &mut |_| false), |path| path.part_of(parts) == part)
+    }
+
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        Some(self)
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
@@ -119,6 +146,36 @@ impl ConsistentView for FilesView {
 
     fn close(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
         Ok(self.findings.into_list())
+    }
+}
+
+impl ChangeTracker for FilesView {
+    fn method(&self) -> &'static str {
+        "file_metadata"
+    }
+
+    fn audit_interval(&self) -> Duration {
+        AUDIT_INTERVAL
+    }
+
+    fn stamp(&self, _class: usize) -> Stamp {
+        changes::stamp()
+    }
+
+    fn plan(&self, _class: usize, baseline: &Baseline<'_>) -> Result<ClassChanges, SourceError> {
+        Ok(changes::plan(&self.root, baseline.stamp))
+    }
+
+    fn read_versions(
+        &self,
+        _lane: usize,
+        _class: usize,
+        locations: RangeInclusive<u32>,
+        keep: &mut dyn FnMut(RowVersion) -> bool,
+        rows: &mut RowWriter<'_>,
+    ) -> Result<PartRead, SourceError> {
+        let ids = rows.ids().clone();
+        self.read_paths(PartReader::new(self, &ids, rows, keep), |path| locations.contains(&path.location()))
     }
 }
 

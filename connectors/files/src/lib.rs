@@ -22,6 +22,7 @@
 //! followed, when reading or writing. A record whose path would escape the root makes the restore fail.
 
 mod build;
+mod changes;
 mod connector;
 mod content;
 mod consistent_view;

@@ -35,10 +35,9 @@ impl SharedNames {
         self.paths.contains(path)
     }
 
-    /// The groups that fall to one of several parts.
-    pub(super) fn of_part(&self, part: usize, parts: usize) -> impl Iterator<Item = &[TreePath]> {
-        let is_mine = move |names: &&Vec<TreePath>| names.first().is_some_and(|first| first.part_of(parts) == part);
-        self.groups.iter().filter(is_mine).map(Vec::as_slice)
+    /// The groups that start with a selected path.
+    pub(super) fn selected(&self, is_selected: impl Fn(&TreePath) -> bool) -> impl Iterator<Item = &[TreePath]> {
+        self.groups.iter().filter(move |names| names.first().is_some_and(&is_selected)).map(Vec::as_slice)
     }
 }
 

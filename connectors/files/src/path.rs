@@ -72,10 +72,15 @@ impl TreePath {
 
     /// Which of several parts reads it.
     pub(super) fn part_of(&self, parts: usize) -> usize {
+        usize::try_from(self.location()).unwrap_or(0) % parts.max(1)
+    }
+
+    /// A hash of the path that is the same in every run.
+    pub(super) fn location(&self) -> u32 {
         const START: u64 = 0xcbf2_9ce4_8422_2325;
         const FACTOR: u64 = 0x0100_0000_01b3;
         let hash = self.0.iter().fold(START, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(FACTOR));
-        usize::try_from(hash >> 32).unwrap_or(0) % parts.max(1)
+        u32::try_from(hash >> 32).unwrap_or(0)
     }
 }
 

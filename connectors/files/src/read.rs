@@ -10,11 +10,13 @@ use std::os::unix::ffi::OsStrExt;
 
 use rustix::fs::Stat;
 use rustix::io::Errno;
+use strongroom_connector::changes::RowVersion;
 use strongroom_connector::locked_files;
 use strongroom_connector::source::{PartRead, RowWriter, Severity, SourceError};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 
+use super::changes;
 use super::consistent_view::FilesView;
 use super::content::{INLINE_BYTES_MAX, Stable, Unstable, read_still};
 use super::directories::{look, open_file, open_folder};
@@ -35,6 +37,10 @@ pub(super) struct PartReader<'a, 'r> {
     bytes: u64,
     /// Of the names that are read together.
     claims: Claims,
+    /// The location of the first of those names, which they all share.
+    shared_location: Option<u32>,
+    /// Keeps the previous snapshot's records of a version, if it has any.
+    keep: &'a mut dyn FnMut(RowVersion) -> bool,
 }
 
 /// Why an entry has no record.
@@ -52,8 +58,31 @@ impl<E: Into<std::io::Error>> From<E> for Skip {
 }
 
 impl<'a, 'r> PartReader<'a, 'r> {
-    pub(super) fn new(cut: &'a FilesView, ids: &'a IdFunctions, rows: &'a mut RowWriter<'r>) -> Self {
-        Self { cut, cutter: Cutter::new(ids), rows_before: rows.rows(), rows, bytes: 0, claims: Claims::new() }
+    pub(super) fn new(
+        cut: &'a FilesView,
+        ids: &'a IdFunctions,
+        rows: &'a mut RowWriter<'r>,
+        keep: &'a mut dyn FnMut(RowVersion) -> bool,
+    ) -> Self {
+        Self {
+            cut,
+            cutter: Cutter::new(ids),
+            rows_before: rows.rows(),
+            rows,
+            bytes: 0,
+            claims: Claims::new(),
+            shared_location: None,
+            keep,
+        }
+    }
+
+    /// Keeps the entry's previous records if it is unchanged. Otherwise sets the version of the records that follow.
+    fn try_keep(&mut self, path: &TreePath, stat: &Stat) -> bool {
+        let location = self.shared_location.unwrap_or_else(|| path.location());
+        let revision = changes::revision(self.rows.ids(), path, stat, self.cut.started);
+        let version = revision.map(|revision| RowVersion { location, revision });
+        self.rows.set_version(version);
+        version.is_some_and(&mut *self.keep)
     }
 
     /// What was read.
@@ -65,6 +94,9 @@ impl<'a, 'r> PartReader<'a, 'r> {
     pub(super) fn root(&mut self) -> Result<(), SourceError> {
         let failed = |error: Errno| SourceError::engine(Code::SourceLost, &self.cut.facts.database, error.to_string());
         let stat = rustix::fs::fstat(&self.cut.root).map_err(failed)?;
+        if self.try_keep(&TreePath::root(), &stat) {
+            return Ok(());
+        }
         let attributes = self.attributes(&TreePath::root(), &stat, Some(&self.cut.root)).map_err(failed)?;
         let entry = Entry { path: TreePath::root(), kind: Kind::Folder, attributes, size: 0, target: None };
         put_entry(self.rows, &entry, Body::Nothing)
@@ -102,6 +134,7 @@ impl<'a, 'r> PartReader<'a, 'r> {
 
     /// Reads names that shared a file when the tree was surveyed, in the order of their paths.
     pub(super) fn names_of_one(&mut self, names: &[TreePath]) -> Result<(), SourceError> {
+        self.shared_location = names.first().map(TreePath::location);
         for path in names {
             let Some((above, name)) = path.split() else { continue };
             let looked = open_folder(&self.cut.root, &above).and_then(|folder| Ok((look(&folder, name)?, folder)));
@@ -113,6 +146,7 @@ impl<'a, 'r> PartReader<'a, 'r> {
             }
         }
         self.claims.clear();
+        self.shared_location = None;
         Ok(())
     }
 
@@ -122,6 +156,16 @@ impl<'a, 'r> PartReader<'a, 'r> {
             self.cut.findings.note(Severity::Info, path, message);
             return Ok(());
         };
+        let inode = (stat.st_dev, stat.st_ino);
+        if self.claims.contains_key(&inode) {
+            // The record of a further hard link depends on the other names, so it is always written.
+            self.rows.set_version(None);
+        } else if self.try_keep(path, stat) {
+            if kind == Kind::File && self.shared_location.is_some() {
+                self.claims.insert(inode, Claim::Recorded(path.clone()));
+            }
+            return Ok(());
+        }
         if kind == Kind::File {
             return self.file(path, folder, name);
         }
@@ -133,6 +177,9 @@ impl<'a, 'r> PartReader<'a, 'r> {
             Kind::Folder => {
                 // A folder that can't be opened is recorded all the same; that it can't be listed, the walk says.
                 let opened = TreePath::parse(name.as_bytes()).ok().and_then(|name| open_folder(folder, &name).ok());
+                if opened.is_none() {
+                    self.rows.set_version(None);
+                }
                 (self.attributes(path, stat, opened.as_ref())?, None)
             }
             _ => (self.attributes(path, stat, None)?, None),

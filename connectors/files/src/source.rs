@@ -9,6 +9,7 @@ use std::sync::Arc;
 use rustix::fs::FileType;
 use rustix::io::Errno;
 use strongroom_connector::source::{CaptureOptions, ConsistentView, Source, SourceError};
+use strongroom_connector::view_time;
 use strongroom_core::error::Code;
 
 use super::build::Withheld;
@@ -108,11 +109,12 @@ impl Source for FilesSource {
             })?;
         }
         let set_apart: Vec<(u64, u64)> = self.set_apart.iter().filter_map(|path| identity(path)).collect();
-        let mut survey = survey(&root, &set_apart)
+        let (surveyed, time) = view_time::timed(|| survey(&root, &set_apart));
+        let mut survey = surveyed
             .map_err(|error| SourceError::engine(Code::SourceFailed, self.location.shown(), error.to_string()))?;
         survey.set_apart = set_apart;
         let parts = options.readers.clamp(1, PARTS_MAX);
-        let cut = FilesView::new(root, self.location.shown(), survey, parts, options);
+        let cut = FilesView::new(root, self.location.shown(), survey, time.lo, parts, options);
         Ok(Box::new(cut.with_spool(self.spool.clone()).allowing(Arc::clone(&self.allowed))))
     }
 }

@@ -2,6 +2,7 @@
 
 mod harness;
 mod hostile;
+mod increments;
 mod links;
 mod nobody;
 mod source;
