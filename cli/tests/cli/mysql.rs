@@ -4,6 +4,7 @@ mod access;
 mod connections;
 mod differential;
 mod faults;
+mod increments;
 mod partial;
 mod products;
 mod settings;

@@ -104,6 +104,11 @@ impl TableColumn {
         Self { name: name.to_owned(), position, declared_type: declared_type.to_owned(), ..Self::default() }
     }
 
+    /// Its index among all columns of the table, from 0.
+    pub(crate) fn index(&self) -> Option<usize> {
+        usize::try_from(self.position).ok()?.checked_sub(1)
+    }
+
     /// Whether it is computed from other columns when a row is written.
     pub(crate) fn is_stored(&self) -> bool {
         self.extra.contains("stored generated") && !self.expression.starts_with("ROW ")

@@ -1,18 +1,25 @@
 //! The `ConsistentView` of a MySQL or MariaDB database: connections whose transactions see the same snapshot.
 
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use strongroom_connector::caveat::Caveat;
+use strongroom_connector::changes::{Baseline, ChangeTracker, ClassChanges, Stamp};
 use strongroom_connector::source::{
     ConsistentView, Finding, NativeBlob, PartRead, RowWriter, SourceClass, SourceError, SourceMetadata,
 };
 use strongroom_core::error::Code;
 
+use crate::binlog::Gap;
+use crate::changes::Tracker;
 use crate::endpoint::Endpoint;
 use crate::failure::Failure;
 use crate::monitor::Monitor;
 use crate::rows;
 use crate::session::Session;
+
+/// Only an audit finds the writes of sessions with `sql_log_bin = 0`.
+const AUDIT_INTERVAL: Duration = Duration::from_hours(24);
 
 /// How a class is read.
 pub(crate) struct Reading {
@@ -35,11 +42,16 @@ pub(crate) struct MysqlView {
     /// By class.
     pub(crate) readings: Vec<Reading>,
     pub(crate) blobs: Vec<NativeBlob>,
+    pub(crate) tracker: Result<Tracker, Gap>,
     /// Made while reading.
     pub(crate) findings: Mutex<Vec<Finding>>,
 }
 
 impl MysqlView {
+    fn no_such_class(&self) -> SourceError {
+        SourceError::engine(Code::Internal, self.endpoint.to_string(), "the consistent view has no such class or part")
+    }
+
     fn count(&self, session: &mut Session, class: &str, relation: &str) -> Result<Option<u64>, Failure> {
         let reason = match session.value(&format!("SELECT COUNT(*) FROM {relation}")) {
             Ok(count) => return Ok(count.parse().ok()),
@@ -65,24 +77,23 @@ impl ConsistentView for MysqlView {
         let reader = self.readers.get(lane % self.readers.len().max(1));
         let clause = self.readings.get(class).and_then(|reading| Some((reading, reading.parts.get(part)?)));
         let (Some(reader), Some(class), Some((reading, clause))) = (reader, self.classes.get(class), clause) else {
-            let message = "the consistent view has no such class or part";
-            return Err(SourceError::engine(Code::Internal, self.endpoint.to_string(), message));
+            return Err(self.no_such_class());
         };
         let mut session = reader.lock().unwrap_or_else(PoisonError::into_inner);
         let before = rows.rows();
         let (name, from) = (&class.schema.name, format!("{} {clause}", reading.relation));
-        let bytes = match rows::read(&mut session, &class.schema, from.as_bytes(), rows) {
-            Ok(bytes) => bytes,
-            Err(failure) => {
-                return Err(SourceError::engine(Code::SourceFailed, name, failure.object_fault()?).class_only());
-            }
-        };
+        let bytes =
+            rows::read(&mut session, &class.schema, from.as_bytes(), rows).map_err(|it| read_error(name, it))?;
         // The counts of a class's parts are added up.
         let expected = match (reading.is_counted, part) {
             (true, 0) => self.count(&mut session, name, &reading.relation)?,
             (is_counted, _) => is_counted.then_some(0),
         };
         Ok(PartRead { captured: rows.rows() - before, expected, bytes })
+    }
+
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        Some(self)
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
@@ -100,5 +111,53 @@ impl ConsistentView for MysqlView {
 
     fn close(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
         Ok(self.findings.into_inner().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl ChangeTracker for MysqlView {
+    fn method(&self) -> &'static str {
+        "binlog"
+    }
+
+    fn audit_interval(&self) -> Duration {
+        AUDIT_INTERVAL
+    }
+
+    fn stamp(&self, class: usize) -> Stamp {
+        let known = self.tracker.as_ref().ok().zip(self.classes.get(class));
+        known.map(|(tracker, class)| tracker.stamp(&class.schema.name)).unwrap_or_default()
+    }
+
+    fn plan(&self, class: usize, baseline: &Baseline<'_>) -> Result<ClassChanges, SourceError> {
+        let class = self.classes.get(class).ok_or_else(|| self.no_such_class())?;
+        Ok(match &self.tracker {
+            Ok(tracker) => tracker.plan(&class.schema.name, baseline, &|| self.check().is_err()),
+            Err(gap) => ClassChanges::ReadAll(gap.0.clone()),
+        })
+    }
+
+    fn read_keys(
+        &self,
+        lane: usize,
+        class: usize,
+        touched: &mut RowWriter<'_>,
+        rows: &mut RowWriter<'_>,
+    ) -> Result<PartRead, SourceError> {
+        let reader = self.readers.get(lane % self.readers.len().max(1));
+        let (Some(reader), Some(class), Ok(tracker)) = (reader, self.classes.get(class), &self.tracker) else {
+            return Err(self.no_such_class());
+        };
+        let mut session = reader.lock().unwrap_or_else(PoisonError::into_inner);
+        let (schema, before) = (&class.schema, rows.rows());
+        let bytes = tracker.fetch(&mut session, schema, touched, rows).map_err(|it| read_error(&schema.name, it))?;
+        Ok(PartRead { captured: rows.rows() - before, expected: None, bytes })
+    }
+}
+
+/// A failed query, marked if it concerns only its class.
+fn read_error(class: &str, failure: Failure) -> SourceError {
+    match failure.object_fault() {
+        Ok(fault) => SourceError::engine(Code::SourceFailed, class, fault).class_only(),
+        Err(failure) => failure.into(),
     }
 }

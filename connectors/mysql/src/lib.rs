@@ -5,11 +5,14 @@
 //!
 //! ```text
 //!   source ─► open (block commits, snapshots, metadata locks) ─► view ─► SELECT ─► rows
+//!             binlog since the previous snapshot ─► keys ─► SELECT of those keys in the view
 //!   target ─► marked or staging database ─► INSERT ─► verification ─► stored programs ─► one RENAME TABLE
 //!   live   ─► one transaction: rows locked ─► written ─► read back ─► COMMIT
 //! ```
 
+mod binlog;
 mod catalog;
+mod changes;
 mod classes;
 mod computed;
 mod connector;

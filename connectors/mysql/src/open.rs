@@ -47,6 +47,8 @@ pub(crate) struct Snapshots {
     pub(crate) first: Session,
     pub(crate) others: Vec<Session>,
     pub(crate) position: BTreeMap<String, String>,
+    /// Why the binlog position is not exact, if that is known.
+    pub(crate) inexact: Option<String>,
     pub(crate) tables: Vec<Table>,
     pub(crate) findings: Vec<Finding>,
 }
@@ -81,7 +83,7 @@ pub(crate) fn start(
     // MariaDB reports a snapshot's binlog position without a lock.
     let needs_position =
         purpose == Purpose::Backup && !first.server.is_mariadb && first.value("SELECT @@log_bin")? == "1";
-    let (mut findings, mut blocker) = (Vec::new(), None);
+    let (mut findings, mut blocker, mut inexact) = (Vec::new(), None, None);
     if purpose != Purpose::Verification && (needs_position || !others.is_empty()) {
         match block_commits(endpoint)? {
             Ok(session) => blocker = Some(session),
@@ -89,19 +91,29 @@ pub(crate) fn start(
                 others.clear();
                 let message = format!("is read on a single connection, because commits could not be blocked: {reason}");
                 findings.push(Finding::note(&endpoint.database, message));
+                inexact = Some(reason);
             }
-            Err(_) => {}
+            Err(reason) => inexact = Some(reason),
         }
     }
+    let xa_before = if first.server.is_mariadb { metadata::settled_xa_commits(&mut first)? } else { None };
     let begin = |session: &mut Session| session.execute("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY");
     let (started, interval) = view_time::timed(|| std::iter::once(&mut first).chain(&mut others).try_for_each(begin));
     started?;
-    let mut position = metadata::binlog_position(&mut first, blocker.is_some())?;
-    view_time::record(&mut position, interval);
+    let mut position = BTreeMap::new();
+    if !first.server.is_mariadb {
+        position = metadata::current_position(&mut first, blocker.is_some())?;
+    }
     if let Some(mut blocker) = blocker {
         // If this fails, the block ended early and the snapshots may differ.
         blocker.execute(if blocker.server.is_mariadb { "BACKUP STAGE END" } else { "UNLOCK TABLES" })?;
     }
+    if first.server.is_mariadb {
+        let is_settled = xa_before.is_some() && xa_before == metadata::settled_xa_commits(&mut first)?;
+        inexact = (!is_settled).then(|| "an XA transaction may have been committing".to_owned());
+        position = metadata::snapshot_position(&mut first, is_settled)?;
+    }
+    view_time::record(&mut position, interval);
     options.after_snapshot.iter().for_each(|hook| hook());
     for session in std::iter::once(&mut first).chain(&mut others) {
         session.set_lock_wait(options.lock_wait)?;
@@ -116,7 +128,7 @@ pub(crate) fn start(
     for (table, probed) in tables.iter_mut().zip(listed) {
         table.fault = probed.fault;
     }
-    Ok(Snapshots { first, others, position, tables, findings })
+    Ok(Snapshots { first, others, position, inexact, tables, findings })
 }
 
 /// A connection that blocks all commits, or the reason why there is none.

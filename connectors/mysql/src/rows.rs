@@ -62,9 +62,23 @@ pub(crate) fn read(
     from: &[u8],
     rows: &mut RowWriter<'_>,
 ) -> Result<u64, Failure> {
+    read_if(session, schema, from, rows, |_| true)
+}
+
+/// Like [`read`], but drops the rows that `is_wanted` rejects.
+pub(crate) fn read_if(
+    session: &mut Session,
+    schema: &ClassSchema,
+    from: &[u8],
+    rows: &mut RowWriter<'_>,
+    mut is_wanted: impl FnMut(&TextRow) -> bool,
+) -> Result<u64, Failure> {
     let (select, types) = select(schema);
     let (mut bytes, mut scratch) = (0, Vec::new());
     let mut take = |row: &TextRow| {
+        if !is_wanted(row) {
+            return Ok(());
+        }
         rows.begin();
         for (at, value_type) in types.iter().enumerate() {
             if let Some(value) = row.bytes(at) {

@@ -4,8 +4,10 @@
 
 use std::time::Duration;
 
+use futures_util::TryStreamExt as _;
+use mysql_async::binlog::events::{Event, TableMapEvent};
 use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, DriverError, Error, OptsBuilder, Row, Value};
+use mysql_async::{BinlogStream, BinlogStreamRequest, Conn, DriverError, Error, OptsBuilder, Row, Value};
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use tokio::runtime::{Builder, Runtime};
@@ -18,6 +20,7 @@ use crate::tls::Mode;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const BINLOG_TIMEOUT: Duration = Duration::from_secs(30);
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// The protocol's limit. The server enforces its own.
@@ -190,6 +193,20 @@ impl Session {
         Err(error.into())
     }
 
+    /// Turns the connection into a stream of binlog events.
+    pub(crate) fn dump(mut self, request: BinlogStreamRequest<'_>) -> Result<Dump, Failure> {
+        let connection = self.connection.take().ok_or(Error::Driver(DriverError::ConnectionClosed));
+        let stream = self.wait_for_binlog(async { connection?.get_binlog_stream(request).await })?;
+        Ok(Dump { stream, session: self })
+    }
+
+    fn wait_for_binlog<T>(&self, reply: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
+        self.runtime
+            .block_on(async { tokio::time::timeout(BINLOG_TIMEOUT, reply).await })
+            .unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))
+            .map_err(|error| Failure::new(self.side, &self.subject, error))
+    }
+
     fn request<T>(&mut self, request: impl AsyncFnOnce(&mut Conn) -> Result<T, Error>) -> Result<T, Failure> {
         let result = match &mut self.connection {
             Some(connection) => self.runtime.block_on(request(connection)),
@@ -213,6 +230,25 @@ impl Drop for Session {
             connection.disconnect().await
         };
         let _ = self.runtime.block_on(async { tokio::time::timeout(DISCONNECT_TIMEOUT, close).await });
+    }
+}
+
+/// A connection on which the server sends its binlog.
+pub(crate) struct Dump {
+    stream: BinlogStream,
+    /// Provides the runtime.
+    session: Session,
+}
+
+impl Dump {
+    /// `None` at the end of the log.
+    pub(crate) fn next_event(&mut self) -> Result<Option<Event>, Failure> {
+        self.session.wait_for_binlog(self.stream.try_next())
+    }
+
+    /// The table that an earlier event has given this id.
+    pub(crate) fn table(&self, id: u64) -> Option<&TableMapEvent<'static>> {
+        self.stream.get_tme(id)
     }
 }
 

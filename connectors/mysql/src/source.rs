@@ -7,7 +7,9 @@ use strongroom_connector::caveat::UNREADABLE;
 use strongroom_connector::source::{CaptureOptions, ConsistentView, Source, SourceClass, SourceError, SourceMetadata};
 use strongroom_core::record::ClassSchema;
 
+use crate::binlog::Gap;
 use crate::catalog::Table;
+use crate::changes::Tracker;
 use crate::computed::Computed;
 use crate::consistent_view::{MysqlView, Reading};
 use crate::definitions::{Definitions, members};
@@ -60,13 +62,13 @@ impl MysqlSource {
             engine: ENGINE.to_owned(),
             engine_version: snapshots.first.server.version.clone(),
             database: self.endpoint.database.clone(),
-            position: std::mem::take(&mut snapshots.position),
+            position: snapshots.position.clone(),
             findings: std::mem::take(&mut snapshots.findings),
             ..SourceMetadata::default()
         };
-        let (mut blobs, mut versions) = (Vec::new(), Vec::new());
+        let (mut blobs, mut versions, mut definitions) = (Vec::new(), Vec::new(), Definitions::default());
         if self.restored.is_none() {
-            let mut definitions = self.describe(&mut snapshots, options, &mut facts)?;
+            definitions = self.describe(&mut snapshots, options, &mut facts)?;
             versions = history::capture(&snapshots.tables, &mut definitions, &mut facts.findings);
             if purpose == Purpose::Backup {
                 read_row_metadata(&mut snapshots, &mut definitions)?;
@@ -93,7 +95,12 @@ impl MysqlSource {
             let is_counted = purpose == Purpose::Backup && table.is_transactional();
             planned.insert(class.schema.name.clone(), (class, Reading { relation, parts, is_counted }));
         }
-        let (classes, readings) = planned.into_values().unzip();
+        let (classes, readings): (Vec<_>, _) = planned.into_values().unzip();
+        let tracker = if purpose == Purpose::Backup {
+            Tracker::new(&self.endpoint, &mut snapshots, &definitions, &classes)
+        } else {
+            Err(Gap::new("the view is not for a backup"))
+        };
         Ok(MysqlView {
             endpoint: self.endpoint.clone(),
             monitor: Mutex::new(Monitor::new(&snapshots.tables, self.options.others_wait_max)),
@@ -102,6 +109,7 @@ impl MysqlSource {
             classes,
             readings,
             blobs,
+            tracker,
             findings: Mutex::default(),
         })
     }

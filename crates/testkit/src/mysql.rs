@@ -85,17 +85,9 @@ impl Installation {
         command.arg(format!("--tmpdir={}", directory.path().display()));
         command.arg(if has_port { "--bind-address=127.0.0.1" } else { "--skip-networking" });
         command.args((!self.is_mariadb()).then_some("--mysqlx=OFF")).args(options).envs(environment.iter().copied());
-        let mut process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut log = BufReader::new(process.stderr.take().unwrap());
-        let mut server = Server { installation: self.clone(), directory, process, log: None };
-        let mut lines = String::new();
-        while !lines.contains("ready for connections") {
-            assert!(log.read_line(&mut lines).unwrap() > 0, "the server did not start:\n{lines}");
-        }
-        server.log = Some(std::thread::spawn(move || {
-            let lines = log.split(b'\n').map_while(Result::ok);
-            lines.map(|line| String::from_utf8_lossy(&line).into_owned()).collect()
-        }));
+        let process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut server = Server { installation: self.clone(), directory, command, process, log: None };
+        server.wait_until_ready();
         server
     }
 
@@ -136,12 +128,39 @@ pub struct Server {
     /// Its programs.
     pub installation: Installation,
     directory: TempDir,
+    command: Command,
     process: Child,
     /// Returns the lines logged after the start, once the server has ended.
     log: Option<JoinHandle<Vec<String>>>,
 }
 
 impl Server {
+    fn wait_until_ready(&mut self) {
+        let mut log = BufReader::new(self.process.stderr.take().unwrap());
+        let mut lines = String::new();
+        while !lines.contains("ready for connections") {
+            assert!(log.read_line(&mut lines).unwrap() > 0, "the server did not start:\n{lines}");
+        }
+        self.log = Some(std::thread::spawn(move || {
+            let lines = log.split(b'\n').map_while(Result::ok);
+            lines.map(|line| String::from_utf8_lossy(&line).into_owned()).collect()
+        }));
+    }
+
+    /// Shuts it down, and starts it again with further options.
+    pub fn restart(&mut self, options: &[&str]) {
+        drop(self.try_query("mysql", "SHUTDOWN"));
+        self.process.wait().unwrap();
+        self.process = self.command.args(options).spawn().unwrap();
+        self.wait_until_ready();
+    }
+
+    /// Kills it and starts it again. Recent commits may be lost.
+    pub fn crash(&mut self) {
+        self.process.kill().unwrap();
+        self.restart(&[]);
+    }
+
     /// Its Unix socket.
     pub fn socket(&self) -> PathBuf {
         self.directory.path().join("socket")

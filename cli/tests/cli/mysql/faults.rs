@@ -67,7 +67,7 @@ fn counters_survive_an_interrupted_replacement_in_place() {
 fn a_filtered_replica_follows_a_replacement_and_a_stopped_one_is_reported() {
     for installation in installations("a_filtered_replica_follows_a_replacement_and_a_stopped_one_is_reported") {
         let port = free_port();
-        let primary = installation.start(&[&format!("--port={port}")]);
+        let primary = installation.start(&[&format!("--port={port}"), "--binlog-format=ROW"]);
         let replica = installation.start(&["--server-id=2", "--replicate-wild-do-table=cmdb.%"]);
         let unlogged = "SET sql_log_bin = 0; CREATE USER copier; GRANT REPLICATION SLAVE ON *.* TO copier";
         primary.query("mysql", unlogged);
@@ -82,8 +82,16 @@ fn a_filtered_replica_follows_a_replacement_and_a_stopped_one_is_reported() {
             protected.query(&format!("CREATE TABLE {table} (id int)"));
             wait::until(table, || replica.try_query("cmdb", format!("SELECT 1 FROM {table}")).is_ok());
         };
-        protected.query("DELETE FROM device");
+        protected.query("UPDATE device SET id = 2");
         replicate("later");
+        // Reading the binlog neither disconnects the replica nor leaves another one registered.
+        let list = if installation.is_mariadb() { "SHOW REPLICA HOSTS" } else { "SHOW REPLICAS" };
+        let replicas = format!("{list}; SELECT id FROM information_schema.processlist WHERE command LIKE 'Binlog%'");
+        let before = protected.query(&replicas);
+        for method in ["DDL (CREATE)", "binlog, 0 records read"] {
+            assert_prints(&protected.place.run(&["backup", "cmdb"]).done(), &[method]);
+        }
+        wait::until("the same replicas", || protected.query(&replicas) == before);
         assert_prints(&protected.restore(&primary.url("cmdb"), &["--replace"]).done(), &["replicas", "table later"]);
         replicate("restored");
         assert_same(&primary.dump_lines("cmdb"), &replica.dump_lines("cmdb"));

@@ -50,7 +50,8 @@ pub(super) fn is_replicated(
         return Ok(false);
     }
     let replicas = if session.server.is_mariadb {
-        "SHOW GLOBAL STATUS WHERE variable_name = 'Slave_connections' AND value > 0"
+        // The total in `Slave_connections` also counts the backups that have read the binlog.
+        "SHOW GLOBAL STATUS WHERE variable_name = 'Slaves_connected' AND value > 0"
     } else {
         "SELECT 1 FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'"
     };

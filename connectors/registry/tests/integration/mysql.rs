@@ -1,5 +1,8 @@
 //! The consistent view of a MySQL or MariaDB database: parallel readers, its fallback, and concurrent DDL.
 
+mod increments;
+mod seeded;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

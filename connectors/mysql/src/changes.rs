@@ -1,0 +1,210 @@
+//! Finds the rows that may have changed since the previous snapshot, by their keys in the binlog.
+//!
+//! Values never come from the log, so a surplus key is harmless, such as one of a rolled-back row. The log is read past
+//! the view's position to its end, because the view also shows DDL that ran before it locked the tables.
+
+mod cascades;
+mod keys;
+mod touched;
+
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+
+use strongroom_connector::changes::{Baseline, ClassChanges, Stamp};
+use strongroom_connector::source::{RowWriter, SourceClass, SourceError};
+use strongroom_core::error::Code;
+use strongroom_core::record::ClassSchema;
+
+use self::cascades::Cascade;
+use self::keys::KeyFormat;
+use self::touched::{KEY_BYTES_MAX, Touched};
+use crate::binlog::state::LogState;
+use crate::binlog::{self, Event, Gap, Position, Reader, statements};
+use crate::catalog::TableKind;
+use crate::definitions::{Definitions, Kind};
+use crate::endpoint::Endpoint;
+use crate::failure::{Failure, Side};
+use crate::open::Snapshots;
+use crate::quote;
+use crate::session::Session;
+
+/// This much of the log is read even for a smaller database.
+const LOG_BYTES_MIN: u64 = 64 << 20;
+
+/// The amount of log between two checks for sessions that wait for the view.
+const CHECK_BYTES: u64 = 16 << 20;
+
+const DEFINITION: &str = "definition";
+const TIME: &str = "time";
+const LOG_TOO_LARGE: &str = "the binlog has grown by more than the size of the database";
+
+/// A table whose changes the log accounts for.
+struct Followed {
+    key: Result<KeyFormat, &'static str>,
+    /// The checksum of its statement.
+    definition: String,
+}
+
+/// The changes of each followed table.
+type Changes = BTreeMap<String, Touched>;
+
+/// Plans the increment of one view.
+pub(crate) struct Tracker {
+    endpoint: Endpoint,
+    state: LogState,
+    position: Position,
+    /// By [`Self::fold`] of their names.
+    tables: BTreeMap<String, Followed>,
+    cascades: Vec<Cascade>,
+    log_bytes_max: u64,
+    /// Read when the first class is planned.
+    changes: OnceLock<Result<Changes, Gap>>,
+}
+
+impl Tracker {
+    /// Fails if the binlog can't serve this view.
+    pub(crate) fn new(
+        endpoint: &Endpoint,
+        snapshots: &mut Snapshots,
+        definitions: &Definitions,
+        classes: &[SourceClass],
+    ) -> Result<Self, Gap> {
+        let state = LogState::read(&mut snapshots.first)?;
+        state.check_usable(&mut snapshots.first)?;
+        if endpoint.database.eq_ignore_ascii_case("mysql") {
+            return Err(Gap::new("the server does not log the rows of its system tables"));
+        }
+        let position = Position::of(&snapshots.position).ok_or_else(|| {
+            let cause = snapshots.inexact.as_deref().unwrap_or("the server reported none that can be used");
+            Gap(format!("the snapshot has no exact binlog position: {cause}"))
+        })?;
+        let mut tracker = Self {
+            endpoint: endpoint.clone(),
+            state,
+            position,
+            tables: BTreeMap::new(),
+            cascades: Vec::new(),
+            log_bytes_max: LOG_BYTES_MIN.max(classes.iter().map(|class| class.bytes_estimate).sum()),
+            changes: OnceLock::new(),
+        };
+        let objects = definitions.objects.iter().filter(|object| object.kind == Kind::Table);
+        let objects: BTreeMap<_, _> = objects.map(|object| (&object.name, &object.sql)).collect();
+        let schemas: BTreeMap<_, _> = classes.iter().map(|class| (&class.schema.name, &class.schema)).collect();
+        for table in &snapshots.tables {
+            if table.kind == TableKind::Base
+                && table.engine.eq_ignore_ascii_case("innodb")
+                && let Some(sql) = objects.get(&table.name)
+                && let Some(schema) = schemas.get(&quote::class_of(&table.name))
+            {
+                let (key, definition) = (KeyFormat::of(table, schema), crc32c::crc32c(sql).to_string());
+                tracker.tables.insert(tracker.fold(&table.name), Followed { key, definition });
+                tracker.cascades.extend(cascades::into_table(table, sql, &snapshots.tables));
+            }
+        }
+        Ok(tracker)
+    }
+
+    /// A name in the form in which the server compares it.
+    fn fold(&self, name: &str) -> String {
+        if self.state.folds_names() { name.to_lowercase() } else { name.to_owned() }
+    }
+
+    pub(crate) fn stamp(&self, class: &str) -> Stamp {
+        let mut stamp = self.state.identity();
+        stamp.insert(TIME.to_owned(), self.state.time.to_string());
+        let table = self.tables.get(&self.fold(&quote::table_of(class)));
+        stamp.extend(table.map(|table| (DEFINITION.to_owned(), table.definition.clone())));
+        stamp
+    }
+
+    /// `must_end` says whether other sessions have waited too long for the view.
+    pub(crate) fn plan(&self, class: &str, baseline: &Baseline<'_>, must_end: &dyn Fn() -> bool) -> ClassChanges {
+        let read_all = |reason: &str| ClassChanges::ReadAll(reason.to_owned());
+        let changes = match self.changes.get_or_init(|| self.collect(self.open_log(baseline)?, must_end)) {
+            Ok(changes) => changes,
+            Err(gap) => return read_all(&gap.0),
+        };
+        let name = self.fold(&quote::table_of(class));
+        let Some((table, touched)) = self.tables.get(&name).zip(changes.get(&name)) else {
+            return read_all("the binlog is used only for InnoDB tables without system versioning");
+        };
+        match touched.rescan {
+            _ if baseline.stamp.get(DEFINITION) != Some(&table.definition) => read_all("the definition has changed"),
+            Some(reason) => read_all(reason),
+            None if touched.keys.is_empty() => ClassChanges::Unchanged,
+            None => ClassChanges::ByKey,
+        }
+    }
+
+    fn open_log(&self, baseline: &Baseline<'_>) -> Result<Reader, Gap> {
+        let time = baseline.stamp.get(TIME).and_then(|time| time.parse().ok());
+        let (from, time) = Position::of(baseline.position)
+            .zip(time)
+            .ok_or_else(|| Gap::new("the previous snapshot has no usable binlog position"))?;
+        self.state.check_same(baseline.stamp)?;
+        let mut session = Session::open_server(&self.endpoint, Side::Source)?;
+        // A proxy may have chosen another server for this connection.
+        LogState::read(&mut session)?.check_same(baseline.stamp)?;
+        if binlog::bytes_since(&mut session, &from)? > self.log_bytes_max {
+            return Err(Gap::new(LOG_TOO_LARGE));
+        }
+        Reader::start(session, &from, time)
+    }
+
+    fn collect(&self, mut reader: Reader, must_end: &dyn Fn() -> bool) -> Result<Changes, Gap> {
+        let mut changes: Changes = self.tables.keys().map(|name| (name.clone(), Touched::default())).collect();
+        let (own, mut budget) = (self.fold(&self.endpoint.database), KEY_BYTES_MAX);
+        let mut visit = |event: &Event<'_>| match event {
+            Event::Statement { database, sql } => statements::check(sql, database, &own),
+            Event::Rows { table, rows } => {
+                let name = self.fold(&table.table_name());
+                if self.fold(&table.database_name()) == own
+                    && let Some((followed, touched)) = self.tables.get(&name).zip(changes.get_mut(&name))
+                {
+                    touched.add(&followed.key, table, rows, &mut budget);
+                }
+                Ok(())
+            }
+        };
+        let (mut covers_view, mut checked) = (false, 0);
+        while reader.advance(&mut visit)? {
+            covers_view |= reader.position.file == self.position.file && reader.position.offset >= self.position.offset;
+            if reader.bytes - checked > CHECK_BYTES {
+                checked = reader.bytes;
+                // The log may grow faster than it is read.
+                if reader.bytes / 2 > self.log_bytes_max {
+                    return Err(Gap::new(LOG_TOO_LARGE));
+                }
+                if must_end() {
+                    return Err(Gap::new("DDL was waiting while the binlog was read"));
+                }
+            }
+        }
+        if !covers_view {
+            return Err(Gap::new("the binlog ends before the snapshot's position"));
+        }
+        let reached = cascades::reached(&self.cascades, |name| changes.get(&self.fold(name)).map(|it| &it.writes));
+        for name in reached {
+            if let Some(touched) = changes.get_mut(&self.fold(name)) {
+                touched.rescan = Some("a foreign key action may have changed rows, which the binlog does not show");
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Reads a class that was planned as [`ClassChanges::ByKey`]. Returns the number of bytes read.
+    pub(crate) fn fetch(
+        &self,
+        session: &mut Session,
+        schema: &ClassSchema,
+        touched: &mut RowWriter<'_>,
+        rows: &mut RowWriter<'_>,
+    ) -> Result<u64, Failure> {
+        let name = self.fold(&quote::table_of(&schema.name));
+        let changes = self.changes.get().and_then(|changes| changes.as_ref().ok()?.get(&name));
+        let (Some(Followed { key: Ok(key), .. }), Some(changes)) = (self.tables.get(&name), changes) else {
+            return Err(SourceError::engine(Code::Internal, &schema.name, "its changed keys are not known").into());
+        };
+        key.fetch(session, schema, &changes.keys, touched, rows)
+    }
+}
