@@ -12,6 +12,7 @@
 //! `delivery` does. What a depot signs is checked before it counts.
 
 mod cargo;
+mod commit;
 mod delivery;
 mod lanes;
 mod office;
@@ -35,7 +36,6 @@ use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::incident::{Incident, IncidentKind};
-use strongroom_core::manifest::SignedHead;
 use strongroom_core::upload::{Load, News, Object, Opening};
 use strongroom_host::chain_of;
 use strongroom_host::residency::PolicyStore;
@@ -448,6 +448,7 @@ impl<O: Office> Courier<O> {
             destinations: destinations.into_iter().map(|it| (it.depot, it)).collect(),
             packs: BTreeMap::new(),
             newest: base,
+            known_committed: base,
         }
     }
 
@@ -482,7 +483,7 @@ impl<O: Office> Courier<O> {
         for step in steps {
             match step {
                 Step::Commit(sequence) => {
-                    let is_protected = self.commit(round.upload, sequence).await?;
+                    let is_protected = self.commit(round, sequence).await?;
                     round.delivery.committed(sequence);
                     self.standing.send_modify(|standing| {
                         (standing.committed, standing.is_protected, standing.trouble) = (sequence, is_protected, None);
@@ -502,23 +503,6 @@ impl<O: Office> Courier<O> {
             }
         }
         Ok(has_steps)
-    }
-
-    async fn commit(&mut self, upload: OpenedUpload, sequence: u64) -> Result<bool, Undelivered> {
-        let manifests = self.spool.manifests();
-        let started = manifests.iter().find(|it| it.sequence == sequence).map(|manifest| manifest.started);
-        let age_us = started.map_or(0, |started| self.clock.wall().0.saturating_sub(started.0));
-        let cut_age_ms = u64::try_from(age_us / 1_000).unwrap_or_default();
-        let bytes = self.spool.read_manifest(sequence).map_err(SpoolError::from)?;
-        let head = SignedHead::of_manifest(&bytes).unwrap_or_default();
-        if let Some(report) = self.spool.read_comparison(sequence).map_err(SpoolError::from)? {
-            self.office.report_comparison(&report).await?;
-        }
-        match self.office.commit(upload, head, cut_age_ms).await {
-            // An earlier process had it committed, and did not hear of it.
-            Err(error) if error.is_refusal("exists") => Ok(false),
-            committed => Ok(committed?),
-        }
     }
 
     async fn hear(&mut self, round: &mut Round, depot: DepotId, told: Told) {

@@ -2,18 +2,18 @@
 //!
 //! The caller decides when: [`crate::server`] for a daemon, and the command itself in a room that is not `up`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::id::{PackId, SourceId};
-use strongroom_core::manifest::{ManifestHead, Predecessor};
+use strongroom_core::manifest::{ManifestHead, Predecessor, UnverifiedManifest};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::time::WallTime;
 use strongroom_residency::inventory::Inventory;
 use strongroom_retention::order::{Order, Role};
 use strongroom_retention::{DAY_MS, Sequences, elapsed_ms};
 
+use crate::Depot;
 use crate::backend::{BackendError, Deletion, StoredFile, StoredPack};
-use crate::{Depot, DepotError};
 
 /// One source in one depot.
 #[derive(Clone, Copy)]
@@ -31,7 +31,7 @@ pub struct Collector<'a> {
 pub struct Garbage {
     /// Those of collected snapshots.
     pub collected: Vec<StoredPack>,
-    /// Those that no manifest names. Empty unless the depot has every manifest, intact.
+    /// Those that no manifest names. Empty unless the depot has the intact manifest of every uncollected snapshot.
     pub orphans: Vec<StoredPack>,
 }
 
@@ -52,13 +52,21 @@ impl Collector<'_> {
         Ok(self.depot.backend().list_packs()?.items)
     }
 
-    /// A manifest's head; `None` if it is missing or corrupt.
-    fn head(&self, sequence: u64) -> Result<Option<ManifestHead>, BackendError> {
-        let manifest = match self.depot.read_manifest(self.source, sequence) {
-            Err(DepotError::Backend(error)) if !matches!(error, BackendError::NoManifest { .. }) => return Err(error),
-            read => read.ok().and_then(|it| it.verify(self.signers, Predecessor::Unchecked).ok()),
-        };
-        Ok(manifest.map(|it| it.head().clone()).filter(|it| (it.source, it.sequence) == (self.source, sequence)))
+    /// The heads of manifests, which are read in batches; `None` for one that is missing or corrupt.
+    fn heads(
+        &self,
+        sequences: impl Iterator<Item = u64>,
+    ) -> impl Iterator<Item = Result<(u64, Option<ManifestHead>), BackendError>> {
+        self.depot.read_manifests(self.source, sequences).map(|(sequence, read)| {
+            let manifest = match read {
+                Err(BackendError::NoManifest { .. }) => None,
+                read => UnverifiedManifest::parse(&read?)
+                    .and_then(|it| it.verify(self.signers, Predecessor::Unchecked))
+                    .ok(),
+            };
+            let head = manifest.map(|it| it.head().clone());
+            Ok((sequence, head.filter(|it| (it.source, it.sequence) == (self.source, sequence))))
+        })
     }
 
     fn sequences(&self) -> Result<Sequences, BackendError> {
@@ -82,13 +90,14 @@ impl Collector<'_> {
         let mut unnamed: BTreeMap<PackId, StoredPack> = packs.iter().map(|it| (it.pack, *it)).collect();
         let stored = self.sequences()?;
         let expected = Sequences::range(1, newest.max(stored.last().unwrap_or_default()));
-        let (mut garbage, mut is_complete) = (Garbage::default(), expected == stored);
+        let (mut garbage, mut is_complete) =
+            (Garbage::default(), expected.without(collected).without(&stored).is_empty());
         // The other snapshots claim their packs first, in case one names a pack of a collected snapshot too.
-        for sequence in stored.without(collected).numbers().chain(stored.within(collected).numbers().rev()) {
+        for read in self.heads(stored.without(collected).numbers().chain(stored.within(collected).numbers().rev())) {
             if unnamed.is_empty() {
                 break;
             }
-            let head = self.head(sequence)?;
+            let (sequence, head) = read?;
             is_complete &= head.is_some();
             let named = head.iter().flat_map(|head| &head.packs_added).filter_map(|added| unnamed.remove(&added.pack));
             garbage.collected.extend(named.filter(|_| collected.contains(sequence)));
@@ -100,8 +109,8 @@ impl Collector<'_> {
     /// The packs that no intact manifest names.
     pub fn unnamed(&self) -> Result<Vec<StoredPack>, BackendError> {
         let mut unnamed: BTreeMap<PackId, StoredPack> = self.packs()?.into_iter().map(|it| (it.pack, it)).collect();
-        for sequence in self.sequences()?.numbers() {
-            for added in self.head(sequence)?.iter().flat_map(|head| &head.packs_added) {
+        for read in self.heads(self.sequences()?.numbers()) {
+            for added in read?.1.iter().flat_map(|head| &head.packs_added) {
                 unnamed.remove(&added.pack);
             }
         }
@@ -111,6 +120,38 @@ impl Collector<'_> {
     /// Deletes packs, for as long as `may_go_on` allows it.
     pub fn sweep(&self, packs: &[StoredPack], may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
         self.delete(packs.iter().map(|it| (StoredFile::Pack(it.pack), it.bytes)), may_go_on)
+    }
+
+    /// Stores an order's tombstones, after taking the unproven snapshots that this depot holds out of it.
+    pub fn accept(&self, order: &mut Order) -> Result<(), BackendError> {
+        if !order.unproven.is_empty() {
+            order.spare(&self.sequences()?.without(&self.depot.tombstones(self.source)?.collected));
+        }
+        if order.version > 0 { self.depot.update_tombstones(self.source, &order.tombstones) } else { Ok(()) }
+    }
+
+    /// Deletes packs, and then the manifests that an order prunes. A manifest stays as long as any of its packs does, because
+    /// nothing else identifies them as garbage.
+    pub fn sweep_and_prune(
+        &self,
+        packs: &[StoredPack],
+        order: &Order,
+        may_go_on: &mut dyn FnMut() -> bool,
+    ) -> Result<Swept, BackendError> {
+        let (swept, due) = (self.sweep(packs, may_go_on)?, self.sequences()?.within(&order.pruned()));
+        if swept.is_interrupted || due.is_empty() {
+            return Ok(swept);
+        }
+        let remaining: BTreeSet<PackId> = self.packs()?.iter().map(|it| it.pack).collect();
+        let mut files = Vec::new();
+        for read in self.heads(due.numbers().rev()) {
+            let (sequence, head) = read?;
+            if !head.iter().flat_map(|it| &it.packs_added).any(|it| remaining.contains(&it.pack)) {
+                files.push((StoredFile::Manifest(self.source, sequence), 0));
+            }
+        }
+        let pruned = self.delete(files, may_go_on)?;
+        Ok(Swept { bytes: swept.bytes, locked_until: swept.locked_until.max(pruned.locked_until), ..pruned })
     }
 
     /// Deletes all manifests, the newest first, and then all packs. So a manifest is never there without what it needs.
@@ -155,8 +196,8 @@ impl Collector<'_> {
         let mut by_days: BTreeMap<u32, Vec<StoredFile>> = BTreeMap::new();
         // What the later snapshots of the chain ask for; `None` while none of them is retained.
         let mut days = None;
-        for sequence in self.sequences()?.without(&order.tombstones.collected).numbers().rev() {
-            let Some(head) = self.head(sequence)? else { continue };
+        for read in self.heads(self.sequences()?.without(&order.tombstones.collected).numbers().rev()) {
+            let (sequence, Some(head)) = read? else { continue };
             if !order.tombstones.forgotten.contains(sequence) {
                 let age_days = u32::try_from(elapsed_ms(head.started, now) / DAY_MS).unwrap_or(u32::MAX);
                 days = days.max(Some(days_min.saturating_sub(age_days)));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SourceId};
-use strongroom_core::manifest::{PackRef, Predecessor};
+use strongroom_core::manifest::{ManifestError, PackRef, Predecessor};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_retention::Sequences;
 use strongroom_retention::integrity::{Confirmed, Extent};
@@ -46,20 +46,21 @@ impl Check {
             return Ok(Checked { snapshots: all(), ..Checked::default() });
         };
         let manifests = depot.sequences(self.source)?;
-        let sizes: BTreeMap<PackId, u64> =
-            depot.backend().list_packs()?.items.iter().map(|it| (it.pack, it.bytes)).collect();
+        let sizes: BTreeMap<PackId, u64> = depot.packs_of_all_sources()?.iter().map(|it| (it.pack, it.bytes)).collect();
         let mut files = Damage { keyring: self.extent == Extent::All && !has_keyring(depot)?, ..Damage::default() };
         if files.keyring {
             return Ok(Checked { snapshots: all(), files });
         }
-        let mut snapshots = Vec::new();
+        let (mut snapshots, corrupt_base) = (Vec::new(), self.corrupt_base(depot)?);
         for Confirmed { sequence, packs } in &self.confirmed {
             if manifests.binary_search(sequence).is_err() {
                 snapshots.push(*sequence);
                 continue;
             }
             let (is_read, known) = (self.read.contains(*sequence), files.files());
-            if is_read && !unless_outage(self.is_manifest_intact(depot, *sequence))? {
+            if corrupt_base == Some(*sequence)
+                || (is_read && !unless_outage(self.is_manifest_intact(depot, *sequence))?)
+            {
                 files.manifests.insert(*sequence);
             }
             for &(pack, bytes, root) in
@@ -73,6 +74,28 @@ impl Check {
             snapshots.extend((files.files() > known).then_some(*sequence));
         }
         Ok(Checked { snapshots: snapshots.into_iter().collect(), files })
+    }
+
+    /// Before an increment: a corrupt one of the manifests that it may be based on, which are the newest and its bases.
+    fn corrupt_base(&self, depot: &Depot) -> Result<Option<u64>, DepotError> {
+        let Some(newest) = self.confirmed.last().filter(|_| self.extent == Extent::NewestChain) else {
+            return Ok(None);
+        };
+        let mut next = Some(newest.sequence);
+        while let Some(sequence) = next.take() {
+            let is_intact = depot.read_manifest(self.source, sequence).map(|manifest| {
+                let head = manifest.claimed_head();
+                let is_in_place = (head.source, head.sequence) == (self.source, sequence);
+                next = head.bases().last().copied();
+                // The source's former agent had another key.
+                let verified = manifest.verify(&self.signers, Predecessor::Unchecked);
+                is_in_place && matches!(verified, Ok(_) | Err(ManifestError::UnknownSigner { .. }))
+            });
+            if !unless_outage(is_intact)? {
+                return Ok(Some(sequence));
+            }
+        }
+        Ok(None)
     }
 
     fn is_manifest_intact(&self, depot: &Depot, sequence: u64) -> Result<bool, DepotError> {

@@ -35,6 +35,8 @@ pub(super) struct Round {
     pub(super) packs: BTreeMap<PackId, (MerkleRoot, BTreeSet<DepotId>)>,
     /// The newest manifest that the delivery knows.
     pub(super) newest: u64,
+    /// A snapshot that an earlier upload has committed, and with it all before it.
+    pub(super) known_committed: u64,
     /// When each depot said something last, or took bytes.
     pub(super) heard: BTreeMap<DepotId, MonotonicTime>,
     /// Since when some depots are behind another one.

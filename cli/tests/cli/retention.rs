@@ -1,5 +1,7 @@
 //! Retention, holds, garbage collection and erasure, in a stopped room, in an object store and with daemons.
 
+mod history;
+
 use serde_json::{Value, json};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
@@ -253,6 +255,8 @@ fn an_object_store_loses_every_version_but_nothing_that_is_locked() {
         let collected = place.json(&["gc", "--trash-period", "0s", "--yes"]);
         assert_eq!(collected["sources"][0]["locked_until"].is_string(), !lock.is_empty(), "{bucket}");
         assert_eq!(versions(), if lock.is_empty() { before / 2 } else { before }, "{bucket}");
+        let manifests = moto.ask("GET", &format!("/{bucket}?versions"), "").1.matches(".manifest</Key>").count();
+        assert_eq!(manifests, if lock.is_empty() { 3 } else { 4 }, "{bucket}");
         restores(&place, &ids[2]);
         assert_eq!(place.json(&["verify"])["ok"], true);
         if !lock.is_empty() {

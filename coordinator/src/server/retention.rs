@@ -7,6 +7,7 @@ use strongroom_core::id::SourceId;
 use strongroom_platform::clock::{Clock, pause};
 use strongroom_proto::common::v1::Failure;
 use strongroom_retention::HOUR_MS;
+use strongroom_retention::change::Change;
 use strongroom_retention::guard::Now;
 use strongroom_retention::rules::Entry;
 
@@ -81,7 +82,9 @@ async fn apply(engine: &Engine, source: SourceId) -> Result<(), Failure> {
             break;
         }
     }
-    for change in state.scheduled(&history, jiff::tz::db()) {
+    let needs_pruning = look(engine, move |rows| retention::needs_pruning(rows, source).map(Ok)).await?;
+    for change in state.scheduled(&history, jiff::tz::db()).into_iter().chain(needs_pruning.then_some(Change::Collect))
+    {
         ask(engine, of_the_group(ChangeRetention { source, change, is_stopped_room: false }.into())).await?;
     }
     Ok(())

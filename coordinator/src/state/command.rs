@@ -20,6 +20,7 @@ use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
 use crate::state::catalog::holdings::ReportInventory;
 use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::retention::pruning::SkipCollected;
 use crate::state::catalog::retention::suspects::{AcceptSnapshot, ImportFindings, ReportComparison, WatchRestore};
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, ReportCollection, SetTrashPeriod};
 use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
@@ -73,6 +74,7 @@ const fn grouped(command: &Command) -> Option<&'static str> {
         Command::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. }))
         | Command::ChangeAccess(ChangeAccess(Access::Restore { .. })) => "source.read",
         Command::MoveSource(_) => "source.move",
+        Command::SkipCollected(_) => "snapshot.regain",
         Command::RemoveDepot(_) | Command::SetFailover(_) => "depot.lose",
         Command::ChangeRetention(ChangeRetention { change, .. }) => match change {
             Retention::AddHold { .. } => "hold.add",
@@ -284,6 +286,8 @@ commands! {
     WatchRestore,
     /// Restores a source's findings to a room's rebuilt coordinator.
     ImportFindings,
+    /// Continues a recovered source after collected snapshots that left no manifest.
+    SkipCollected,
 }
 
 impl Command {
@@ -320,6 +324,7 @@ impl Command {
             | Self::AcceptSnapshot(_)
             | Self::ImportFindings(_)
             | Self::WatchRestore(_) => FeatureLevel::DAMAGE,
+            Self::SkipCollected(_) => FeatureLevel::COMPACT_HISTORY,
             _ => FeatureLevel::BASE,
         }
     }

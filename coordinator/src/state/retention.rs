@@ -13,6 +13,7 @@ use strongroom_retention::state::{QUOTA_BYTES_DEFAULT, SourceState};
 use crate::state::base::counters::{Counter, count};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::catalog::heads::SnapshotRow;
+use crate::state::catalog::retention::pruning::{self, Pruned};
 use crate::state::catalog::retention::tracking::RECOVERIES_MAX;
 use crate::state::catalog::retention::{
     self as tables, Forgotten, Reports, RetentionSettings, Settings, Tracked, entry, holds, indispensable, newest,
@@ -48,6 +49,16 @@ pub fn taken(rows: &Rows, snapshot: &SnapshotRow) -> Result<WallTime, Unreadable
 /// A source's forgotten snapshots.
 pub fn tombstones(rows: &Rows, source: SourceId) -> Result<Tombstones, Unreadable> {
     Ok(rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones())
+}
+
+/// Whether collected snapshots of a source have rows that a collection would remove.
+pub fn needs_pruning(rows: &Rows, source: SourceId) -> Result<bool, Unreadable> {
+    Ok(!pruning::due(rows, source, &tombstones(rows, source)?)?.is_empty())
+}
+
+/// A source's snapshots whose rows are removed.
+pub fn pruned(rows: &Rows, source: SourceId) -> Result<Sequences, Unreadable> {
+    Ok(rows.get::<Pruned>(&source)?.unwrap_or_default().removed)
 }
 
 /// The version of the order that erases a source, if it is erased.
@@ -134,6 +145,8 @@ pub fn order(
         trash_ms: state.expiry.trash_ms,
         settled_ms: rows.get::<Tracked>(&source)?.and_then(|it| it.settled_ms).filter(|_| may_delete),
         lock_days_min: (!is_forbidden && (state.is_active || !state.holds.is_empty())).then_some(days_min),
+        prunes_manifests: pruning::is_enabled(rows)?,
+        unproven: rows.get::<Pruned>(&source)?.filter(|_| role != Role::Erased).unwrap_or_default().unproven,
         reported: state.reports.into_iter().find(|(by, ..)| *by == depot).map(|(_, report, _)| report),
     })
 }

@@ -192,9 +192,9 @@ pub fn recently_deleted(client: &Client, source: &str) -> Result<(Vec<Deleted>, 
     let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
     let newest = decryptor.snapshot(manifests, manifests.select(&selector)?)?;
     let (current, head) = (newest.view()?, newest.manifest.head());
-    let earlier: Vec<_> = manifests.of_source(head.source).filter(|it| it.head().sequence < head.sequence).collect();
     let (mut deleted, mut seen, mut later) = (Vec::new(), BTreeSet::new(), None);
-    for manifest in earlier.into_iter().rev().take(DELETED_SNAPSHOTS_MAX) {
+    for manifest in manifests.before(head.source, head.sequence).take(DELETED_SNAPSHOTS_MAX) {
+        let manifest = manifest?;
         let opened = decryptor.snapshot(manifests, manifest)?;
         let (before, after, mut removed) = (opened.view()?, later.as_ref().unwrap_or(&newest).view()?, Vec::new());
         let mut visit = |class: &str, _, old: Option<&[u8]>, new: Option<&[u8]>| {

@@ -226,11 +226,10 @@ pub(crate) fn collect(
         snapshot.heed(Arc::clone(progress));
         Ok::<_, Failure>(snapshot)
     };
-    let inner = first.head().sequence + 1..last.head().sequence;
-    let is_read =
-        |it: &&VerifiedManifest| filter.names_authors() && inner.contains(&it.head().sequence) && it.head().complete;
+    let inner = first.head().sequence + 1..=last.head().sequence.saturating_sub(1);
+    let inner = if filter.names_authors() { manifests.range(first.head().source, inner)? } else { Vec::new() };
     let mut before = open(first)?;
-    for manifest in manifests.of_source(first.head().source).filter(is_read).chain([last]) {
+    for manifest in inner.into_iter().filter(|it| it.head().complete).chain([last]) {
         let after = open(manifest)?;
         collector.add_step(&before.view()?, &after.view()?, progress).map_err(failed)?;
         before = after;

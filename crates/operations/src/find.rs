@@ -153,7 +153,7 @@ fn last_matching(
     selector: &str,
 ) -> Result<Option<Vec<String>>, Failure> {
     let (manifests, head) = (reader.manifests(), last.head());
-    let chain: Vec<_> = manifests.of_source(head.source).filter(|it| it.head().sequence <= head.sequence).collect();
+    let chain: Vec<_> = manifests.range(head.source, 0..=head.sequence)?;
     for manifest in chain.into_iter().rev() {
         match record_selector::matching(&reader.decryptor().snapshot(manifests, manifest)?.view()?, selector) {
             Ok(Some(found)) if found.is_empty() => {}
@@ -248,7 +248,7 @@ fn history(
 ) -> Result<Vec<Version>, Failure> {
     let mut versions: Vec<Version> = Vec::new();
     let mut root = None;
-    for other in manifests.of_source(manifest.head().source) {
+    for other in manifests.history(manifest.head().source)? {
         let snapshot = decryptor.snapshot(manifests, other)?;
         let entry = snapshot.body.classes.iter().find(|entry| entry.name == record.class && entry.captured);
         if root.is_some() && entry.map(|entry| entry.root) == root {

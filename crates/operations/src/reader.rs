@@ -99,12 +99,26 @@ impl SnapshotReader {
         let listed = listed.into_iter().map(|row| (row.snapshot.clone(), row)).collect();
         let mut last = Failure::new(Code::DepotUnreachable, format!("no depot holds snapshots of {name}"));
         let mut older: Option<(OpenRepository, _)> = None;
+        let mut damaged = None;
+        let lacks_base = |it: &OpenRepository| it.manifests().select(&wanted).is_ok_and(|it| it.missing_base().is_some());
         for copy in copies {
-            match copy.decrypt(client) {
-                Ok(repository) if repository.manifests().select(&wanted).is_ok() => {
+            let opened = copy.decrypt(client).and_then(|repository| match repository.manifests().select(&wanted) {
+                Ok(_) => Ok((repository, true)),
+                Err(failure) if matches!(failure.code(), Code::NotFound | Code::Forgotten) => Ok((repository, false)),
+                Err(failure) => Err(failure),
+            });
+            match opened {
+                Ok((repository, true)) if copy.replica_of().is_some() && lacks_base(&repository) => {
+                    if damaged.replace((repository, copy)).is_none() {
+                        crate::damage::check(client, source);
+                    }
+                }
+                Ok((repository, true)) => {
                     return Ok(Self { repository, listed, origin: Origin::Depot(copy) });
                 }
-                Ok(repository) if older.as_ref().is_none_or(|(older, _)| newest(older) < newest(&repository)) => {
+                Ok((repository, false))
+                    if older.as_ref().is_none_or(|(older, _)| newest(older) < newest(&repository)) =>
+                {
                     older = Some((repository, copy));
                 }
                 Ok(_) => {}
@@ -115,6 +129,10 @@ impl SnapshotReader {
                 // Another depot may have it. If the key decrypts none, the last attempt reports that.
                 Err(failure) => last = failure,
             }
+        }
+        // Opening the snapshot then names the manifest that it lacks.
+        if let Some((repository, copy)) = damaged {
+            return Ok(Self { repository, listed, origin: Origin::Depot(copy) });
         }
         if let Some((repository, copy)) = older {
             // The depot may hold a corrupt manifest, which no listing shows.

@@ -20,6 +20,7 @@ use strongroom_repository::decrypted::OpenRepository;
 pub use strongroom_repository::decrypted::survey::State;
 use strongroom_repository::decrypted::survey::{Survey, Surveyed};
 use strongroom_repository::decryptor::OpenSnapshot;
+use strongroom_repository::manifests::Manifests;
 use strongroom_repository::manifests::selector::{LAST_GOOD, last_good_needs_coordinator};
 use strongroom_repository::rescue::RescueSource;
 use strongroom_retention::suspects::Assessment;
@@ -105,7 +106,7 @@ impl Listed {
             sequence: head.sequence,
             root: head.root,
             complete: head.complete,
-            classes: head.classes.len() as u64,
+            classes: head.class_count(),
             records: head.totals.records,
             started: head.started.to_rfc3339(),
             taken: head.started,
@@ -134,8 +135,8 @@ pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Re
         let source = options.source.and_then(|name| manifests.source_named(name));
         let is_wanted = |manifest: &VerifiedManifest| source.is_none_or(|source| manifest.head().source == source);
         survey.snapshots.retain(|surveyed| is_wanted(surveyed.manifest));
-        deleted +=
-            manifests.heads().verified.iter().filter(|it| is_wanted(it) && manifests.is_hidden(it)).count() as u64;
+        let wanted = manifests.sources().into_iter().filter(|it| source.is_none_or(|source| source == *it));
+        deleted += wanted.map(|it| manifests.hidden_count(it)).sum::<u64>();
         if read_data {
             read_all(client, repository, &mut survey)?;
         }
@@ -164,12 +165,15 @@ fn holder(
         names.collect::<Vec<_>>().join(", ")
     };
     let known = describe(&all);
-    all.retain(|repository| {
+    for repository in std::mem::take(&mut all) {
         let manifests = repository.manifests();
-        options.source.is_none_or(|name| manifests.source_named(name).is_some())
+        if options.source.is_none_or(|name| manifests.source_named(name).is_some())
             && selector.is_none_or(|selector| manifests.select(selector).is_ok())
-            && manifests.by_time().iter().any(|manifest| root.is_none_or(|root| manifest.head().root == root))
-    });
+            && newest_with(manifests, None, root)?.is_some()
+        {
+            all.push(repository);
+        }
+    }
     match (all.len(), root) {
         (1, _) => Ok(all.swap_remove(0)),
         (0, Some(root)) => Err(other_root(root)),
@@ -178,6 +182,20 @@ fn holder(
         (count, _) => Err(Failure::new(Code::Ambiguous, format!("the depot holds {count} sources"))
             .advise(format!("Give the name or id of one with --source: {}.", describe(&all)))),
     }
+}
+
+/// The newest snapshot of a source, or of any, that has a root, or any.
+fn newest_with(
+    manifests: &Manifests,
+    source: Option<SourceId>,
+    root: Option<SnapshotRoot>,
+) -> Result<Option<&VerifiedManifest>, Failure> {
+    let differs = |it: &&VerifiedManifest| root.is_some_and(|root| it.head().root != root);
+    let mut found = Vec::new();
+    for source in manifests.sources().into_iter().filter(|it| source.is_none_or(|source| source == *it)) {
+        found.extend(manifests.before(source, u64::MAX).find(|it| !it.as_ref().is_ok_and(differs)).transpose()?);
+    }
+    Ok(found.into_iter().max_by_key(|it| it.head().started))
 }
 
 /// Reads every part of every snapshot; what is wrong becomes a fault of the snapshots that need it.
@@ -207,14 +225,17 @@ pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool)
     }
     let repository = holder(open_all(options, client)?, options, expected)?;
     repository.volume_faults().iter().for_each(|fault| client.warn(fault));
-    let survey = Survey::of(&repository)?;
-    for finding in survey.findings.iter().filter(|finding| finding.is_fault()) {
+    let (manifests, chosen) = (repository.manifests(), choose(options, expected, &repository));
+    for finding in manifests.known_findings().iter().filter(|finding| finding.is_fault()) {
         client.warn(finding.to_string());
     }
-    let manifest = choose(options, expected, &repository, &survey)?;
-    let name = repository.manifests().name(manifest.head().source);
-    let surveyed = survey.get(manifest.head().snapshot);
-    if let Some(damaged) = surveyed.filter(|surveyed| surveyed.state == State::Damaged) {
+    let manifest = chosen?;
+    let name = manifests.name(manifest.head().source);
+    // The other snapshots are examined only to describe the damage and name alternatives.
+    let is_intact = repository.decryptor().is_known_intact(manifests, manifest);
+    if let Some(survey) = (!is_intact).then(|| Survey::of(&repository)).transpose()?
+        && let Some(damaged) = survey.get(manifest.head().snapshot).filter(|it| it.state == State::Damaged)
+    {
         let failure = match (not_whole(&name, damaged, &survey), repository.volume_faults()) {
             (failure, []) => failure,
             (failure, faults) => directory::damaged(failure.to_string(), faults),
@@ -246,11 +267,10 @@ fn choose<'a>(
     options: &RescueRequest<'_>,
     expected: Option<SnapshotRoot>,
     repository: &'a OpenRepository,
-    survey: &Survey<'a>,
 ) -> Result<&'a VerifiedManifest, Failure> {
     let manifests = repository.manifests();
-    if survey.snapshots.is_empty() {
-        let failure = match survey.findings.iter().find(|finding| finding.is_fault()) {
+    if newest_with(manifests, None, None)?.is_none() {
+        let failure = match manifests.known_findings().iter().find(|finding| finding.is_fault()) {
             Some(first) => Failure::new(Code::Damaged, format!("no manifest of the depot can be used: {first}"))
                 .advise("Restore the `manifests` directory and the keyring from another copy of the depot."),
             None => Failure::new(Code::NotFound, "the depot holds no snapshots").advise(
@@ -270,15 +290,14 @@ fn choose<'a>(
     let of_source = |manifest: &VerifiedManifest| source.is_none_or(|source| manifest.head().source == source);
     let chosen = match (options.snapshot, expected) {
         (None | Some("latest"), Some(root)) => {
-            let mut all = manifests.by_time().into_iter();
-            all.rfind(|manifest| manifest.head().root == root && of_source(manifest)).ok_or_else(|| other_root(root))?
+            newest_with(manifests, source, Some(root))?.ok_or_else(|| other_root(root))?
         }
         (None | Some("latest"), None) => {
             if source.is_none() && names.len() > 1 {
                 return Err(Failure::new(Code::Ambiguous, format!("the depot holds {} sources", names.len()))
                     .advise(format!("Name one with --source: {}.", names.join(", "))));
             }
-            let newest = manifests.by_time().into_iter().rfind(|manifest| of_source(manifest));
+            let newest = newest_with(manifests, source, None)?;
             newest.ok_or_else(|| Failure::new(Code::NotFound, "the source has no snapshots"))?
         }
         (Some(selector), _) => manifests.select(selector).map_err(list_first)?,

@@ -27,7 +27,7 @@ use strongroom_model::text;
 use strongroom_repository::store::DepotStore;
 
 use self::deleted::DeletedSearch;
-use self::matcher::{Basis, Query};
+use self::matcher::Query;
 use self::ranking::Best;
 use crate::Client;
 use crate::observer::Operation;
@@ -122,7 +122,18 @@ pub struct Match {
     #[serde(skip)]
     sequence: u64,
     #[serde(skip)]
-    order: (Rank, Basis, Tier),
+    order: Order,
+}
+
+/// How good a match is, the best first.
+type Order = (Rank, Basis, Tier);
+
+/// What a text has matched, the most significant first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Basis {
+    Key,
+    Name,
+    OtherColumn,
 }
 
 /// What the selected snapshot has in place of a deleted record.
@@ -197,26 +208,26 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
     let profile = current_profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
     let query = Query::new(request.text.trim(), only, profile);
     let (classes, mut best) = (query.classes(&view, head)?, Best::new(request.limit));
-    let mut chain: Vec<_> = manifests.of_source(head.source).filter(|it| it.head().sequence < head.sequence).collect();
-    chain.reverse();
     if request.deleted {
         let (mut deleted, mut later) = (DeletedSearch::new(&query, &classes, &mut best), None);
         deleted.add_marked()?;
-        for manifest in &chain {
-            let earlier = open(manifest)?;
+        for manifest in manifests.before(head.source, head.sequence) {
+            let earlier = open(manifest?)?;
             deleted.between(&earlier, later.as_ref().unwrap_or(&selected), &progress)?;
             later = Some(earlier);
         }
     } else {
         progress.expected.store(classes.iter().map(|it| it.class.entry().records).sum(), Ordering::Relaxed);
         for it in &classes {
-            let scanned = it.class.scan(|record| it.matching(record), |found| best.add(found));
-            scanned.attempt(|| format!("can't search {}", it.class.name()))?;
+            it.search(&mut best).attempt(|| format!("can't search {}", it.class.name()))?;
             progress.records.fetch_add(it.class.entry().records, Ordering::Relaxed);
         }
     }
     let (mut matches, total) = best.finish();
-    for manifest in chain {
+    let mut earlier = manifests.before(head.source, head.sequence);
+    while matches.iter().any(|it| !it.active)
+        && let Some(manifest) = earlier.next().transpose()?
+    {
         last_active::rewind(&query, &mut matches, manifest.head(), || open(manifest))?;
     }
     ranking::sort(&mut matches);

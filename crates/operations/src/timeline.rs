@@ -235,6 +235,7 @@ fn read_source(
     let selector = if source.contains('@') { source.to_owned() } else { format!("{source}@latest") };
     let reader = SnapshotReader::open(&selector, client)?;
     let (manifests, selected) = (reader.manifests(), reader.manifests().select(&selector)?);
+    manifests.read_all()?;
     let name = manifests.name(selected.head().source);
     let rollback = request
         .lost
@@ -315,7 +316,7 @@ fn time_zone(client: &Client, reader: &SnapshotReader, of: &VerifiedManifest) ->
     let name = if let Some(saved) = agent.and_then(|it| it.time_zone(&it.source(source).ok()??.name).ok()) {
         saved
     } else {
-        let newest = reader.manifests().of_source(source).last().unwrap_or(of);
+        let newest = reader.manifests().newest(source)?.unwrap_or(of);
         reader.decryptor().body(newest)?.source_position.remove(POSITION_KEY)
     };
     let find = |name: String| {
@@ -375,11 +376,14 @@ fn read_pruned(
     let is_relevant = |it: &&VerifiedManifest| it.head().sequence < head.sequence && it.head().started >= horizon;
     let mut chain: Vec<_> = manifests.of_source(head.source).filter(is_relevant).collect();
     chain.sort_by_key(|manifest| std::cmp::Reverse(manifest.head().sequence));
-    // The heads show without decryption whether the logs have changed.
-    chain.dedup_by_key(|manifest| {
-        let classes = &manifest.head().classes;
-        let root = |id| classes.iter().find(|it| it.class == id).map(|it| it.root).ok_or(manifest.head().root);
-        logs.iter().map(|log| root(log.class.entry().id)).collect::<Vec<_>>()
+    // The manifests show whether the logs have changed, without any pack being read.
+    chain.dedup_by_key(|manifest| manifest.head().root);
+    let mut later_roots = None;
+    chain.retain(|manifest| {
+        let classes = reader.decryptor().body(manifest).unwrap_or_default().classes;
+        let root = |id| classes.iter().find(|it| it.id == id).map(|it| it.root).ok_or(manifest.head().root);
+        let roots: Vec<_> = logs.iter().map(|log| root(log.class.entry().id)).collect();
+        later_roots.replace(roots.clone()) != Some(roots)
     });
     let mut later = None;
     for manifest in chain {
@@ -402,10 +406,15 @@ fn read_pruned(
 /// The measurements from the last snapshot before `since` up to `last`.
 fn clock_history(reader: &SnapshotReader, last: &VerifiedManifest, since: WallTime) -> Result<ClockHistory, Failure> {
     let head = last.head();
-    let mut chain: Vec<_> =
-        reader.manifests().of_source(head.source).filter(|it| it.head().sequence <= head.sequence).collect();
-    chain.sort_by_key(|manifest| manifest.head().sequence);
-    chain.drain(..chain.iter().rposition(|manifest| manifest.head().started < since).unwrap_or(0));
+    let mut chain = Vec::new();
+    for manifest in reader.manifests().before(head.source, head.sequence.saturating_add(1)) {
+        let manifest = manifest?;
+        chain.push(manifest);
+        if manifest.head().started < since {
+            break;
+        }
+    }
+    chain.reverse();
     let sampled: Vec<_> = chain.iter().rev().step_by(chain.len().div_ceil(MEASUREMENTS_MAX).max(1)).collect();
     let mut history = ClockHistory::default();
     for manifest in sampled.into_iter().rev() {

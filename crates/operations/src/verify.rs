@@ -162,6 +162,7 @@ fn check(
     progress: &Arc<Progress>,
 ) -> Result<VerifyReport, Failure> {
     let Stored { depot, manifests, decryptor, .. } = *stored;
+    manifests.read_all()?;
     let selected = match options.snapshot {
         Some(selector) => vec![manifests.select(selector)?],
         None => manifests.by_time(),
@@ -170,7 +171,7 @@ fn check(
     let before = decryptor.reads();
     let report = depot_verify::verify_heads(depot, manifests.heads(), Some(decryptor.keys())).attempt(what)?;
     let mut summary = VerifyReport {
-        forgotten: manifests.heads().verified.iter().filter(|it| manifests.is_hidden(it)).count() as u64,
+        forgotten: manifests.sources().into_iter().map(|source| manifests.hidden_count(source)).sum(),
         manifests: report.manifests as u64,
         packs: report.packs as u64,
         packs_bytes: report.bytes,

@@ -91,13 +91,15 @@ pub fn make_scratch(chosen: Option<&Path>, depot: Option<&Path>) -> Result<TempD
 }
 
 /// Each source's name, from its newest readable manifest. Duplicate names get a prefix of the source's id.
-fn names(manifests: &Manifests, decryptor: &Decryptor) -> BTreeMap<SourceId, String> {
+fn names(manifests: &Manifests, decryptor: &Decryptor) -> Result<BTreeMap<SourceId, String>, Failure> {
     let mut names = BTreeMap::new();
     for source in manifests.sources() {
-        let of_source: Vec<_> = manifests.heads().of_source(source).collect();
-        if let Some(body) = of_source.iter().rev().find_map(|manifest| decryptor.body(manifest).ok()) {
-            names.insert(source, body.source_name);
+        let mut body = manifests.newest(source)?.and_then(|manifest| decryptor.body(manifest).ok());
+        if body.is_none() {
+            let of_source: Vec<_> = manifests.read_all()?.of_source(source).collect();
+            body = of_source.iter().rev().find_map(|manifest| decryptor.body(manifest).ok());
         }
+        names.extend(body.map(|it| (source, it.source_name)));
     }
     let often: Vec<String> = names.values().cloned().collect();
     for (source, name) in &mut names {
@@ -105,7 +107,7 @@ fn names(manifests: &Manifests, decryptor: &Decryptor) -> BTreeMap<SourceId, Str
             *name = format!("{name}-{}", text::short(*source));
         }
     }
-    names
+    Ok(names)
 }
 
 /// How to decrypt a repository.
@@ -141,10 +143,12 @@ impl Unlock<'_> {
         let signers = trust.signers(context, &keyring, &keys, name)?;
         let index =
             Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
-        let decryptor = Decryptor::on_demand(backend, keyring, keys, index)?;
-        let mut manifests = Manifests::read(&depot, &signers, context.now())?;
-        manifests.set_names(names(&manifests, &decryptor));
+        let decryptor = Decryptor::on_demand(backend, keyring, keys, index);
+        let mut manifests = Manifests::open(&depot, &signers, context.now())?;
         describe(&mut manifests);
+        if manifests.names.is_empty() {
+            manifests.set_names(names(&manifests, &decryptor)?);
+        }
         Ok(OpenRepository::new(depot, decryptor, Arc::new(manifests), Some(scratch)))
     }
 }

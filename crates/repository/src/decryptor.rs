@@ -101,16 +101,10 @@ impl Decryptor {
     }
 
     /// Reads a depot through an empty index, which gets only the packs of the snapshots that are opened.
-    pub(crate) fn on_demand(
-        backend: Arc<dyn Backend>,
-        keyring: Keyring,
-        keys: OpenKeyring,
-        index: Index,
-    ) -> Result<Self, Failure> {
+    pub fn on_demand(backend: Arc<dyn Backend>, keyring: Keyring, keys: OpenKeyring, index: Index) -> Self {
         let index = Arc::new(index);
-        let on_demand =
-            OnDemand::new(Arc::clone(&backend), Arc::clone(&index)).attempt(|| "can't read the depot's packs")?;
-        Ok(Self { on_demand: Some(on_demand), ..Self::indexed(backend, keyring, keys, index, CaughtUp::default()) })
+        let on_demand = Some(OnDemand::new(Arc::clone(&backend), Arc::clone(&index)));
+        Self { on_demand, ..Self::indexed(backend, keyring, keys, index, CaughtUp::default()) }
     }
 
     /// Reads an agent's local snapshot cache. The index may be empty or out of date.
@@ -130,9 +124,21 @@ impl Decryptor {
         keyring.endorse(keys, source, signers).attempt(|| "can't endorse the source's signing keys")
     }
 
-    /// Stored packs that can't be opened.
+    /// Stored packs that can't be opened; none if the depot can't be listed.
     pub fn unreadable(&self) -> &[(PackId, PackFileError)] {
-        self.on_demand.as_ref().map_or_else(|| self.depot.unreadable(), |it| it.unreadable(self.keys()))
+        self.find_unreadable().unwrap_or_default()
+    }
+
+    pub(crate) fn find_unreadable(&self) -> Result<&[(PackId, PackFileError)], Failure> {
+        let Some(on_demand) = &self.on_demand else { return Ok(self.depot.unreadable()) };
+        on_demand.unreadable(self.keys()).attempt(|| "can't list the depot's packs")
+    }
+
+    /// Whether a snapshot's manifests and packs can all be opened, as far as that is known without reading any other.
+    pub fn is_known_intact(&self, manifests: &Manifests, manifest: &VerifiedManifest) -> bool {
+        let known = self.on_demand.as_ref().zip(manifests.needed_packs(manifest.head()));
+        manifest.missing_base().is_none()
+            && known.is_some_and(|(index, packs)| index.add(Some(&packs), self.keys()).is_ok_and(|it| it.is_empty()))
     }
 
     /// A reader with an empty cache.

@@ -11,9 +11,13 @@ use strongroom_core::manifest::{ManifestError, UnverifiedManifest};
 use strongroom_core::pack::{FrameNumber, PackError, PackIdentity, PackWriter, SealedPack};
 use strongroom_core::seal::{Keyring, KeyringError, Recipient};
 
-use crate::backend::{Backend, BackendError, PackSink};
+use crate::backend::{Backend, BackendError, PackSink, ReadRequest, StoredManifest, StoredPack};
 use crate::format::{DepotFormat, FormatError};
 use crate::shared::SourceView;
+
+/// The manifests that are requested together: few at first, because many readers stop early.
+const FIRST_BATCH_MANIFESTS: usize = 16;
+const BATCH_MANIFESTS_MAX: usize = 1_024;
 
 /// A depot operation failed.
 #[derive(Debug, thiserror::Error)]
@@ -141,6 +145,30 @@ impl Depot {
     /// Reads a manifest; the caller verifies it.
     pub fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<UnverifiedManifest, DepotError> {
         Ok(UnverifiedManifest::parse(&self.backend.read_manifest(source, sequence)?)?)
+    }
+
+    /// Reads manifests in the given order, in growing batches. The caller parses and verifies them.
+    pub fn read_manifests(
+        &self,
+        source: SourceId,
+        sequences: impl IntoIterator<Item = u64>,
+    ) -> impl Iterator<Item = (u64, Result<Vec<u8>, BackendError>)> {
+        let (mut sequences, mut size) = (sequences.into_iter(), FIRST_BATCH_MANIFESTS);
+        let batches = std::iter::from_fn(move || {
+            let batch: Vec<u64> = sequences.by_ref().take(size).collect();
+            size = (size * 4).min(BATCH_MANIFESTS_MAX);
+            let requests: Vec<_> =
+                batch.iter().map(|&sequence| ReadRequest::Manifest(StoredManifest { source, sequence })).collect();
+            (!requests.is_empty()).then(|| batch.into_iter().zip(self.backend.prefetch(&requests)))
+        });
+        batches.flatten().map(move |(sequence, prefetched)| {
+            (sequence, prefetched.map_or_else(|| self.backend.read_manifest(source, sequence), Ok))
+        })
+    }
+
+    /// Lists the packs, in a shared repository those of other sources too. That needs no pack's header.
+    pub fn packs_of_all_sources(&self) -> Result<Vec<StoredPack>, BackendError> {
+        Ok(self.view().map_or_else(|| self.backend.list_packs(), |view| view.whole().list_packs())?.items)
     }
 
     /// The snapshot with a sequence number, if any.

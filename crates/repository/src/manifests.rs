@@ -3,11 +3,18 @@
 //! A head is accepted only if its source signed it. The signing keys come from the coordinator, or from the keyring if
 //! there is no coordinator or it does not know the source.
 
+pub mod catalog;
+mod loader;
 pub mod selector;
+#[cfg(test)]
+mod tests;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
+use catalog::Catalog;
+use loader::Loader;
 use serde::{Deserialize, Serialize};
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
@@ -15,15 +22,21 @@ use strongroom_core::manifest::{ManifestHead, NeededPacks, VerifiedManifest};
 use strongroom_core::seal::{Keyring, VerifyingKey};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_retention::Sequences;
 use strongroom_retention::order::Tombstones;
 use strongroom_retention::suspects::{Assessment, SuspectSummary};
 
 use crate::Depot;
-use crate::verify::{Finding, Heads, read_heads};
+use crate::verify::{Finding, Heads};
+
+const UNREADABLE: &str = "can't read the depot's manifests";
 
 /// The snapshots of a depot.
+///
+/// Methods that return a `Result` read only the manifests that they need. Those that cover all snapshots and can't fail,
+/// such as [`Self::heads`] and [`Self::of_source`], belong after [`Self::read`] or [`Self::read_all`].
 pub struct Manifests {
-    heads: Heads,
+    loader: Loader,
     /// The sources' names.
     pub names: BTreeMap<SourceId, String>,
     /// The statistics of the run that took each snapshot, where known.
@@ -42,8 +55,8 @@ pub struct Manifests {
     pub limited: BTreeSet<SourceId>,
     /// Removed sources with the names that they had, the most recently removed first.
     pub removed: Vec<(SourceId, String)>,
-    /// The times that the coordinator lists for snapshots, which differ slightly from those in their manifests.
-    pub listed_times: BTreeMap<SnapshotId, WallTime>,
+    /// The coordinator's list of the snapshots.
+    pub catalog: Catalog,
     /// When they were read, for relative times.
     pub now: WallTime,
     /// Whether forgotten snapshots are offered for as long as their packs are there.
@@ -88,11 +101,17 @@ impl Signers {
 impl Manifests {
     /// Reads and checks all heads of a depot. Sources have no names yet.
     pub fn read(depot: &Depot, signers: &Signers, now: WallTime) -> Result<Self, Failure> {
-        let heads = read_heads(depot, &|source| signers.of(source)).attempt(|| "can't read the depot's manifests")?;
-        tracing::info!(manifests = heads.verified.len(), findings = heads.findings.len(), "manifests read");
+        let manifests = Self::open(depot, signers, now)?;
+        manifests.read_all()?;
+        Ok(manifests)
+    }
+
+    /// Lists the manifests of a depot, which are then read on demand. Sources have no names yet.
+    pub fn open(depot: &Depot, signers: &Signers, now: WallTime) -> Result<Self, Failure> {
+        let loader = Loader::open(depot, signers.known.clone()).attempt(|| UNREADABLE)?;
         let (names, runs, protected) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         Ok(Self {
-            heads,
+            loader,
             names,
             runs,
             protected,
@@ -102,11 +121,64 @@ impl Manifests {
             elsewhere: BTreeSet::new(),
             limited: BTreeSet::new(),
             removed: Vec::new(),
-            listed_times: BTreeMap::new(),
+            catalog: Catalog::default(),
             now,
             offers_forgotten: false,
             read_lock: None,
         })
+    }
+
+    /// Reads and checks all heads, unless that was done.
+    pub fn read_all(&self) -> Result<&Heads, Failure> {
+        self.loader.all().attempt(|| UNREADABLE)
+    }
+
+    /// Whether all heads have been read.
+    pub fn has_read_all(&self) -> bool {
+        self.loader.has_all()
+    }
+
+    /// The sequence numbers of a source's snapshots that are not forgotten, ascending. It reads nothing, so some of their
+    /// manifests may turn out to be invalid.
+    pub fn sequences(&self, source: SourceId) -> Vec<u64> {
+        let hidden = self.hidden(source);
+        self.loader.sequences(source).into_iter().filter(|it| hidden.is_none_or(|all| !all.contains(*it))).collect()
+    }
+
+    /// The highest sequence number of a source's manifests, also of forgotten snapshots. It reads nothing.
+    pub fn last_stored(&self, source: SourceId) -> Option<u64> {
+        self.loader.sequences(source).pop()
+    }
+
+    /// A source's snapshots in a range of sequence numbers that are not forgotten, ascending.
+    pub fn range(&self, source: SourceId, range: RangeInclusive<u64>) -> Result<Vec<&VerifiedManifest>, Failure> {
+        let read = self.loader.range(source, range).attempt(|| UNREADABLE)?;
+        Ok(read.into_iter().filter(|it| !self.is_hidden(it)).collect())
+    }
+
+    /// All snapshots of a source that are not forgotten, ascending.
+    pub fn history(&self, source: SourceId) -> Result<Vec<&VerifiedManifest>, Failure> {
+        self.range(source, 0..=u64::MAX)
+    }
+
+    /// A source's snapshots before a sequence number that are not forgotten, the newest first. They are read as the
+    /// iterator advances.
+    pub fn before(&self, source: SourceId, end: u64) -> impl Iterator<Item = Result<&VerifiedManifest, Failure>> {
+        let (mut unread, mut size) = (self.sequences(source), 1_usize);
+        unread.retain(|it| *it < end);
+        let batches = std::iter::from_fn(move || {
+            let batch = unread.split_off(unread.len().saturating_sub(size));
+            size = size.saturating_mul(4);
+            Some(self.range(source, *batch.first()?..=*batch.last()?))
+        });
+        batches.flat_map(|batch| {
+            batch.map_or_else(|failure| vec![Err(failure)], |it| it.into_iter().rev().map(Ok).collect())
+        })
+    }
+
+    /// A source's newest snapshot that is not forgotten.
+    pub fn newest(&self, source: SourceId) -> Result<Option<&VerifiedManifest>, Failure> {
+        self.before(source, u64::MAX).next().transpose()
     }
 
     /// Refuses a source that has snapshots, none of which can be read here.
@@ -132,43 +204,57 @@ impl Manifests {
 
     /// The sources that have snapshots, ascending by id.
     pub fn sources(&self) -> BTreeSet<SourceId> {
-        self.heads.verified.iter().map(|manifest| manifest.head().source).collect()
+        self.loader.sources()
     }
 
     /// Replaces the depot's tombstones, which nobody has signed, with the coordinator's.
     pub fn set_tombstones(&mut self, tombstones: BTreeMap<SourceId, Tombstones>) {
-        self.heads.tombstones = tombstones;
+        self.loader.set_tombstones(tombstones);
     }
 
     /// All manifests, those of forgotten snapshots too.
-    pub const fn heads(&self) -> &Heads {
-        &self.heads
+    pub fn heads(&self) -> &Heads {
+        self.loader.all_or_findings()
     }
 
     /// Whether a snapshot is excluded from listings and selectors, because it was forgotten or collected.
     pub fn is_hidden(&self, manifest: &VerifiedManifest) -> bool {
-        if self.offers_forgotten {
-            self.heads.is_collected(manifest.head())
-        } else {
-            self.heads.is_forgotten(manifest.head())
-        }
+        self.hidden(manifest.head().source).is_some_and(|it| it.contains(manifest.head().sequence))
+    }
+
+    /// The number of a source's snapshots that are excluded so, the pruned ones too.
+    pub fn hidden_count(&self, source: SourceId) -> u64 {
+        let taken = Sequences::range(1, self.last_stored(source).unwrap_or_default());
+        self.hidden(source).map_or(0, |it| it.within(&taken).count())
+    }
+
+    fn hidden(&self, source: SourceId) -> Option<&Sequences> {
+        self.loader
+            .tombstones()
+            .get(&source)
+            .map(|it| if self.offers_forgotten { &it.collected } else { &it.forgotten })
     }
 
     /// All snapshots that are not forgotten, the oldest first.
     pub fn by_time(&self) -> Vec<&VerifiedManifest> {
-        let mut all: Vec<_> = self.heads.verified.iter().filter(|it| !self.is_hidden(it)).collect();
+        let mut all: Vec<_> = self.heads().verified.iter().filter(|it| !self.is_hidden(it)).collect();
         all.sort_by_key(|manifest| (manifest.head().started, manifest.head().sequence));
         all
     }
 
     /// The snapshots of a source that are not forgotten, by sequence number.
     pub fn of_source(&self, source: SourceId) -> impl Iterator<Item = &VerifiedManifest> {
-        self.heads.of_source(source).filter(|it| !self.is_hidden(it))
+        self.heads().of_source(source).filter(|it| !self.is_hidden(it))
     }
 
     /// What is wrong with manifests and chains.
     pub fn findings(&self) -> &[Finding] {
-        &self.heads.findings
+        &self.heads().findings
+    }
+
+    /// What is wrong with the listing, and with the manifests that have been read.
+    pub fn known_findings(&self) -> Vec<Finding> {
+        self.loader.known_findings()
     }
 
     /// A source's name, or its id if the coordinator does not know it.
@@ -179,7 +265,7 @@ impl Manifests {
     /// The source with a name or id.
     pub fn source_named(&self, name: &str) -> Option<SourceId> {
         let by_name = self.names.iter().find(|(_, known)| *known == name).map(|(source, _)| *source);
-        let by_id = || name.parse().ok().filter(|id| self.heads.of_source(*id).next().is_some());
+        let by_id = || name.parse().ok().filter(|id| self.last_stored(*id).is_some());
         let by_former_name = || self.removed.iter().find(|(_, former)| former == name).map(|(source, _)| *source);
         by_name.or_else(by_id).or_else(by_former_name)
     }
@@ -206,12 +292,12 @@ impl Manifests {
 
     /// The packs that a snapshot needs, according to the manifest chain.
     pub fn needed_packs(&self, head: &ManifestHead) -> Option<NeededPacks> {
-        self.heads.needed_packs(head)
+        self.loader.needed_packs(head)
     }
 
     /// Walks a source's manifest chain, and yields each snapshot with the packs that it needs.
     pub fn follow_packs<'a>(&'a self, source: SourceId, visit: impl FnMut(&'a VerifiedManifest, Option<&NeededPacks>)) {
-        self.heads.follow_packs(source, visit);
+        self.heads().follow_packs(source, visit);
     }
 }
 

@@ -7,16 +7,18 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use strongroom_core::id::{DomainId, PackId, SourceId};
 use strongroom_core::pack::PackHeader;
+use strongroom_core::seal::Keyring;
 use strongroom_platform::disk::{DiskError, DiskOp};
 
 use crate::backend::{
-    Backend, BackendError, Deletion, Listing, PackIntake, PackRetention, PackSink, PackSource, ReadCounter, Repair,
-    RepositoryReader, RepositoryWriter, StateStore, StoredFile, StoredManifest, StoredPack,
+    Backend, BackendError, Deletion, Listing, PackIntake, PackRetention, PackSink, PackSource, ReadCounter,
+    ReadRequest, Repair, RepositoryReader, RepositoryWriter, StateStore, StoredFile, StoredManifest, StoredPack,
 };
 use crate::depot::{Depot, DepotError};
 use crate::format::DepotFormat;
@@ -30,6 +32,10 @@ pub struct SharedRepository {
     backend: Arc<dyn Backend>,
     format: DepotFormat,
     owners: Mutex<BTreeMap<PackId, SourceId>>,
+    /// Whether the owners of all packs were read once.
+    has_all_owners: AtomicBool,
+    /// The keyring file that was last read or written, and its parsed form.
+    last_keyring: Mutex<Option<(Vec<u8>, Keyring)>>,
     keyring_lock: Mutex<()>,
     /// A file that is locked too, if other processes may change the keyring.
     keyring_lock_file: Option<PathBuf>,
@@ -53,7 +59,15 @@ impl SharedRepository {
 
     /// Uses a repository without cleaning it up, so other processes may be writing to it.
     pub fn new(backend: Arc<dyn Backend>, format: DepotFormat, keyring_lock_file: Option<PathBuf>) -> Arc<Self> {
-        Arc::new(Self { backend, format, owners: Mutex::default(), keyring_lock: Mutex::default(), keyring_lock_file })
+        Arc::new(Self {
+            backend,
+            format,
+            owners: Mutex::default(),
+            has_all_owners: AtomicBool::new(false),
+            last_keyring: Mutex::default(),
+            keyring_lock: Mutex::default(),
+            keyring_lock_file,
+        })
     }
 
     /// The repository's key domain.
@@ -64,6 +78,15 @@ impl SharedRepository {
     /// The repository as one source sees it.
     pub fn view(self: &Arc<Self>, source: SourceId) -> Depot {
         Depot::of_view(Arc::new(SourceView { repository: Arc::clone(self), source }), self.format)
+    }
+
+    /// Whether a source is known to have packs. Only the first call lists them, so later arrivals may be missed.
+    pub fn has_known_packs(&self, source: SourceId) -> Result<bool, BackendError> {
+        if !self.has_all_owners.load(Ordering::Acquire) {
+            self.cache_owners(&self.backend.list_packs()?.items)?;
+            self.has_all_owners.store(true, Ordering::Release);
+        }
+        Ok(self.owners().values().any(|owner| *owner == source))
     }
 
     fn owners(&self) -> MutexGuard<'_, BTreeMap<PackId, SourceId>> {
@@ -118,7 +141,32 @@ impl SourceView {
         Ok((guard, self.repository.keyring_lock_file.as_deref().map(lock).transpose()?))
     }
 
-    fn whole(&self) -> &dyn Backend {
+    /// The stored packs whose source is not known yet.
+    pub fn unassigned_packs(&self) -> Result<Vec<PackId>, BackendError> {
+        let stored = self.whole().list_packs()?.items.into_iter().map(|it| it.pack);
+        Ok(stored.filter(|pack| self.repository.cached_owner(*pack).is_none()).collect())
+    }
+
+    /// Records a pack's source, so that its header need not be read.
+    pub fn assign(&self, pack: PackId, source: SourceId) {
+        self.repository.owners().insert(pack, source);
+    }
+
+    /// Parses the keyring file, unless it is the cached one. It holds all sources, and every upload reads it.
+    pub fn parse_keyring(&self, json: &[u8]) -> Option<Keyring> {
+        let mut last = self.repository.last_keyring.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.as_ref().is_none_or(|(cached, _)| cached != json) {
+            *last = Some((json.to_vec(), Keyring::from_json(json).ok()?));
+        }
+        last.as_ref().map(|(_, keyring)| keyring.clone())
+    }
+
+    /// Caches a keyring with its serialised form.
+    pub fn cache_keyring(&self, json: Vec<u8>, keyring: Keyring) {
+        *self.repository.last_keyring.lock().unwrap_or_else(PoisonError::into_inner) = Some((json, keyring));
+    }
+
+    pub(crate) fn whole(&self) -> &dyn Backend {
         self.repository.backend.as_ref()
     }
 
@@ -146,6 +194,14 @@ impl RepositoryReader for SourceView {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         let stored = self.whole().open_pack(pack)?;
         if self.is_foreign(pack, stored.as_ref())? { Err(BackendError::NoPack { pack }) } else { Ok(stored) }
+    }
+
+    fn prefetch(&self, requests: &[ReadRequest]) -> Vec<Option<Vec<u8>>> {
+        let is_own = |request: &ReadRequest| match *request {
+            ReadRequest::Manifest(stored) => stored.source == self.source,
+            ReadRequest::PackRange { pack, .. } => self.repository.cached_owner(pack) == Some(self.source),
+        };
+        if requests.iter().all(is_own) { self.whole().prefetch(requests) } else { vec![None; requests.len()] }
     }
 
     fn is_known_absent(&self, pack: PackId) -> bool {

@@ -106,9 +106,14 @@ impl Domain {
         packs: &[&SealedPack],
         packs_dropped: Vec<PackId>,
     ) -> SealedManifest {
+        self.seal(ManifestDraft { packs_dropped, ..self.draft(sequence, previous, packs) })
+    }
+
+    /// The draft of a manifest that adds packs.
+    pub(crate) fn draft(&self, sequence: u64, previous: Option<HeadHash>, packs: &[&SealedPack]) -> ManifestDraft {
         let ids = IdFunctions::new(self.profile, &IdKey::from_bytes([1; 32]));
         let packs_added = packs.iter().map(|p| PackRef { pack: p.pack, bytes: p.bytes, root: p.root }).collect();
-        let draft = ManifestDraft {
+        ManifestDraft {
             scope: self.scope(),
             source: SOURCE,
             sequence,
@@ -123,8 +128,12 @@ impl Domain {
             totals: SnapshotTotals::default(),
             classes: vec![],
             packs_added,
-            packs_dropped,
-        };
+            packs_dropped: Vec::new(),
+        }
+    }
+
+    /// Signs a draft with an empty body.
+    pub(crate) fn seal(&self, draft: ManifestDraft) -> SealedManifest {
         draft.seal(&ManifestBody::default(), Recipient::Epoch(self.key.public()), &self.signing, &self.entropy).unwrap()
     }
 }

@@ -9,7 +9,7 @@
 //! read at all.
 
 mod finding;
-mod heads;
+pub(crate) mod heads;
 pub mod scrub;
 #[cfg(test)]
 mod tests;

@@ -14,6 +14,15 @@ pub struct Tombstones {
     pub collected: Sequences,
 }
 
+impl Tombstones {
+    /// The snapshots whose manifests and catalog rows may be deleted: the collected ones but the first of each range. That
+    /// one's signed head names the hash of the last manifest before the range, which could otherwise be replaced unnoticed.
+    pub fn prunable(&self) -> Sequences {
+        let rest = |&(first, last): &(u64, u64)| Some((first.checked_add(1)?, last));
+        self.collected.ranges().iter().filter_map(rest).collect::<Vec<_>>().into()
+    }
+}
+
 /// What a depot is to do with a source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -37,6 +46,25 @@ pub struct Order {
     pub lock_days_min: Option<u32>,
     /// What the depot last reported.
     pub reported: Option<Report>,
+    /// Whether the manifests of collected snapshots are deleted too.
+    pub prunes_manifests: bool,
+    /// The snapshots that a recovered cluster counts as collected only because one depot reported that.
+    pub unproven: Sequences,
+}
+
+impl Order {
+    /// The manifests to delete. The newest stays, also of a removed source, because it shows how long the history was.
+    pub fn pruned(&self) -> Sequences {
+        let last = if self.prunes_manifests { self.newest.saturating_sub(1) } else { 0 };
+        self.tombstones.prunable().within(&Sequences::range(1, last))
+    }
+
+    /// Withdraws the deletion of those unproven snapshots that a depot still holds, so that no depot can make another
+    /// delete history.
+    pub fn spare(&mut self, held: &Sequences) {
+        let (spared, Tombstones { forgotten, collected }) = (self.unproven.within(held), &self.tombstones);
+        self.tombstones = Tombstones { forgotten: forgotten.without(&spared), collected: collected.without(&spared) };
+    }
 }
 
 /// What a depot's copy of a source is for.
@@ -68,5 +96,22 @@ impl Report {
     /// Whether everything that a version orders is deleted.
     pub fn completes(&self, version: u64) -> bool {
         *self == Self { version, locked_until: None, failure: None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_of_a_range_the_newest_and_held_unproven_manifests_stay() {
+        let collected = Sequences::from(vec![(1, 4), (6, 6), (8, 12)]);
+        let tombstones = Tombstones { forgotten: collected.clone(), collected };
+        let mut order = Order { tombstones, newest: 12, unproven: Sequences::range(9, 12), ..Order::default() };
+        assert!(order.pruned().is_empty());
+        order.prunes_manifests = true;
+        assert_eq!(order.pruned().ranges(), [(2, 4), (9, 11)]);
+        order.spare(&Sequences::range(1, 12));
+        assert_eq!(order.tombstones.collected.ranges(), [(1, 4), (6, 6), (8, 8)]);
     }
 }

@@ -1,4 +1,6 @@
 //! Presents the per-source repositories of one domain as a single read-only repository.
+//!
+//! They are local directories, so there is nothing to prefetch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,6 +78,10 @@ impl RepositoryReader for MergedRepositories {
 
     fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
         self.list(|backend| backend.list_manifests())
+    }
+
+    fn list_manifests_of(&self, source: SourceId) -> Result<Vec<StoredManifest>, BackendError> {
+        self.sources.get(&source).map_or_else(|| Ok(Vec::new()), |backend| backend.list_manifests_of(source))
     }
 
     fn read_keyring(&self, _domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {

@@ -270,8 +270,11 @@ impl PackArrival {
 
 /// The root by which a manifest here names a pack. All of them are read for it.
 fn named_root(depot: &Depot, source: SourceId, pack: PackId) -> Result<Option<MerkleRoot>, DepotError> {
-    for sequence in depot.sequences(source)? {
-        let manifest = depot.read_manifest(source, sequence)?;
+    for (_, read) in depot.read_manifests(source, depot.sequences(source)?) {
+        let manifest = match read {
+            Err(BackendError::NoManifest { .. }) => continue,
+            read => UnverifiedManifest::parse(&read?)?,
+        };
         if let Some(named) = manifest.claimed_head().packs_added.iter().find(|named| named.pack == pack) {
             return Ok(Some(named.root));
         }
@@ -333,4 +336,9 @@ pub(super) fn has_manifest(depot: &Depot, source: SourceId, sequence: u64) -> Re
         Err(BackendError::NoManifest { .. }) => Ok(sequence == 0),
         Err(error) => Err(error),
     }
+}
+
+/// Whether a snapshot is collected, and its manifest need not be stored.
+pub(super) fn is_prunable(depot: &Depot, source: SourceId, sequence: u64) -> Result<bool, BackendError> {
+    Ok(depot.tombstones(source)?.prunable().contains(sequence))
 }

@@ -64,6 +64,8 @@ struct Progress {
     /// For each pack without a manifest, a cluster time at which it was here already.
     unnamed: BTreeMap<PackId, Option<u64>>,
     surplus_since_ms: Option<u64>,
+    /// Whether the last order came from a cluster that does not prune manifests.
+    keeps_manifests: bool,
 }
 
 /// A read in progress, until it is dropped.
@@ -83,6 +85,11 @@ impl Collections {
     /// Has a source's order carried out again, even if it is unchanged.
     pub(super) fn repeat(&self, source: SourceId) {
         locked(&self.progress).entry(source).or_default().finished = None;
+    }
+
+    /// Whether the manifests of all collected snapshots are to be replicated.
+    pub(super) fn keeps_manifests(&self, source: SourceId) -> bool {
+        locked(&self.progress).get(&source).is_some_and(|it| it.keeps_manifests)
     }
 
     pub(super) fn is_unread(&self, source: SourceId) -> bool {
@@ -130,6 +137,7 @@ impl Server {
         let is_surplus = {
             let mut all = locked(&self.collections.progress);
             let progress = all.entry(source).or_default();
+            progress.keeps_manifests = !order.prunes_manifests;
             let is_surplus = progress.is_surplus(&order);
             let is_recent = |(version, role, at): (u64, Role, MonotonicTime)| {
                 (version, role) == (order.version, order.role) && now.since(at) < ordered.interval()
@@ -174,7 +182,7 @@ impl Server {
     async fn carry_out(&self, ordered: SourceOrder, is_surplus: bool) -> Result<Option<Swept>, Refusal> {
         let (source, is_removal) = (ordered.source, is_surplus || ordered.order.role == Role::Erased);
         let (site, collections, runtime) = (Arc::clone(&self.site), Arc::clone(&self.collections), Handle::current());
-        let pass = Pass { site, collections, runtime, ordered };
+        let mut pass = Pass { site, collections, runtime, ordered };
         let opened = beside(move || pass.open().map(|depot| depot.map(|depot| (pass, depot)))).await??;
         let Some((pass, depot)) = opened else { return Ok(None) };
         let swept = if is_removal {
@@ -213,15 +221,15 @@ struct Pass {
 
 impl Pass {
     /// Opens the source's repository and updates its tombstones. A new replica gets them before it copies anything.
-    fn open(&self) -> Result<Option<Depot>, Refusal> {
-        let SourceOrder { source, ref welcome, ref order } = self.ordered;
+    fn open(&mut self) -> Result<Option<Depot>, Refusal> {
+        let SourceOrder { source, ref welcome, ref mut order } = self.ordered;
         let depot = if order.role == Role::Replica && order.version > 0 {
             Some(self.site.stores.of(source, welcome.domain, welcome.signer.profile())?)
         } else {
             self.site.stores.find(source, welcome.domain, welcome.signer.profile())?
         };
-        if let Some(depot) = depot.as_ref().filter(|_| order.version > 0) {
-            depot.update_tombstones(source, &order.tombstones)?;
+        if let Some(depot) = &depot {
+            Collector { depot, source, signers: &[] }.accept(order)?;
         }
         Ok(depot)
     }
@@ -243,7 +251,9 @@ impl Pass {
             }
             self.with_progress(|progress| progress.renewed = order.lock_days_min.map(|_| now));
         }
-        collector.sweep(&garbage.collected, &mut || self.collections.is_unread(source)).map_err(not_deleted)
+        collector
+            .sweep_and_prune(&garbage.collected, order, &mut || self.collections.is_unread(source))
+            .map_err(not_deleted)
     }
 
     fn remove(&self, depot: &Depot, mut may_stay: impl FnMut() -> bool) -> Result<Swept, Refusal> {
@@ -256,7 +266,7 @@ impl Pass {
             }
             if self.awaits_commit(&collector)? {
                 let garbage = collector.survey(&collector.packs()?, &order.tombstones.collected, 0)?;
-                return collector.sweep(&garbage.collected, &mut may_go_on).map_err(not_deleted);
+                return collector.sweep_and_prune(&garbage.collected, order, &mut may_go_on).map_err(not_deleted);
             }
             let newest = depot.sequences(source)?.last().map_or(order.newest, |stored| order.newest.max(*stored));
             release_all(&self.site, &self.runtime, source, newest)?;

@@ -24,6 +24,12 @@ impl Site {
         epoch: u64,
         sequences: &[u64],
     ) -> Result<(), Refusal> {
+        let mut sequences = sequences.to_vec();
+        if sequences.len() > 1 {
+            // The coordinator would keep the confirmation of a pruned snapshot for ever.
+            let prunable = depot.tombstones(source)?.prunable();
+            sequences.retain(|it| !prunable.contains(*it));
+        }
         for sequences in sequences.chunks(PACKS_NAMED_MAX) {
             let mut entries: Vec<_> = sequences.iter().map(|sequence| manifest_entry(source, *sequence)).collect();
             entries.sort_unstable();

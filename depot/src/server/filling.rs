@@ -27,7 +27,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::arrivals::{Arrival, Arrivals, has_manifest, verify_manifest};
+use super::arrivals::{Arrival, Arrivals, has_manifest, is_prunable, verify_manifest};
 use super::confirmation::requested;
 use super::keyrings::{Files, KeptKeyring, keep_keyring, read_keyring};
 use super::retention::extend_for_snapshot;
@@ -75,7 +75,8 @@ impl Server {
 
     /// Copies what is lacking of a source from others, which hold it. Busy where somebody writes, or comes to.
     pub async fn fill(&self, charge: Charge, others: Vec<(DepotId, Depot)>) -> Result<Filled, Refusal> {
-        self.copy(charge, others, Filling::fill).await
+        let keeps_manifests = self.collections.keeps_manifests(charge.source);
+        self.copy(charge, others, move |filling| filling.fill(keeps_manifests)).await
     }
 
     /// Puts copies of others in the place of what is damaged or gone. Gives what nobody has.
@@ -115,16 +116,18 @@ impl Filling {
         Ok(self.site.stores.of(*source, welcome.domain, welcome.signer.profile())?)
     }
 
-    fn fill(mut self) -> Result<Filled, Refusal> {
+    fn fill(mut self, keeps_manifests: bool) -> Result<Filled, Refusal> {
         let (depot, source) = (self.depot()?, self.charge.source);
         let here = depot.sequences(source)?;
-        let mut lacking: Vec<u64> =
-            (1..=self.charge.newest).filter(|place| here.binary_search(place).is_err()).collect();
+        let lacking = Sequences::range(1, self.charge.newest).without(&here.iter().copied().collect());
         let mut filled = Filled::default();
         if lacking.is_empty() && !self.charge.is_uncounted && self.charge.unconfirmed.is_empty() {
             return Ok(filled);
         }
-        self.collected = depot.tombstones(source)?.collected;
+        let tombstones = depot.tombstones(source)?;
+        let pruned = if keeps_manifests { Sequences::default() } else { tombstones.prunable() };
+        let mut lacking: Vec<u64> = lacking.without(&pruned).numbers().collect();
+        self.collected = tombstones.collected;
         // The only depot of a source would otherwise ask for a lost manifest for ever.
         lacking.retain(|sequence| !self.others.is_empty() || !self.collected.contains(*sequence));
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
@@ -151,14 +154,15 @@ impl Filling {
 
     /// Signs again for what is here already, once every byte of it is seen to be right.
     fn sign_anew(&mut self, depot: &Depot, arrivals: &mut Arrivals, here: &[u64]) -> Result<(), Refusal> {
-        for sequence in here {
+        let uncollected: Vec<&u64> = here.iter().filter(|it| !self.collected.contains(**it)).collect();
+        for sequence in uncollected {
             let (source, signers) = (self.charge.source, self.charge.welcome.signers());
             let stored = depot.backend().read_manifest(source, *sequence)?;
             let sound = match verify_manifest(&signers, (source, *sequence), &stored) {
                 Ok(manifest) => Some(manifest),
                 Err(_) => self.repair_manifest(depot, *sequence)?,
             };
-            let Some(manifest) = sound.filter(|_| !self.collected.contains(*sequence)) else { continue };
+            let Some(manifest) = sound else { continue };
             let mut packs = Vec::new();
             for pack in &manifest.head().packs_added {
                 match self.copy_pack(depot, arrivals, pack, is_sound) {
@@ -184,7 +188,7 @@ impl Filling {
             left.keyring = true;
         }
         for sequence in damage.manifests {
-            if self.repair_manifest(&depot, sequence)?.is_none() {
+            if self.repair_manifest(&depot, sequence)?.is_none() && !is_prunable(&depot, source, sequence)? {
                 left.manifests.insert(sequence);
             }
         }
@@ -204,8 +208,10 @@ impl Filling {
         let collected = depot.tombstones(source)?.collected;
         if !collected.is_empty() {
             let stored: Vec<_> = packs.iter().map(|it| StoredPack { pack: it.pack, bytes: it.bytes }).collect();
-            let garbage = Collector { depot, source, signers: &signers }.survey(&stored, &collected, 0)?.collected;
-            packs.retain(|pack| garbage.iter().all(|it| it.pack != pack.pack));
+            let garbage =
+                Collector { depot, source, signers: &signers }.survey(&stored, &collected, self.charge.newest)?;
+            // The pack of a pruned manifest is named by none.
+            packs.retain(|pack| garbage.collected.iter().chain(&garbage.orphans).all(|it| it.pack != pack.pack));
         }
         Ok(packs)
     }

@@ -1,11 +1,14 @@
 //! What others read of a source.
 //!
-//! Owns the answers to a reader's questions, one after the other. The group says who may read, when a reading begins and from
+//! Pipelined requests are read from storage concurrently, and answered in their order.
+//! The group says who may read, when a reading begins and from
 //! time to time while it lasts. What goes out is sealed, and nothing of it is opened here.
 
 use std::io;
 use std::sync::Arc;
 
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, BoxStream};
 use strongroom_core::error::Code;
 use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question};
 use strongroom_core::id::{PackId, SourceId};
@@ -26,10 +29,22 @@ use crate::depot::{Depot, DepotError};
 /// Bytes that are read at a time, a whole number of frames. Each read from an object store is a request.
 const READ_BYTES: usize = 8 * DATA_BYTES_MAX;
 
+/// The requests of one reader that are read from storage at once.
+const CONCURRENT_READS: usize = 32;
+/// A longer range of a pack is read when it is sent. This bounds the memory of waiting responses.
+const READ_AHEAD_BYTES_MAX: u32 = 256 << 10;
+
 /// A file that is open.
 enum File {
-    Whole(Vec<u8>),
+    /// Its bytes from an offset on, as far as they were requested.
+    Buffered(u64, Vec<u8>),
     Pack(Box<dyn PackSource>),
+}
+
+/// A response that waits for those before it.
+enum Response {
+    Frame(Answer),
+    Range { file: File, len: u64, offset: u64, bytes: u32 },
 }
 
 impl Server {
@@ -103,12 +118,20 @@ async fn say(outgoing: &mut Outgoing, answer: &Answer) -> io::Result<()> {
     outgoing.flush().await
 }
 
-async fn answer_all(of: (SourceId, &Depot), incoming: &mut Incoming, outgoing: &mut Outgoing) -> io::Result<()> {
+async fn answer_all(
+    (source, depot): (SourceId, &Depot),
+    incoming: &mut Incoming,
+    outgoing: &mut Outgoing,
+) -> io::Result<()> {
     say(outgoing, &Answer::Ready).await?;
-    while let Some((head, content)) = read_frame(incoming).await? {
-        let senseless = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-        let question = Question::decode(head, &content).map_err(senseless)?;
-        if let Err(refusal) = answer(of, question, outgoing).await? {
+    let mut responses = responses(depot.clone(), source, incoming);
+    while let Some(response) = responses.next().await {
+        let sent = match response? {
+            Ok(Response::Frame(answer)) => say(outgoing, &answer).await.map(Ok)?,
+            Ok(Response::Range { file, len, offset, bytes }) => send(file, len, (offset, bytes), outgoing).await?,
+            Err(refusal) => Err(refusal),
+        };
+        if let Err(refusal) = sent {
             say(outgoing, &refused(&refusal)).await?;
             return Err(io::Error::other(refusal));
         }
@@ -116,33 +139,45 @@ async fn answer_all(of: (SourceId, &Depot), incoming: &mut Incoming, outgoing: &
     Ok(())
 }
 
-/// Answers one question; the outer error is that of the lane.
-async fn answer(
-    (source, depot): (SourceId, &Depot),
-    question: Question,
-    outgoing: &mut Outgoing,
-) -> io::Result<Result<(), Refusal>> {
-    let backend = Arc::clone(depot.backend());
-    let listed = match question {
+/// The responses to a reader's requests, in their order. The outer error is that of the connection.
+fn responses(
+    depot: Depot,
+    source: SourceId,
+    incoming: &mut Incoming,
+) -> BoxStream<'_, io::Result<Result<Response, Refusal>>> {
+    let frames = stream::try_unfold(incoming, |incoming| async move {
+        let Some((head, content)) = read_frame(incoming).await? else { return Ok(None) };
+        let question = Question::decode(head, &content).map_err(|it| io::Error::new(io::ErrorKind::InvalidData, it))?;
+        io::Result::Ok(Some((question, incoming)))
+    });
+    let prepared = frames.map(move |question: io::Result<Question>| {
+        let depot = depot.clone();
+        async move {
+            let question = question?;
+            io::Result::Ok(beside(move || prepare(&depot, source, question)).await.flatten())
+        }
+    });
+    prepared.buffered(CONCURRENT_READS).boxed()
+}
+
+/// Reads what a request needs from storage.
+fn prepare(depot: &Depot, source: SourceId, question: Question) -> Result<Response, Refusal> {
+    match question {
         Question::Open(_) | Question::OpenIn(..) => {
             Err(Refusal::new(Code::Internal, "a stream may be used for only one source"))
         }
-        Question::Manifests { from } => {
-            beside(move || manifests(backend.as_ref(), source, from)).await.and_then(|it| Ok(it?))
-        }
-        Question::Packs { after } => beside(move || packs(backend.as_ref(), after)).await.and_then(|it| Ok(it?)),
+        Question::Manifests { from } => Ok(Response::Frame(manifests(depot.backend().as_ref(), source, from)?)),
+        Question::Packs { after } => Ok(Response::Frame(packs(depot.backend().as_ref(), after)?)),
         Question::Read { part, offset, bytes } => {
-            let depot = depot.clone();
-            return match beside(move || open(&depot, source, part)).await.and_then(|it| Ok(it?)) {
-                Ok(Some((file, len))) => send(file, len, (offset, bytes), outgoing).await,
-                Ok(None) => say(outgoing, &Answer::Found(None)).await.map(Ok),
-                Err(refusal) => Ok(Err(refusal)),
+            let Some((mut file, len)) = open(depot, source, part)? else {
+                return Ok(Response::Frame(Answer::Found(None)));
             };
+            let size = u32::try_from(len.saturating_sub(offset)).map_or(bytes, |left| left.min(bytes));
+            if matches!(file, File::Pack(_)) && (1..=READ_AHEAD_BYTES_MAX).contains(&size) {
+                file = File::Buffered(offset, read(&file, offset, size as usize)?);
+            }
+            Ok(Response::Range { file, len, offset, bytes })
         }
-    };
-    match listed {
-        Ok(listed) => say(outgoing, &listed).await.map(Ok),
-        Err(refusal) => Ok(Err(refusal)),
     }
 }
 
@@ -176,7 +211,7 @@ fn open(depot: &Depot, source: SourceId, part: Part) -> Result<Option<(File, u64
     };
     Ok(whole.map(|bytes| {
         let len = bytes.len() as u64;
-        (File::Whole(bytes), len)
+        (File::Buffered(0, bytes), len)
     }))
 }
 
@@ -210,8 +245,8 @@ async fn send(
 
 fn read(file: &File, at: u64, size: usize) -> Result<Vec<u8>, BackendError> {
     match file {
-        File::Whole(bytes) => {
-            let from = usize::try_from(at).unwrap_or(usize::MAX);
+        File::Buffered(start, bytes) => {
+            let from = usize::try_from(at.saturating_sub(*start)).unwrap_or(usize::MAX);
             Ok(bytes.get(from..from.saturating_add(size)).unwrap_or_default().to_vec())
         }
         File::Pack(source) => {

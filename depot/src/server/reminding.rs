@@ -19,6 +19,7 @@ use strongroom_core::manifest::SignedHead;
 use strongroom_core::receipt::CONFIRMS_MANIFESTS;
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_platform::threads;
+use strongroom_retention::Sequences;
 use tokio::runtime::Handle;
 
 use super::arrivals::verify_manifest;
@@ -88,9 +89,16 @@ impl Reminder {
         }
         let behind = here.partition_point(|sequence| *sequence <= newest);
         for sequence in here.iter().skip(behind) {
-            // What lies behind a gap follows nothing that the group could know.
-            if *sequence != reminded.newest.saturating_add(1) {
-                break;
+            let gap = Sequences::range(reminded.newest.saturating_add(1), sequence.saturating_sub(1));
+            if !gap.is_empty() {
+                // The cluster can skip pruned snapshots, up to the full one that follows them, and no other gap.
+                let tombstones = depot.tombstones(source)?;
+                if !gap.without(&tombstones.prunable()).is_empty() {
+                    break;
+                }
+                if tombstones.collected.contains(*sequence) {
+                    continue;
+                }
             }
             match self.bring(&depot, *sequence)? {
                 Known::Already => {}

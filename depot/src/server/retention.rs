@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_core::id::PackId;
-use strongroom_core::manifest::ManifestHead;
+use strongroom_core::manifest::{ManifestHead, UnverifiedManifest};
 
 use crate::depot::{Depot, DepotError};
 
@@ -23,10 +23,9 @@ fn needed_packs(depot: &Depot, head: &ManifestHead) -> Result<Vec<PackId>, Depot
         dropped_later.extend(head.packs_dropped.iter().copied());
         head.restarts_packs
     };
-    let (mut is_complete, mut sequence) = (visit(head), head.sequence);
-    while !is_complete && sequence > 1 {
-        sequence -= 1;
-        is_complete = visit(depot.read_manifest(head.source, sequence)?.claimed_head());
+    let (mut is_complete, mut earlier) = (visit(head), depot.read_manifests(head.source, (1..head.sequence).rev()));
+    while !is_complete && let Some((_, read)) = earlier.next() {
+        is_complete = visit(UnverifiedManifest::parse(&read?)?.claimed_head());
     }
     Ok(needed.into_iter().collect())
 }

@@ -26,7 +26,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest};
+use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest, is_prunable};
 use super::confirmation::requested;
 use super::keyrings::{keep_keyring_under, read_keyring};
 use super::retention::extend_for_snapshot;
@@ -89,11 +89,13 @@ impl Upload {
             );
             false
         });
+        // What follows a pruned base is collected too, or starts a chain.
+        let can_continue = has_base || is_prunable(&depot, opening.source, opening.base).unwrap_or_default();
         let arrivals = Arrivals::new(depot.clone(), opening.source, &site).within(quota_left);
         let (lanes, syncs) = (BTreeMap::new(), Vec::new());
         let hands =
             Hands { site, depot, tally, opening, has_base, signer, keys, arrivals, lanes, to_itself, runtime, syncs };
-        Self { receiver: Receiver::new(opening, has_base), hands }
+        Self { receiver: Receiver::new(opening, can_continue), hands }
     }
 
     /// Goes on until nobody has come back for a while, or it is to `leave` its place to a newer upload. It has let go of all
@@ -301,7 +303,15 @@ impl Keeper {
         keep_keyring_under(&self.depot, &keyring, revision.as_ref())
     }
 
+    /// Stores a manifest. One that retention has pruned while it waited in the spool is acknowledged and discarded.
     async fn keep_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {
+        match self.store_manifest(sequence, bytes).await {
+            Err(refusal) if !refusal.may_pass() && is_prunable(&self.depot, self.opening.source, sequence)? => Ok(()),
+            stored => stored,
+        }
+    }
+
+    async fn store_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {
         let source = self.opening.source;
         let manifest = check_manifest(&self.depot, from_ref(&self.signer), (source, sequence), bytes)?;
         if !ask_again(|| self.site.group.is_committed(source, sequence, manifest.hash())).await? {
@@ -310,8 +320,11 @@ impl Keeper {
                 "the cluster has committed a different snapshot with this sequence number",
             ));
         }
-        let checked =
-            if manifest.head().restarts_packs { Ok(false) } else { self.site.check_chain(&self.depot, source).await };
+        let checked = if manifest.head().restarts_packs {
+            Ok(false)
+        } else {
+            self.site.check_chain(&self.depot, source, &self.signer).await
+        };
         // A failure must not lose the snapshot. The routine check repeats it, and reports if it fails too.
         let is_damaged = checked.unwrap_or_else(|refusal| {
             tracing::warn!(%source, %refusal, "failed to check the earlier files of an increment");

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use strongroom_core::error::Code;
 
-use super::arrivals::check_manifest;
+use super::arrivals::{check_manifest, is_prunable};
 use super::{Charge, Refusal, Server, Stores, beside};
 use crate::depot::Depot;
 
@@ -30,7 +30,10 @@ fn list(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<Optio
     let Charge { source, ref welcome, .. } = *charge;
     let depot = stores.find(source, welcome.domain, welcome.signer.profile())?;
     let sequences = depot.as_ref().map(|depot| depot.sequences(source)).transpose()?.unwrap_or_default();
-    if let Some(missing) = confirmed.iter().find(|sequence| sequences.binary_search(sequence).is_err()) {
+    // Tombstones are written before a deletion, so they are read after the listing.
+    let prunable = depot.as_ref().map(|depot| depot.tombstones(source)).transpose()?.unwrap_or_default().prunable();
+    if let Some(missing) = confirmed.iter().find(|it| sequences.binary_search(it).is_err() && !prunable.contains(**it))
+    {
         return Err(Refusal::new(Code::SnapshotLost, format!("manifest {missing} is missing")));
     }
     Ok(depot.map(|depot| (depot, sequences)))
@@ -39,8 +42,13 @@ fn list(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<Optio
 fn verify(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<(), Refusal> {
     let Some((depot, sequences)) = list(stores, charge, confirmed)? else { return Ok(()) };
     let (source, signers) = (charge.source, charge.welcome.signers());
-    for sequence in sequences {
-        check_manifest(&depot, &signers, (source, sequence), &depot.backend().read_manifest(source, sequence)?)?;
+    for (sequence, read) in depot.read_manifests(source, sequences) {
+        match read.map_err(Refusal::from).and_then(|bytes| check_manifest(&depot, &signers, (source, sequence), &bytes))
+        {
+            // Garbage collection runs meanwhile.
+            Err(refusal) if !is_prunable(&depot, source, sequence)? => return Err(refusal),
+            _ => {}
+        }
     }
     Ok(())
 }

@@ -180,7 +180,8 @@ impl Target {
             let backend = self.existing(source)?.map_or_else(create, |depot| Ok(Arc::clone(depot.backend())))?;
             let has_format = backend.read_format().attempt(what)?.is_some();
             let depot = if has_format { Depot::open(backend) } else { Depot::create(backend, format(source)) };
-            write(source, &depot.attempt(what)?)?;
+            let depot = depot.attempt(what)?;
+            write(source, &depot).and_then(|()| mark_pruned(source, &depot))?;
         }
         Ok(())
     }
@@ -193,6 +194,23 @@ fn format(source: &BundledSource) -> DepotFormat {
 /// Keeps a new room from taking the snapshots that the bundles leave out for damage.
 fn mark_omitted(source: &BundledSource, depot: &Depot) -> Result<(), Failure> {
     depot.update_tombstones(source.id, &source.tombstones()).attempt(|| "can't write the tombstones")
+}
+
+/// Keeps a depot from taking the manifests that were pruned before the bundles were written for damage.
+fn mark_pruned(source: &BundledSource, depot: &Depot) -> Result<(), Failure> {
+    let what = || "can't write the tombstones";
+    let stored = depot
+        .sequences(source.id)
+        .attempt(what)?
+        .into_iter()
+        .chain(source.depot.sequences(source.id).attempt(what)?)
+        .collect();
+    let (missing, mut tombstones) =
+        (source.tombstones().prunable().without(&stored), depot.tombstones(source.id).attempt(what)?);
+    // The manifest before a gap is the first of its collected range.
+    let ranges: Vec<_> = missing.ranges().iter().map(|&(first, last)| (first.saturating_sub(1), last)).collect();
+    tombstones.collected = tombstones.collected.union(&ranges.into());
+    depot.update_tombstones(source.id, &tombstones).attempt(what)
 }
 
 /// The id that a daemon's repository is named after; a room's shared repository has none.

@@ -76,8 +76,8 @@ impl Depots for EmbeddedDepot {
         client.installation().exists.then(|| Room::of(client)?.trusted_keyring()).transpose()
     }
 
-    fn add_keyring(&self, client: &Client, source: SourceId, keyring: &Keyring) -> Result<(), Failure> {
-        if client.installation().exists { Room::of(client)?.add_keyring(source, keyring) } else { Ok(()) }
+    fn add_keyrings(&self, client: &Client, keyrings: &[(SourceId, Keyring)]) -> Result<(), Failure> {
+        if client.installation().exists { Room::of(client)?.add_keyrings(keyrings) } else { Ok(()) }
     }
 
     fn update_keys(&self, client: &Client, revision: &KeyRevision) -> Result<(), Failure> {
@@ -102,7 +102,7 @@ struct RoomCopy {
 impl RoomCopy {
     fn open(client: &Client) -> Result<Arc<Self>, Failure> {
         let room = Room::of(client)?;
-        Ok(Arc::new(Self { manifests: Arc::new(room.manifests()?), room }))
+        Ok(Arc::new(Self { manifests: Arc::new(room.open_manifests()?), room }))
     }
 }
 
@@ -121,7 +121,10 @@ impl StoredCopy for RoomCopy {
 
     fn decrypt(&self, client: &Client) -> Result<OpenRepository, Failure> {
         let (depot, manifests) = self.manifests(client)?;
-        Ok(OpenRepository::new(depot, self.room.decryptor(client)?, manifests, None))
+        // Updating the room's index would read every pack of a long history.
+        let decryptor =
+            if manifests.has_read_all() { self.room.decryptor(client) } else { self.room.on_demand_decryptor(client) };
+        Ok(OpenRepository::new(depot, decryptor?, manifests, None))
     }
 }
 
@@ -138,7 +141,7 @@ fn warn_if_newest_is_lost(client: &Client, manifests: &Manifests, source: Source
     let Some(&(snapshot, sequence)) = manifests.committed.get(&source) else { return };
     let is_recorded = manifests.damaged.contains(&(source, sequence));
     let was_stored = is_recorded || manifests.is_protected(snapshot);
-    if was_stored && manifests.heads().of_source(source).all(|it| it.head().sequence < sequence) {
+    if was_stored && manifests.last_stored(source) < Some(sequence) {
         let (id, name) = (text::short(snapshot), manifests.name(source));
         client.warn(format!(
             "the manifest of {id}, the newest snapshot of {name}, is corrupt or missing: using earlier snapshots"

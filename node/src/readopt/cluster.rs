@@ -60,6 +60,7 @@ pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Resu
     };
     let problem = "the agent's checkpoint does not continue the catalog's chain, and any snapshots in its spool can't be committed and are discarded".to_owned();
     let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
+    manifests.read_all()?;
     let job = Job { source: &source, manifests, decryptor, newest: manifests.select(&selector)?, remembered, problem };
     job.run(client, &store, &stop_and_reset)
 }

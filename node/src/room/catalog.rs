@@ -5,6 +5,7 @@ use strongroom_coordinator::state::query;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_retention::Sequences;
 
 use super::Room;
 use super::coordinator::{Member, RoomCoordinator, state_unreadable};
@@ -72,9 +73,7 @@ impl Room {
 
     /// The first gap in the depot's chain of a source, at or after a sequence number.
     pub(crate) fn gap_from(&self, source: SourceId, place: u64) -> Result<Option<Gap>, Failure> {
-        let listed = self.backend().list_manifests().attempt(|| "can't list the depot's manifests")?.items;
-        let ours = listed.iter().filter(|manifest| manifest.source == source);
-        Ok(Gap::from(place, ours.map(|manifest| manifest.sequence)))
+        Ok(Gap::from(place, self.depot().sequences(source).attempt(|| "can't list the depot's manifests")?))
     }
 }
 
@@ -104,7 +103,10 @@ impl Room {
         if depot.snapshot_at(source, next).attempt(what)?.is_some() {
             return Ok(Agreement::DepotAhead);
         }
-        Ok(self.gap_from(source, next)?.map_or(Agreement::Same, Agreement::Gap))
+        let Some(gap) = self.gap_from(source, next)? else { return Ok(Agreement::Same) };
+        let lost =
+            Sequences::range(gap.first, gap.next - 1).without(&depot.tombstones(source).attempt(what)?.collected);
+        Ok(if lost.is_empty() { Agreement::DepotAhead } else { Agreement::Gap(gap) })
     }
 }
 

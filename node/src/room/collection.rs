@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use strongroom_coordinator::state::catalog::holdings::ReportInventory;
 use strongroom_coordinator::state::catalog::retention::{ChangeRetention, ReportCollection};
 use strongroom_coordinator::state::placement::DepotConditions;
-use strongroom_coordinator::state::{Command, residency, retention};
+use strongroom_coordinator::state::{Command, query, residency, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::seal::VerifyingKey;
@@ -15,6 +15,7 @@ use strongroom_model::text;
 use strongroom_repository::Depot;
 use strongroom_repository::backend::{BackendError, StoredPack};
 use strongroom_residency::inventory::Holding;
+use strongroom_retention::change::Change;
 use strongroom_retention::guard::Now;
 use strongroom_retention::order::{Order, Report, Role};
 use strongroom_retention::rules::Entry;
@@ -34,7 +35,7 @@ impl CoordinatorView<'_> {
     fn order(&self, source: SourceId) -> Result<(Order, Vec<VerifyingKey>), Failure> {
         let depot = self.room().settings().parts.depot;
         let order = retention::order(self.rows(), source, depot, self.now()?, &DepotConditions::default());
-        Ok((order.attempt(state_unreadable)?, self.signers()?.remove(&source).unwrap_or_default()))
+        Ok((order.attempt(state_unreadable)?, self.signers_of(source)?))
     }
 
     /// The changes that the schedule would make.
@@ -50,7 +51,10 @@ impl CoordinatorView<'_> {
             }
             history.extend(page);
         }
-        let changes = state.scheduled(&history, jiff::tz::db()).into_iter();
+        let needs_pruning =
+            state.pause.is_none() && retention::needs_pruning(self.rows(), source).attempt(state_unreadable)?;
+        let changes =
+            state.scheduled(&history, jiff::tz::db()).into_iter().chain(needs_pruning.then_some(Change::Collect));
         Ok(changes.map(|change| ChangeRetention { source, change, is_stopped_room: true }.into()).collect())
     }
 
@@ -102,7 +106,19 @@ impl Room {
     }
 
     fn repository_of(&self, source: SourceId) -> Result<Option<Depot>, Failure> {
-        self.repositories.find(source).attempt(|| format!("can't open the repository of source {source}"))
+        let what = || format!("can't open the repository of source {source}");
+        let depot = self.repositories.find(source).attempt(what)?;
+        if let Some(view) = depot.as_ref().and_then(Depot::view) {
+            // The catalog knows the source of every committed pack, which saves reading the header of each.
+            let unassigned = view.unassigned_packs().attempt(what)?;
+            let coordinator = self.read_coordinator()?;
+            for pack in unassigned {
+                if let Some(row) = query::pack(coordinator.rows(), &pack).attempt(state_unreadable)? {
+                    view.assign(pack, row.source);
+                }
+            }
+        }
+        Ok(depot)
     }
 
     /// The size of what [`Self::collect`] would delete.
@@ -131,7 +147,7 @@ impl Room {
     }
 
     fn execute_order(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
-        let (order, signers) = self.read_coordinator()?.order(source)?;
+        let (mut order, signers) = self.read_coordinator()?.order(source)?;
         let reported = order.reported.clone().unwrap_or_default();
         let has_work = idle.is_some() || !reported.completes(order.version);
         let has_locks = order.lock_days_min.is_some() && self.backend().locks_packs();
@@ -139,21 +155,20 @@ impl Room {
         if !has_work && !has_locks {
             return Ok(Swept::default());
         }
+        let repository = self.repository_of(source)?;
         let depot_lock = self.lock_depot()?;
         let work = |depot: &Depot| -> Result<Swept, BackendError> {
             let (collector, mut is_unread) = (Collector { depot, source, signers: &signers }, || !self.has_readers());
-            if order.version > 0 {
-                depot.update_tombstones(source, &order.tombstones)?;
-            }
+            collector.accept(&mut order)?;
             collector.renew_locks(&order, self.clock().wall())?;
             match order.role {
                 _ if !has_work => Ok(Swept::default()),
                 Role::Erased => collector.remove_all(order.role, &mut is_unread),
                 _ if idle.is_none() && order.tombstones.collected.is_empty() => Ok(Swept::default()),
-                _ => collector.sweep(&garbage(collector, &order, idle)?, &mut is_unread),
+                _ => collector.sweep_and_prune(&garbage(collector, &order, idle)?, &order, &mut is_unread),
             }
         };
-        let swept = self.repository_of(source)?.as_ref().map(work).transpose();
+        let swept = repository.as_ref().map(work).transpose();
         let swept = swept.attempt(|| format!("can't collect the garbage of source {source}"))?.unwrap_or_default();
         drop(depot_lock);
         let report = Report { version: order.version, locked_until: swept.locked_until, failure: None };

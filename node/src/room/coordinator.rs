@@ -193,14 +193,23 @@ impl<'r, M: Member> RoomCoordinator<'r, M> {
             |after| query::retired_sources(self.rows(), after, PAGE_ROWS_MAX),
             |id, row| keys.push((id, row.facts.signer)),
         )?;
+        keys.into_iter().map(|(id, current)| Ok((id, self.with_former_signers(id, current.as_bytes())?))).collect()
+    }
+
+    /// The same for one source.
+    pub(crate) fn signers_of(&self, id: SourceId) -> Result<Vec<VerifyingKey>, Failure> {
+        let facts = match query::source(self.rows(), &id).attempt(state_unreadable)? {
+            Some(row) => Some(row.facts),
+            None => query::retired_source(self.rows(), &id).attempt(state_unreadable)?.map(|row| row.facts),
+        };
+        facts.map_or_else(|| Ok(Vec::new()), |facts| self.with_former_signers(id, facts.signer.as_bytes()))
+    }
+
+    fn with_former_signers(&self, id: SourceId, current: &[u8]) -> Result<Vec<VerifyingKey>, Failure> {
         let profile = self.room.settings().profile;
         let key = |bytes: &[u8]| VerifyingKey::new(profile, bytes.to_vec()).attempt(|| "a source's key can't be used");
-        let with_former = |(id, current)| {
-            let former =
-                query::source_moves(self.rows(), &id).attempt(state_unreadable)?.unwrap_or_default().former_signers;
-            Ok((id, former.into_iter().chain([current]).map(|it| key(it.as_bytes())).collect::<Result<_, _>>()?))
-        };
-        keys.into_iter().map(with_former).collect()
+        let moves = query::source_moves(self.rows(), &id).attempt(state_unreadable)?.unwrap_or_default();
+        moves.former_signers.iter().map(|it| key(it.as_bytes())).chain([key(current)]).collect()
     }
 
     /// The sources that have a committed snapshot.

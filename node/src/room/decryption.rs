@@ -76,12 +76,24 @@ fn is_out_of_reach(error: &IndexError) -> bool {
 }
 
 impl Room {
-    /// Decrypts the room's depot with the client's key, or with the room's own.
-    pub(crate) fn decryptor(&self, client: &Client) -> Result<Decryptor, Failure> {
+    fn unlock(&self, client: &Client) -> Result<(Keyring, OpenKeyring), Failure> {
         let keyring = self.depot().read_keyring().attempt(|| "can't read the room's keyring")?;
         let keyring = keyring.ok_or_else(|| Failure::new(Code::WrongKey, "the depot has no keyring of this room"))?;
         let keys = open_room_keyring(self, client, &keyring)?;
         strongroom_repository::trust::warn_if_modified(client, &keyring, &keys, "the room's depot");
+        Ok((keyring, keys))
+    }
+
+    /// Like [`Self::decryptor`], with a temporary index of only the packs of the snapshots that are opened.
+    pub(crate) fn on_demand_decryptor(&self, client: &Client) -> Result<Decryptor, Failure> {
+        let (keyring, keys) = self.unlock(client)?;
+        let index = Index::in_memory().attempt(|| "can't create an index of the depot")?;
+        Ok(Decryptor::on_demand(Arc::clone(self.backend()), keyring, keys, index))
+    }
+
+    /// Decrypts the room's depot with the client's key, or with the room's own.
+    pub(crate) fn decryptor(&self, client: &Client) -> Result<Decryptor, Failure> {
+        let (keyring, keys) = self.unlock(client)?;
         let index = current_index(&self.root().join(paths::DEPOT_INDEX), self.backend().as_ref(), &keys);
         let (index, caught_up) = index.attempt(|| "can't read the index of the depot")?;
         let decryptor = Decryptor::indexed(Arc::clone(self.backend()), keyring, keys, index, caught_up);

@@ -24,8 +24,8 @@ pub fn in_room(client: &Client, name: &str, readers: Option<usize>) -> Result<Dr
     if let Some(fault) = room.checkpoint_status(source.facts.id, name)?.fault(name) {
         return Err(fault);
     }
-    let manifests = room.manifests()?;
-    let newest = manifests.of_source(source.facts.id).last().ok_or_else(|| rows::no_snapshots(name))?.head();
+    let manifests = room.open_manifests()?;
+    let newest = manifests.newest(source.facts.id)?.ok_or_else(|| rows::no_snapshots(name))?.head();
     let context = room.job_context(client)?;
     let pace = limiter(client, context.settings.read_bytes_s_max);
     let progress = Arc::new(Progress { pace, ..Progress::expecting(newest.totals.records) });

@@ -6,10 +6,31 @@ use strongroom_coordinator::state::catalog::retention::suspects;
 use strongroom_coordinator::state::placement::damage::impact;
 use strongroom_coordinator::state::{query, residency, retention};
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_repository::manifests::catalog::{Catalog, CatalogEntry};
 use strongroom_repository::manifests::{Manifests, Signers};
 
 use super::Room;
 use super::coordinator::{CoordinatorView, state_unreadable};
+
+impl CoordinatorView<'_> {
+    fn catalog(&self) -> Result<Catalog, Failure> {
+        let mut entries = Vec::new();
+        for source in self.sources_with_snapshots()? {
+            let (mut after, mut has_more) = (None, true);
+            while has_more {
+                let page =
+                    query::snapshots(self.rows(), source, after, query::PAGE_ROWS_MAX).attempt(state_unreadable)?;
+                has_more = page.has_more;
+                for (snapshot, row) in page.rows {
+                    let taken = retention::taken(self.rows(), &row).attempt(state_unreadable)?;
+                    entries.push(CatalogEntry { snapshot, source, sequence: row.facts.sequence, taken });
+                    after = Some(row.facts.sequence);
+                }
+            }
+        }
+        Ok(Catalog::new(entries))
+    }
+}
 
 impl Room {
     fn signers_in(&self, coordinator: &CoordinatorView<'_>) -> Result<Signers, Failure> {
@@ -21,6 +42,13 @@ impl Room {
 
     /// Reads and checks all heads.
     pub(crate) fn manifests(&self) -> Result<Manifests, Failure> {
+        let manifests = self.open_manifests()?;
+        manifests.read_all()?;
+        Ok(manifests)
+    }
+
+    /// Lists the manifests, which are then read on demand.
+    pub(crate) fn open_manifests(&self) -> Result<Manifests, Failure> {
         let (reading, coordinator) = (self.begin_read(), self.read_coordinator()?);
         let signers = self.signers_in(&coordinator)?;
         let tombstones =
@@ -44,11 +72,13 @@ impl Room {
             let rules = residency::of(coordinator.rows(), source).attempt(state_unreadable)?;
             limited.extend((!rules.reader(&BTreeSet::new()).is_allowed()).then_some(source));
         }
+        let catalog = coordinator.catalog()?;
         drop(coordinator);
         let runs = names.keys().flat_map(|source| self.runs_of(*source)).collect();
-        let mut read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
+        let mut read = Manifests::open(self.depot(), &signers, self.clock().wall())?;
         read.set_tombstones(tombstones);
-        elsewhere.retain(|source| names.contains_key(source) && read.heads().of_source(*source).next().is_none());
+        elsewhere.retain(|source| names.contains_key(source) && read.last_stored(*source).is_none());
+        read.catalog = catalog;
         (read.names, read.removed, read.runs) = (names, removed, runs);
         (read.protected, read.damaged, read.committed) = (protected, damaged, committed);
         (read.elsewhere, read.limited, read.suspects) = (elsewhere, limited, findings);

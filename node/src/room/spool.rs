@@ -118,11 +118,14 @@ impl Room {
         after: Predecessor,
     ) -> Result<Option<(Predecessor, u64, Vec<u8>)>, Failure> {
         let sequence = if let Predecessor::Head { sequence, .. } = after { sequence.saturating_add(1) } else { 1 };
+        let what = || format!("manifest {sequence} of source {source} can't be committed");
         let bytes = match self.backend().read_manifest(source, sequence) {
+            Err(BackendError::NoManifest { .. }) if self.skip_from(source, signer, sequence)?.is_some() => {
+                return Err(Failure::new(Code::Forgotten, what()));
+            }
             Err(BackendError::NoManifest { .. }) => return Ok(None),
             read => read.attempt(|| format!("can't read manifest {sequence} of source {source}"))?,
         };
-        let what = || format!("manifest {sequence} of source {source} can't be committed");
         let manifest = UnverifiedManifest::parse(&bytes).and_then(|it| it.verify(std::slice::from_ref(signer), after));
         let manifest = manifest.attempt(what)?;
         for pack in &manifest.head().packs_added {

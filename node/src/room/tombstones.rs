@@ -1,9 +1,10 @@
 //! Restores forgotten snapshots to a coordinator that was rebuilt, or put back from a copy.
 //!
 //! Every manifest must be committed, because each names the one before. Those of collected snapshots have no packs that an
-//! upload could bring, so they are committed directly.
+//! upload could bring, so they are committed directly, or skipped if they were pruned.
 
 use strongroom_coordinator::state::catalog::retention::ChangeRetention;
+use strongroom_coordinator::state::catalog::retention::pruning::SkipCollected;
 use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
 use strongroom_coordinator::state::catalog::uploads::CloseUpload;
 use strongroom_coordinator::state::cluster::features::EnableFeatures;
@@ -14,11 +15,39 @@ use strongroom_core::error::Code;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{SourceId, UploadId};
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest};
+use strongroom_core::seal::VerifyingKey;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::backend::BackendError;
+use strongroom_retention::Sequences;
 use strongroom_retention::change::Change;
 
+use super::Room;
 use super::coordinator::{RoomCoordinator, state_unreadable};
+
+impl Room {
+    /// The command that skips a missing manifest and those after it, if they were collected and an intact one follows.
+    pub(super) fn skip_from(
+        &self,
+        source: SourceId,
+        signer: &VerifyingKey,
+        first: u64,
+    ) -> Result<Option<SkipCollected>, Failure> {
+        let what = || format!("can't read the manifests of source {source}");
+        let collected = self.depot().tombstones(source).attempt(what)?.collected;
+        if !collected.contains(first) {
+            return Ok(None);
+        }
+        let next = self.depot().sequences(source).attempt(what)?.into_iter().find(|it| *it > first);
+        let Some(next) = next.filter(|next| Sequences::range(first, next - 1).without(&collected).is_empty()) else {
+            return Ok(None);
+        };
+        let verified = UnverifiedManifest::parse(&self.backend().read_manifest(source, next).attempt(what)?)
+            .and_then(|it| it.verify(std::slice::from_ref(signer), Predecessor::Unchecked));
+        let manifest = verified.ok().filter(|it| it.head().restarts_packs || collected.contains(next));
+        let skip = manifest.and_then(|it| SkipCollected::before(it.head(), true));
+        Ok(skip.filter(|it| (it.source, it.last) == (source, next - 1)))
+    }
+}
 
 impl RoomCoordinator<'_> {
     /// Changes a source's retention.
@@ -39,16 +68,23 @@ impl RoomCoordinator<'_> {
         }
     }
 
-    /// Commits the collected snapshots that follow the newest committed one, up to a corrupt or missing manifest.
+    /// Commits the collected snapshots that follow the newest committed one, up to a corrupt or lost manifest.
     pub(super) fn commit_collected(&mut self, source: SourceId) -> Result<(), Failure> {
         let (room, what) = (self.room(), || format!("can't commit the forgotten snapshots of source {source}"));
         let collected = room.depot().tombstones(source).attempt(what)?.collected;
         let (signer, by) = (self.signer_of(source)?, self.open_upload(source, &what())?);
         let newest = query::head(self.rows(), &source).attempt(state_unreadable)?.map_or(0, |head| head.sequence);
         let mut commands: Vec<Command> = Vec::new();
-        for sequence in (newest + 1..).take_while(|sequence| collected.contains(*sequence)) {
+        let mut sequence = newest + 1;
+        while collected.contains(sequence) {
             let bytes = match room.backend().read_manifest(source, sequence) {
-                Err(BackendError::NoManifest { .. }) => break,
+                Err(BackendError::NoManifest { .. }) => {
+                    let Some(skip) = room.skip_from(source, &signer, sequence)? else { break };
+                    self.submit(vec![EnableFeatures { level: FeatureLevel::COMPACT_HISTORY }.into()], what)?;
+                    commands.push(skip.into());
+                    sequence = skip.last + 1;
+                    continue;
+                }
                 read => read.attempt(what)?,
             };
             // The coordinator checks that it follows the one before.
@@ -56,6 +92,7 @@ impl RoomCoordinator<'_> {
                 .and_then(|it| it.verify(std::slice::from_ref(&signer), Predecessor::Unchecked));
             let Ok(manifest) = verified else { break };
             commands.push(CommitSnapshot::of_head(manifest.head(), bytes.len() as u64, by, 0).into());
+            sequence += 1;
         }
         commands.push(CloseUpload { source, upload: by.upload, epoch: by.epoch }.into());
         self.submit(commands, what).map(drop)

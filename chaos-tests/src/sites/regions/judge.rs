@@ -178,6 +178,7 @@ impl Installation {
     pub(super) fn check(&self) -> Result<(), Broken> {
         self.diary.found()?;
         let catalogue = self.catalogue()?;
+        self.check_pruning(&catalogue.keys().copied().collect())?;
         self.ledger.note_tombstones(&self.tombstones().unwrap_or_default());
         let mut state = lock(&self.ledger.state);
         let mut heads = state.committed.clone();

@@ -57,7 +57,7 @@ fn change(change: Change) -> Command {
 
 /// The commands that turn retention on.
 pub(super) fn activation() -> [Command; 3] {
-    let level = FeatureLevel::RETENTION;
+    let level = FeatureLevel::COMPACT_HISTORY;
     [
         EnableFeatures { level }.into(),
         SetTrashPeriod { trash_ms: TRASH_MS }.into(),
@@ -197,10 +197,28 @@ impl Installation {
         Ok(())
     }
 
-    /// Whether the depots have deleted the packs of the snapshots that were collected by the given time.
+    /// Checks that the catalogue lacks exactly the snapshots that may be pruned.
+    pub(super) fn check_pruning(&self, listed: &Sequences) -> Result<(), Broken> {
+        let absent = Sequences::range(1, listed.last().unwrap_or_default()).without(listed);
+        let prunable = self.tombstones().unwrap_or_default().prunable();
+        if absent != prunable {
+            let seen = format!("the catalogue lacks {absent:?} instead of {prunable:?}");
+            return Err(Broken::new("only collected history is pruned", seen));
+        }
+        if absent.ranges().iter().any(|(first, _)| *first > 2) {
+            self.ledger.count("gap after a retained snapshot");
+        }
+        Ok(())
+    }
+
+    /// Whether the depots have deleted the packs and manifests of the snapshots that were collected by the given time.
     pub(super) fn has_freed(&self, collected: &Sequences) -> Result<(), String> {
+        let prunable = Tombstones { collected: collected.clone(), ..Tombstones::default() }.prunable();
         for (region, host) in self.depots() {
             let depot = host.depot();
+            if let Some(sequence) = prunable.numbers().find(|it| depot.read_manifest(SOURCE, *it).is_ok()) {
+                return Err(format!("{region:?} still has manifest {sequence}"));
+            }
             for manifest in collected.numbers().filter_map(|sequence| depot.read_manifest(SOURCE, sequence).ok()) {
                 let head = manifest.claimed_head();
                 if head.packs_added.iter().any(|pack| depot.backend().open_pack(pack.pack).is_ok()) {

@@ -29,7 +29,8 @@ const EVENTS: [&str; 16] = [
 ];
 
 /// The same for the runs with retention.
-const RETENTION_EVENTS: [&str; 9] = [
+const RETENTION_EVENTS: [&str; 10] = [
+    "gap after a retained snapshot",
     "collected snapshot",
     "hold",
     "undo",

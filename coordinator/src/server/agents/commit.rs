@@ -12,13 +12,15 @@ use strongroom_core::time::WallTime;
 use strongroom_proto::agents::v1::CommitSnapshotRequest;
 use strongroom_proto::common::v1::Failure;
 
-use crate::server::asking::fixed;
+use crate::server::asking::{fixed, look};
+use crate::server::engine::Engine;
 use crate::server::failure::rejected;
 use crate::server::incidents::Noticed;
 use crate::state::base::bytes::PublicKey;
 use crate::state::catalog::snapshots::{Bringing, CommitSnapshot};
 use crate::state::registry::sources::SourceRow;
 use crate::state::request::REQUEST_BYTES_MAX;
+use crate::state::retention;
 
 /// Longest signed head: the entry made of it is about as long, and the log takes no longer one.
 const SIGNED_HEAD_BYTES_MAX: usize = REQUEST_BYTES_MAX;
@@ -75,4 +77,16 @@ pub(crate) fn verify(signed_head: &[u8], source: SourceId, row: &SourceRow) -> R
 pub(crate) fn key_of(bytes: &PublicKey) -> Option<(Profile, VerifyingKey)> {
     let key = VerifyingKey::read(bytes.as_bytes()).ok()?;
     Some((key.profile(), key))
+}
+
+/// Refuses a head with the sequence number of a pruned snapshot. The catalog can't tell whether it is the same one.
+pub(super) async fn refuse_pruned(engine: &Engine, head: &ManifestHead) -> Result<(), Failure> {
+    let (source, sequence) = (head.source, head.sequence);
+    if look(engine, move |rows| retention::pruned(rows, source).map(Ok)).await?.contains(sequence) {
+        return Err(rejected(
+            "chain-pruned",
+            &format!("snapshot number {sequence} of the source was deleted by retention"),
+        ));
+    }
+    Ok(())
 }

@@ -4,6 +4,7 @@
 //! wanted is for the state to say.
 
 use strongroom_core::id::DepotId;
+use strongroom_core::manifest::ManifestHead;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::Done;
@@ -12,9 +13,11 @@ use super::{DepotService, done};
 use crate::server::agents::{claimed_source, verify};
 use crate::server::asking::{ask, look, plain};
 use crate::server::failure::rejected;
-use crate::state::catalog::snapshots::RegainSnapshot;
-use crate::state::query;
+use crate::server::features::ensure_implicitly;
+use crate::state::catalog::retention::pruning::SkipCollected;
+use crate::state::catalog::snapshots::{RegainSnapshot, may_be_regained};
 use crate::state::registry::depots::DepotState;
+use crate::state::{Command, query};
 
 impl DepotService {
     pub(super) async fn regain(&self, peer: &PeerIdentity, signed_head: &[u8]) -> Result<Done, Failure> {
@@ -27,6 +30,7 @@ impl DepotService {
             Ok(row.ok_or_else(|| rejected("missing", "the source is not registered")))
         });
         let signed = verify(signed_head, source, &row.await?)?;
+        self.skip_gap(peer, signed.head()).await?;
         let cut_age = self.clock.wall().0.saturating_sub(signed.head().started.0);
         let cut_age_ms = u64::try_from(cut_age / 1_000).unwrap_or_default();
         let command = RegainSnapshot::of_head(signed.head(), signed.manifest_bytes(), cut_age_ms);
@@ -34,5 +38,21 @@ impl DepotService {
         let done = done(ask(&self.engine, plain(command.into(), peer)?).await?);
         tracing::info!(%source, %snapshot, depot = %DepotId(peer.id.subject.0), "a depot has brought a snapshot back");
         Ok(done)
+    }
+
+    /// Skips the snapshots before a full one that is not the next. A depot brings such a head only if it has pruned them.
+    async fn skip_gap(&self, peer: &PeerIdentity, next: &ManifestHead) -> Result<(), Failure> {
+        let Some(skip) = SkipCollected::before(next, false).filter(|_| next.restarts_packs) else { return Ok(()) };
+        let has_gap = look(&self.engine, move |rows| {
+            let newest = query::head(rows, &skip.source)?.map_or(0, |head| head.sequence);
+            Ok(Ok(newest < skip.last && may_be_regained(rows, skip.source)?))
+        });
+        if has_gap.await? {
+            // The lost state had this level, or nothing would have been pruned.
+            let command = Command::from(skip);
+            ensure_implicitly(&self.engine, self.members.as_deref(), command.feature_level()).await?;
+            ask(&self.engine, plain(command, peer)?).await?;
+        }
+        Ok(())
     }
 }

@@ -93,6 +93,10 @@ tags! {
     WATCHED_RESTORES = 197;
     UNCONFIRMED_SNAPSHOTS = 198;
     LOGIN_EXPIRIES = 199;
+    MISSED_CHANGES = 204;
+    PRUNED_HISTORY = 210;
+    AUDIT_BLOCKS = 220;
+    AUDIT_INDEXED = 221;
 }
 
 /// Declares tables: name, tag, key and value.

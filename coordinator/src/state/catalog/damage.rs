@@ -153,7 +153,8 @@ fn chain_end(rows: &impl Lookup, source: SourceId, mut sequence: u64) -> Result<
         }
         sequence += 1;
     }
-    Ok(u64::MAX)
+    // A chain also ends before pruned snapshots.
+    Ok(if sequence < newest(rows, source)? { sequence } else { u64::MAX })
 }
 
 /// Notes the commit of a full snapshot, which needs no earlier file.

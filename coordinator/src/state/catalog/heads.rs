@@ -45,6 +45,30 @@ pub struct HeadRow {
     pub judged: JudgedUnder,
 }
 
+impl HeadRow {
+    /// The row of a new head, with what is known of the packs of the one before.
+    pub(in crate::state) fn after(
+        before: Option<Self>,
+        snapshot: SnapshotId,
+        facts: &SnapshotFacts,
+        judged: JudgedUnder,
+    ) -> Self {
+        let (sequence, hash) = (facts.sequence, facts.head);
+        let first = Self {
+            snapshot,
+            sequence,
+            hash,
+            live_packs: 0,
+            live_bytes: 0,
+            unplaced: 0,
+            pending: 0,
+            last_drop: 0,
+            judged,
+        };
+        before.map_or(first, |before| Self { snapshot, sequence, hash, judged, ..before })
+    }
+}
+
 /// A snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotRow {

@@ -20,6 +20,7 @@ use crate::state::catalog::holdings;
 use crate::state::catalog::packs::{PackRow, Packs};
 use crate::state::catalog::pending;
 use crate::state::catalog::pending::PlacedPacks;
+use crate::state::catalog::retention::pruning;
 use crate::state::catalog::uploads::Epochs;
 use crate::state::registry::sources::Sources;
 
@@ -40,7 +41,7 @@ pub struct ReceiptRow {
     pub epoch: u64,
     /// The depot's generation.
     pub generation: u32,
-    /// Number of packs.
+    /// The number of packs. From feature level 11, that of the copies that still refer to it.
     pub packs: u32,
     /// The depot's signature over root and session.
     pub signature: Signature,
@@ -71,7 +72,7 @@ impl Effect for RegisterReceipt {
     }
 
     fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + 2 * self.packs.len() + pending::ROWS_JUDGED_MAX
+        ROWS_WRITTEN_MAX + 3 * self.packs.len() + pending::ROWS_JUDGED_MAX
     }
 
     fn retry(&self) -> Retry {
@@ -139,6 +140,7 @@ impl RegisterReceipt {
             let mut copies: Vec<_> = others.map(|((_, depot), copy)| (*depot, copy.generation)).collect();
             require(copies.len() < PACK_COPIES_MAX, Refusal::TooMany(Thing::Pack))?;
             copies.push((self.depot, generation));
+            remove_copy(cx, *pack, self.depot)?;
             cx.put::<PackCopies>(&(*pack, self.depot), &CopyRow { generation, receipt: self.root })?;
             if let Some(row) = row.filter(|row| !row.is_placed)
                 && judge.is_enough(cx, &copies)?
@@ -168,6 +170,20 @@ impl RegisterReceipt {
         };
         cx.put::<Receipts>(&(self.depot, self.root), &row)
     }
+}
+
+/// Removes a depot's copy of a pack, if it has one. Where history is pruned, a receipt is removed with its last copy.
+pub(in crate::state) fn remove_copy(cx: &mut Context<'_>, pack: PackId, depot: DepotId) -> Result<(), Fault> {
+    let Some(copy) = cx.change.get::<PackCopies>(&(pack, depot))? else { return Ok(()) };
+    cx.change.remove::<PackCopies>(&(pack, depot));
+    if pruning::is_enabled(&cx.change)? {
+        let key = (depot, copy.receipt);
+        match cx.change.get::<Receipts>(&key)? {
+            Some(row) if row.packs > 1 => cx.put::<Receipts>(&key, &ReceiptRow { packs: row.packs - 1, ..row })?,
+            _ => cx.change.remove::<Receipts>(&key),
+        }
+    }
+    Ok(())
 }
 
 /// Whether the newest snapshot of a source is protected.

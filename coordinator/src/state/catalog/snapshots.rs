@@ -8,7 +8,7 @@
 //! protected once; the status that users see is computed from the current copies and policy
 //! (`placement/protection.rs`). The newest unmarked snapshots are tracked as pending; one that drops out of that list
 //! stays unmarked, and is shown as protected once enough depots have confirmed its manifest.
-//! This module never removes a snapshot.
+//! Only `retention/pruning.rs` removes a snapshot.
 
 mod of_head;
 mod regained;
@@ -16,6 +16,7 @@ mod regained;
 use std::cmp::Reverse;
 
 pub use of_head::Bringing;
+pub(in crate::state) use regained::require_forlorn;
 pub use regained::{RegainSnapshot, may_be_regained};
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId, UploadId};
@@ -104,7 +105,7 @@ impl NewSnapshot<'_> {
         let judged = JudgedUnder::now(cx, source)?;
         let newest = cx.change.get::<Heads>(&self.source)?;
         self.require_next(newest.as_ref())?;
-        let mut head = self.head_after(newest, judged);
+        let mut head = HeadRow::after(newest, self.snapshot, &self.facts, judged);
         if newest.is_some_and(|newest| newest.judged != judged) {
             pending::judge_anew(cx, &mut judge, self.source, &mut head)?;
         }
@@ -128,23 +129,6 @@ impl NewSnapshot<'_> {
             newest.map_or((1, None), |newest| (newest.sequence.saturating_add(1), Some(newest.hash)));
         let is_next = self.facts.sequence == sequence && self.facts.previous == previous;
         require(is_next, Refusal::ChainBroken)
-    }
-
-    /// The head's row, with what is known of the packs of the one before.
-    fn head_after(&self, newest: Option<HeadRow>, judged: JudgedUnder) -> HeadRow {
-        let (snapshot, sequence, hash) = (self.snapshot, self.facts.sequence, self.facts.head);
-        let first = HeadRow {
-            snapshot,
-            sequence,
-            hash,
-            live_packs: 0,
-            live_bytes: 0,
-            unplaced: 0,
-            pending: 0,
-            last_drop: 0,
-            judged,
-        };
-        newest.map_or(first, |newest| HeadRow { snapshot, sequence, hash, judged, ..newest })
     }
 
     fn store(&self, cx: &mut Context<'_>, head: &HeadRow, is_protected: bool) -> Result<(), Fault> {

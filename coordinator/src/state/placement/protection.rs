@@ -107,8 +107,8 @@ pub fn confirming(rows: &Rows, source: SourceId) -> Result<BTreeSet<DepotId>, Un
 /// has left for long are older, so the first manifest is checked too.
 pub fn confirmed_by(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -> Result<Vec<u64>, Unreadable> {
     let recent = newest.saturating_sub(CONFIRMATIONS_CHECKED).max(1).saturating_add(1)..=newest;
-    let mut found = Vec::new();
-    for sequence in std::iter::once(1).chain(recent) {
+    let (mut found, prunable) = (Vec::new(), retention::tombstones(rows, source)?.prunable());
+    for sequence in std::iter::once(1).chain(recent).filter(|it| !prunable.contains(*it)) {
         found.extend(confirmed(rows, source, sequence)?.contains(&depot).then_some(sequence));
     }
     Ok(found)
@@ -117,8 +117,8 @@ pub fn confirmed_by(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) 
 /// The sequence numbers, up to `newest`, of recent manifests that a depot has not confirmed.
 pub fn unconfirmed(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -> Result<Vec<u64>, Unreadable> {
     let recent = newest.saturating_sub(CONFIRMATIONS_CHECKED).saturating_add(1)..=newest;
-    let mut missing = Vec::new();
-    for sequence in std::iter::once(CONFIRMS_MANIFESTS).chain(recent) {
+    let (mut missing, prunable) = (Vec::new(), retention::tombstones(rows, source)?.prunable());
+    for sequence in std::iter::once(CONFIRMS_MANIFESTS).chain(recent).filter(|it| !prunable.contains(*it)) {
         if !confirmed(rows, source, sequence)?.contains(&depot) {
             missing.push(sequence);
         }

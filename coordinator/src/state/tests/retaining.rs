@@ -1,6 +1,7 @@
 //! What the state machine guarantees about deletion, for any proposer.
 
 use strongroom_core::contract::{Contract, Retention};
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::DepotId;
 use strongroom_core::receipt::manifest_entry;
 use strongroom_core::time::WallTime;
@@ -9,12 +10,14 @@ use strongroom_retention::change::Change;
 use strongroom_retention::holds::{HoldReason, REASON_BYTES_MAX, Scope};
 use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport};
 
-use super::world::{World, commit, pack_id, packs, plan, promise, receipt, run_id, snapshot_id, source_id};
+use super::world::{World, commit, pack_id, packs, plan, promise, receipt, regain, run_id, snapshot_id, source_id};
 use crate::state::catalog::packs::PackDifference;
-use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::receipts::{Receipts, RegisterReceipt};
+use crate::state::catalog::retention::pruning::SkipCollected;
 use crate::state::catalog::retention::suspects::{AcceptSnapshot, ReportComparison};
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, SetTrashPeriod};
-use crate::state::placement::signers_of;
+use crate::state::cluster::features::EnableFeatures;
+use crate::state::placement::{DepotConditions, signers_of};
 use crate::state::registry::contracts::ContractDocument;
 use crate::state::registry::sources::SetContract;
 use crate::state::schedule::runs::RunOutcome;
@@ -81,6 +84,7 @@ fn both_sides_of_a_suspect_change_are_kept_until_it_is_accepted() {
             broken_references: 0,
             is_unconfirmed: false,
             login_expires: None,
+            has_missed_changes: false,
         };
         ReportComparison { source, report }
     };
@@ -152,4 +156,60 @@ fn a_copy_is_released_only_while_the_others_meet_the_policy() {
     assert_eq!(copies(&world), 2);
     world.done(receipt(1, 1, 4, &[1]));
     assert_eq!(copies(&world), 3, "the same receipt counts again");
+}
+
+fn listed(world: &World) -> Vec<u64> {
+    let page = query::snapshots(world.machine.rows(), source_id(1), None, 100).unwrap();
+    page.rows.iter().rev().map(|(_, row)| row.facts.sequence).collect()
+}
+
+#[test]
+fn the_rows_of_collected_snapshots_are_removed_once_the_level_allows_it() {
+    let mut world = active();
+    world.done(SetTrashPeriod { trash_ms: 0 });
+    (1..=9).for_each(|number| run(&mut world, number));
+    for command in [forget(1, 3), forget(5, 8), change(Change::Collect)] {
+        world.done(command);
+    }
+    assert_eq!(listed(&world).len(), 9);
+    world.done(EnableFeatures { level: FeatureLevel::COMPACT_HISTORY });
+    assert!(retention::needs_pruning(world.machine.rows(), source_id(1)).unwrap());
+    world.done(change(Change::Collect));
+    assert_eq!(listed(&world), [1, 4, 5, 9]);
+    world.done(forget(4, 4));
+    world.done(change(Change::Collect));
+    assert_eq!(listed(&world), [1, 9]);
+
+    let rows = world.machine.rows();
+    assert!(!retention::needs_pruning(rows, source_id(1)).unwrap());
+    assert_eq!(rows.list::<Receipts>(&[], None, 100).unwrap().len(), 4);
+    assert!(query::pack(rows, &pack_id(4)).unwrap().is_none() && query::copies(rows, pack_id(4)).unwrap().is_empty());
+    world.done(ReleaseCopies { depot: DepotId([1; 16]), source: source_id(1), first: 2, last: 8 });
+    run(&mut world, 10);
+}
+
+#[test]
+fn a_depot_can_skip_snapshots_only_during_a_recovery_and_no_other_depot_deletes_them() {
+    let (mut world, source) = (World::installed(), source_id(1));
+    world.done(EnableFeatures { level: FeatureLevel::COMPACT_HISTORY });
+    let full = |number: u8| regain(1, number.into(), PackDifference { restarts: true, ..packs(&[number], &[]) });
+    let skip =
+        |last: u8| SkipCollected { source, last: last.into(), head: full(last).facts.head, is_stopped_room: false };
+    world.done(full(1));
+    world.done(full(2));
+    assert_eq!(world.refused(full(7)), Refusal::ChainBroken);
+    world.done(skip(6));
+    world.done(full(7));
+    world.done(skip(6));
+
+    let rows = world.machine.rows();
+    let now = retention::now(rows, world.now_ms, world.machine.stamp().wall, false).unwrap();
+    let mut order = retention::order(rows, source, DepotId([2; 16]), now, &DepotConditions::default()).unwrap();
+    assert_eq!((order.newest, order.tombstones.collected.clone()), (7, Sequences::range(2, 6)));
+    order.spare(&Sequences::range(1, 7));
+    assert!(order.tombstones.collected.is_empty());
+
+    world.upload(1, 1);
+    push(&mut world, 8);
+    assert_eq!(world.refused(skip(12)), Refusal::Fenced(1));
 }

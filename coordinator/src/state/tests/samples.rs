@@ -86,8 +86,16 @@ pub(super) fn all() -> Vec<Command> {
         access(),
         drills(),
         damage(),
+        pruning(),
     ]
     .concat()
+}
+
+fn pruning() -> Vec<Command> {
+    use crate::state::catalog::retention::pruning::SkipCollected;
+
+    let head = strongroom_core::id::HeadHash([2; 32]);
+    vec![SkipCollected { source: source_id(1), last: 9, head, is_stopped_room: false }.into()]
 }
 
 fn damage() -> Vec<Command> {
@@ -112,6 +120,7 @@ fn damage() -> Vec<Command> {
         broken_references: 7,
         is_unconfirmed: true,
         login_expires: None,
+        has_missed_changes: false,
     };
     let mut findings = Suspects::default();
     for sequence in [4, 6, 9] {

@@ -12,6 +12,7 @@ use strongroom_core::id::PackId;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_platform::disk::{Disk, RealDisk};
+use strongroom_repository::backend::BackendError;
 use strongroom_repository::bundle::copy::copy_pack;
 use strongroom_repository::bundle::directory::Bundles;
 use strongroom_repository::bundle::index::{Extent, Index, Newest, SourceEntry};
@@ -236,13 +237,15 @@ impl Contents {
             documents.extend(bytes);
             extent
         };
-        for (Selected { name, depot, newest, snapshots, packs, .. }, countries) in selected.iter().zip(countries) {
+        for (Selected { name, depot, newest, snapshots, manifests, packs, .. }, countries) in
+            selected.iter().zip(countries)
+        {
             let (id, what) = (newest.source, || format!("can't read the keyring and manifests of {name}"));
             let keyring = depot.read_keyring().attempt(what)?.and_then(|it| it.part_of(id));
             let keyring =
                 keyring.ok_or_else(|| Failure::new(Code::Damaged, format!("the depot has no keyring for {name}")))?;
             let keyring = add(keyring.to_json().attempt(what)?);
-            let manifest = |number| Ok((number, add(depot.backend().read_manifest(id, number).attempt(what)?)));
+            let manifest = |(number, read): (u64, Result<_, BackendError>)| Ok((number, add(read.attempt(what)?)));
             sources.push(SourceEntry {
                 id,
                 name: name.clone(),
@@ -250,7 +253,10 @@ impl Contents {
                 snapshots: snapshots.clone(),
                 newest: Newest { snapshot: newest.snapshot, root: newest.root, started_us: newest.started.0 },
                 keyring,
-                manifests: (1..=newest.sequence).map(manifest).collect::<Result<_, Failure>>()?,
+                manifests: depot
+                    .read_manifests(id, manifests.numbers())
+                    .map(manifest)
+                    .collect::<Result<_, Failure>>()?,
                 packs: BTreeMap::new(),
                 base_packs: packs.keys().filter_map(|pack| Some((*pack, *in_base.get(pack)?))).collect(),
             });

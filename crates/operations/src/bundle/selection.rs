@@ -22,6 +22,8 @@ pub(super) struct Selected {
     pub(super) newest: ManifestHead,
     /// The chosen snapshots, and those back to the full snapshot before each.
     pub(super) snapshots: Sequences,
+    /// All manifests up to the newest, except the pruned ones.
+    pub(super) manifests: Sequences,
     pub(super) packs: BTreeMap<PackId, PackRef>,
     _copy: Arc<dyn StoredCopy>,
 }
@@ -58,6 +60,7 @@ fn choose(
     takes_all: bool,
 ) -> Result<Selected, Failure> {
     let (depot, manifests) = copy.manifests(client)?;
+    manifests.read_all()?;
     let mut chosen =
         selectors.iter().map(|it| Ok(manifests.select(it)?.head())).collect::<Result<Vec<_>, Failure>>()?;
     if let Some(first) = chosen.first().filter(|_| takes_all) {
@@ -67,16 +70,18 @@ fn choose(
     let newest = newest.ok_or_else(|| Failure::new(Code::NotFound, "no snapshot was selected"))?;
     let (name, heads) = (manifests.name(newest.source), manifests.heads());
     let chain: Vec<&ManifestHead> = heads.of_source(newest.source).map(VerifiedManifest::head).collect();
-    let present: BTreeSet<u64> = chain.iter().map(|head| head.sequence).collect();
+    let present: Sequences = chain.iter().map(|head| head.sequence).filter(|it| *it <= newest.sequence).collect();
+    let tombstones = heads.tombstones.get(&newest.source).cloned().unwrap_or_default();
     let repair = "Run `strongroom verify --read-data`, and repair what it reports.";
-    if let Some(gap) = (1..newest.sequence).find(|sequence| !present.contains(sequence)) {
+    if let Some(gap) =
+        Sequences::range(1, newest.sequence).without(&present).without(&tombstones.prunable()).numbers().next()
+    {
         let what = format!("manifest {gap} of {name} is missing or damaged in the depot");
         return Err(Failure::new(Code::ChainGap, what).advise(repair));
     }
     let fulls: BTreeSet<u64> = chain.iter().filter(|head| head.restarts_packs).map(|head| head.sequence).collect();
     let since_full = |head: &&ManifestHead| (*fulls.range(..=head.sequence).next_back().unwrap_or(&1), head.sequence);
-    let collected = heads.tombstones.get(&newest.source).map(|it| it.collected.clone()).unwrap_or_default();
-    let snapshots = Sequences::from(chosen.iter().map(since_full).collect::<Vec<_>>()).without(&collected);
+    let snapshots = Sequences::from(chosen.iter().map(since_full).collect::<Vec<_>>()).without(&tombstones.collected);
     let mut packs = BTreeMap::new();
     manifests.follow_packs(newest.source, |manifest, needed| {
         let needed = needed.filter(|_| snapshots.contains(manifest.head().sequence));
@@ -90,5 +95,5 @@ fn choose(
             format!("the pack {pack}, which {name}@{snapshot} or an earlier snapshot needs, is missing or damaged");
         return Err(Failure::new(Code::Damaged, what).advise(repair));
     }
-    Ok(Selected { name, depot, newest, snapshots, packs, _copy: Arc::clone(copy) })
+    Ok(Selected { name, depot, newest, snapshots, manifests: present, packs, _copy: Arc::clone(copy) })
 }

@@ -67,7 +67,8 @@ type PacksBySnapshot = Vec<(u64, Vec<PackRef>)>;
 /// The packs that a source's snapshots need according to its signed manifests, and the faults of those manifests.
 pub fn needed_packs(source: &BundledSource) -> Result<(PacksBySnapshot, Vec<String>), Failure> {
     let heads = read_heads(&source.depot, &|id| source.keyring.signers(id).to_vec());
-    let heads = heads.attempt(|| format!("can't read the manifests of {}", text::shown(&source.name)))?;
+    let mut heads = heads.attempt(|| format!("can't read the manifests of {}", text::shown(&source.name)))?;
+    heads.set_tombstones(BTreeMap::from([(source.id, source.tombstones())]));
     let mut faults: Vec<String> = heads.findings.iter().filter(|it| it.is_fault()).map(ToString::to_string).collect();
     let mut needed = Vec::new();
     heads.follow_packs(source.id, |manifest, packs| {

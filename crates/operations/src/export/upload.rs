@@ -228,7 +228,7 @@ fn differing(
         client.warn(format!("{selector} {verb} {count} of {}, which only --template {template} exports", class.name()));
     }
     if request.template == Template::Update {
-        let newest = manifests.of_source(selected.head().source).last().unwrap_or(manifest);
+        let newest = manifests.newest(selected.head().source)?.unwrap_or(manifest);
         let newest = selected.reader.decryptor().snapshot(manifests, newest)?;
         let all = compared_columns(schema, &rule, &UploadRequest::default())?;
         let unselected: Vec<&str> = all.iter().copied().filter(|it| !columns.contains(it)).collect();

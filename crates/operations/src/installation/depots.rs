@@ -49,8 +49,8 @@ pub trait Depots: Send + Sync {
         Ok(None)
     }
 
-    /// Stores the keys of a new source.
-    fn add_keyring(&self, _client: &Client, _source: SourceId, _keyring: &Keyring) -> Result<(), Failure> {
+    /// Stores the keys of new sources.
+    fn add_keyrings(&self, _client: &Client, _keyrings: &[(SourceId, Keyring)]) -> Result<(), Failure> {
         Ok(())
     }
 
@@ -124,6 +124,8 @@ pub struct CatalogSource {
     pub tombstones: Tombstones,
     /// Its suspect snapshots.
     pub suspects: SuspectSummary,
+    /// Whether `snapshots` has only the newest ones.
+    pub(crate) is_partial: bool,
     /// The place that is declared to its depots.
     pub(crate) reader: Option<ReaderPlace>,
 }

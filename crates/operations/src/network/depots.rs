@@ -142,7 +142,7 @@ impl StoredCopy for RemoteCopy {
     fn manifests(&self, client: &Client) -> Result<(Depot, Arc<Manifests>), Failure> {
         let depot = self.network.connect(&self.source, &self.row)?;
         let mut manifests = Manifests::read(&depot, &self.source.signers(), client.clock.wall())?;
-        self.source.describe(&mut manifests);
+        self.source.describe_for(client, &mut manifests);
         Ok((depot, Arc::new(manifests)))
     }
 
@@ -151,7 +151,7 @@ impl StoredCopy for RemoteCopy {
         let (key, trust) = (client.key_path().ok_or_else(no_key)?, Trust::Coordinator(source.signers()));
         let unlock = Unlock { name: &display_name(row), key: &key, trust, scratch: make_scratch(None, None)? };
         unlock.open(network.connect(source, row)?, client, |manifests| {
-            source.describe(manifests);
+            source.describe_for(client, manifests);
             manifests.runs.extend(client.installation().host.run_facts(client, source.id));
         })
     }

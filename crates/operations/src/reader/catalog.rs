@@ -3,12 +3,16 @@
 use std::collections::BTreeMap;
 
 use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
-use strongroom_proto::operators::v1::{DepotRow, SnapshotRow, SourceRow};
+use strongroom_proto::operators::v1::row::Row;
+use strongroom_proto::operators::v1::{DepotRow, Listing, SnapshotRow, SourceRow};
+use strongroom_repository::manifests::catalog::{Catalog, CatalogEntry};
 use strongroom_repository::manifests::selector::{forgotten, steps_back};
 use strongroom_repository::manifests::{Manifests, Signers, selector};
+use strongroom_retention::Sequences;
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::depots::depots;
@@ -19,8 +23,28 @@ use crate::{Client, reader_site};
 impl CatalogSource {
     /// Reads a source's catalog entries from the coordinator.
     pub fn read(coordinator: &mut Coordinator, row: &SourceRow) -> Result<Self, Failure> {
+        let snapshots = coordinator.snapshots(&row.source)?;
+        Self::with_snapshots(coordinator, row, snapshots)
+    }
+
+    /// Reads only the first page of a source's snapshots, if that reaches `back` steps before a newest one that is stored.
+    fn read_recent(coordinator: &mut Coordinator, row: &SourceRow, back: usize) -> Result<Self, Failure> {
+        let page = coordinator.newest(Listing::Snapshots, &row.source, "can't list the snapshots")?.into_iter();
+        let page: Vec<_> = page.filter_map(|it| if let Row::Snapshot(it) = it { Some(it) } else { None }).collect();
+        if back >= page.len() || page.first().is_none_or(|newest| newest.places.is_empty()) {
+            return Self::read(coordinator, row);
+        }
+        let source = Self::with_snapshots(coordinator, row, page)?;
+        let earlier = Sequences::range(1, source.snapshots.last().map_or(0, |it| it.sequence.saturating_sub(1)));
+        Ok(Self { is_partial: !earlier.without(&source.tombstones.forgotten).is_empty(), ..source })
+    }
+
+    fn with_snapshots(
+        coordinator: &mut Coordinator,
+        row: &SourceRow,
+        mut snapshots: Vec<SnapshotRow>,
+    ) -> Result<Self, Failure> {
         let facts = row.facts.as_ref().ok_or_else(odd)?;
-        let mut snapshots = coordinator.snapshots(&row.source)?;
         snapshots.sort_by_key(|row| std::cmp::Reverse(row.sequence));
         let signers = row.former_signers.iter().chain([&facts.signer]).map(|key| VerifyingKey::read(key));
         let signers = signers.collect::<Result<_, _>>().map_err(|_| odd())?;
@@ -34,6 +58,7 @@ impl CatalogSource {
             snapshots,
             tombstones,
             suspects: suspects(row)?,
+            is_partial: false,
             reader: None,
         })
     }
@@ -47,19 +72,38 @@ impl CatalogSource {
 
     /// Gives its manifests the name, the tombstones, the findings and the times that the coordinator lists.
     pub fn describe(&self, manifests: &mut Manifests) {
-        let time = |row: &SnapshotRow| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us)));
         manifests.set_names(BTreeMap::from([(self.id, self.name.clone())]));
         manifests.set_tombstones(BTreeMap::from([(self.id, self.tombstones.clone())]));
         manifests.suspects = BTreeMap::from([(self.id, self.suspects.clone())]);
         manifests.damaged =
             self.snapshots.iter().filter(|it| is_damaged(it)).map(|it| (self.id, it.sequence)).collect();
-        manifests.listed_times = self.snapshots.iter().filter_map(time).collect();
+        manifests.catalog = Catalog::new(entries(self.id, &self.snapshots));
+        manifests.catalog.are_times_printed = true;
+    }
+
+    /// The same, and lets selectors fetch the entries that have not been read.
+    pub(crate) fn describe_for(&self, client: &Client, manifests: &mut Manifests) {
+        self.describe(manifests);
+        if self.is_partial {
+            let (client, id) = (client.clone(), self.id);
+            manifests
+                .catalog
+                .complete_with(move || Ok(entries(id, &Coordinator::look(&client)?.snapshots(&id.to_string())?)));
+        }
     }
 
     /// The keys that the coordinator knows to sign its manifests. A depot's keyring is not trusted for that.
     pub fn signers(&self) -> Signers {
         Signers::of_source(self.id, self.signers.clone())
     }
+}
+
+fn entries(source: SourceId, rows: &[SnapshotRow]) -> Vec<CatalogEntry> {
+    let entry = |row: &SnapshotRow| {
+        let (snapshot, taken) = (row.snapshot.parse().ok()?, WallTime(row.cut_wall_us));
+        Some(CatalogEntry { snapshot, source, sequence: row.sequence, taken })
+    };
+    rows.iter().filter_map(entry).collect()
 }
 
 /// The source of the snapshot that a selector names. For `NAME@…`, the snapshot is the source's newest.
@@ -87,7 +131,10 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
         asked = vec![asked.into_iter().find(|row| is_named(row, name)).ok_or_else(missing)?];
     }
     for row in asked {
-        let source = CatalogSource::read(coordinator, row)?;
+        let source = match selector.rsplit('@').next().and_then(steps_back) {
+            Some(back) => CatalogSource::read_recent(coordinator, row, back)?,
+            None => CatalogSource::read(coordinator, row)?,
+        };
         let is_wanted =
             |row: &&SnapshotRow| by_name.is_some() || row.snapshot.starts_with(&selector.to_ascii_lowercase());
         if let Some(snapshot) = source.snapshots.iter().find(is_wanted).cloned() {

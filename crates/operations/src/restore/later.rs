@@ -17,11 +17,15 @@ pub(super) struct Later<'a> {
 impl LaterSnapshots for Later<'_> {
     fn versions(&self, class: &str, keys: &[Vec<u8>]) -> Result<Vec<RecordVersions>, PartialError> {
         let manifests = self.reader.manifests();
-        let later: Vec<_> =
-            manifests.of_source(self.head.source).filter(|it| it.head().sequence > self.head.sequence).collect();
+        let mut later = manifests.sequences(self.head.source);
+        later.retain(|it| *it > self.head.sequence);
         let is_read = |at: usize| at < CONSECUTIVE || at.is_power_of_two() || at + 1 == later.len();
         // A snapshot that can't be read is no evidence, and must not prevent a restore from a sound one.
-        let versions = later.iter().enumerate().filter(|(at, _)| is_read(*at)).filter_map(|(_, manifest)| {
+        let sampled = later.iter().enumerate().filter(|(at, _)| is_read(*at)).map(|(_, sequence)| *sequence);
+        // The newest is read first, because that reads the earlier manifests of its chain too.
+        let read: Vec<_> =
+            sampled.rev().filter_map(|it| manifests.range(self.head.source, it..=it).ok()?.pop()).collect();
+        let versions = read.into_iter().rev().filter_map(|manifest| {
             let snapshot = self.reader.decryptor().snapshot(manifests, manifest).ok()?;
             let view = snapshot.view().ok()?;
             let class = view.class(class).ok()?;

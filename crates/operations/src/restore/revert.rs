@@ -121,7 +121,7 @@ fn start<'r>(
 fn predecessor<'r>(reader: &'r SnapshotReader, last: &VerifiedManifest) -> Result<&'r VerifiedManifest, Failure> {
     let (manifests, head) = (reader.manifests(), last.head());
     let (name, id) = (manifests.name(head.source), text::short(head.snapshot));
-    let Some(previous) = manifests.of_source(head.source).filter(|it| it.head().sequence < head.sequence).last() else {
+    let Some(previous) = manifests.before(head.source, head.sequence).next().transpose()? else {
         return Err(Failure::new(Code::NotFound, format!("{name} has no snapshot before {id} to compare it with"))
             .advise(format!(
                 "If no backup has seen the change yet, run `strongroom backup {name}`, then revert {name}@latest."

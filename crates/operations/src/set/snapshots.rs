@@ -107,7 +107,7 @@ pub fn snapshots(client: &Client, set: &RecoverySet) -> Result<Vec<SetSnapshot>,
         };
         let name = names.entry(source).or_insert_with(|| reader.manifests().name(source));
         let last_good = reader.manifests().select(&format!("{source}@{LAST_GOOD}")).map_or(0, |it| it.head().sequence);
-        for manifest in reader.manifests().of_source(source) {
+        for manifest in reader.manifests().history(source)? {
             let share = MemberSnapshot::of(&reader.decryptor().body(manifest)?);
             let Some(share) = share.filter(|share| share.capture.name == set.set) else { continue };
             sources.extend(share.capture.members.iter().filter(|member| !sources.contains(member)).collect::<Vec<_>>());

@@ -19,7 +19,7 @@ pub fn readoption(
     let head = newest.manifest.head();
     let what = || format!("can't continue from snapshot {}", head.snapshot);
     let mut readoption = Readoption::of(&newest.manifest, &newest.view()?).attempt(what)?;
-    let mut earlier: Vec<&VerifiedManifest> = manifests.of_source(head.source).collect();
+    let mut earlier: Vec<&VerifiedManifest> = manifests.history(head.source)?;
     earlier.reverse();
     let mut failures = Vec::new();
     for manifest in earlier {

@@ -5,7 +5,7 @@ use strongroom_core::id::PackId;
 use super::{BackendError, RepositoryReader, StoredManifest};
 
 /// The most concurrent requests to an object store.
-const THREADS_MAX: usize = 32;
+const THREADS_MAX: usize = 64;
 
 /// One read of [`RepositoryReader::prefetch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -59,14 +59,18 @@ impl<'a> Survey<'a> {
     pub fn of(repository: &'a OpenRepository) -> Result<Self, Failure> {
         let packs = Packs::of(repository)?;
         let manifests = repository.manifests();
+        manifests.read_all()?;
         let mut surveyed: BTreeMap<SnapshotId, Surveyed<'a>> = BTreeMap::new();
         for source in manifests.sources() {
             manifests.follow_packs(source, |manifest, needed| {
-                let faults = needed.map(|needed| packs.faults(needed)).unwrap_or_default();
+                let mut faults = needed.map(|needed| packs.faults(needed)).unwrap_or_default();
+                faults.extend(
+                    manifest.missing_base().map(|it| format!("manifest {it} is needed but missing or damaged")),
+                );
                 let state = match (needed, faults.is_empty()) {
-                    (None, _) => State::Unproven,
+                    (None, true) => State::Unproven,
                     (Some(_), true) => State::Whole,
-                    (Some(_), false) => State::Damaged,
+                    (_, false) => State::Damaged,
                 };
                 surveyed.insert(manifest.head().snapshot, Surveyed { manifest, state, faults });
             });
@@ -91,7 +95,8 @@ struct Packs {
 impl Packs {
     fn of(repository: &OpenRepository) -> Result<Self, Failure> {
         let listed = repository.depot().backend().list_packs().attempt(|| "can't list the depot's packs")?;
-        let unreadable = repository.decryptor().unreadable().iter().map(|(pack, error)| (*pack, error.to_string()));
+        let unreadable =
+            repository.decryptor().find_unreadable()?.iter().map(|(pack, error)| (*pack, error.to_string()));
         Ok(Self {
             bytes: listed.items.iter().map(|stored| (stored.pack, stored.bytes)).collect(),
             unreadable: unreadable.collect(),

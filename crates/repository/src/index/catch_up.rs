@@ -58,7 +58,7 @@ impl Index {
         if !gone.is_empty() {
             let write = self.database.begin_write().map_err(IndexError::database)?;
             tables::remove(&write, &gone)?;
-            write.commit().map_err(IndexError::database)?;
+            self.commit(write)?;
             caught_up.removed = gone.len();
         }
         caught_up.unreadable = self.add_stored(backend, keys, &missing)?;
@@ -82,7 +82,7 @@ impl Index {
                     Err(error) => unreadable.push((stored.pack, error)),
                 }
             }
-            write.commit().map_err(IndexError::database)?;
+            self.commit(write)?;
         }
         Ok(unreadable)
     }

@@ -8,7 +8,7 @@ use crate::backend::{ReadRequest, RepositoryReader, StoredPack};
 use crate::reader::{PackFile, PackFileError};
 
 /// The packs that are read together.
-pub(super) const BATCH_PACKS: usize = 128;
+pub(super) const BATCH_PACKS: usize = 256;
 
 /// The bytes that are prefetched from the end of a pack. They hold its trailer under every profile.
 const END_BYTES: u64 = 256;

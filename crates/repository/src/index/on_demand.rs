@@ -1,6 +1,6 @@
 //! Fills a temporary index with only the packs of the snapshots that are opened.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use strongroom_core::id::PackId;
@@ -9,50 +9,56 @@ use strongroom_core::seal::OpensDataKeys;
 
 use super::directories::{BATCH_PACKS, read_batch};
 use super::{Index, IndexError};
-use crate::backend::{Backend, StoredPack};
+use crate::backend::{Backend, BackendError, StoredPack};
 use crate::reader::PackFileError;
 
-/// An index, and the stored packs that it lacks.
+/// An index, and the packs that it has.
 pub(crate) struct OnDemand {
     backend: Arc<dyn Backend>,
     index: Arc<Index>,
-    /// A pack that could not be read stays here, and is tried again for the next snapshot that needs it.
-    pending: Mutex<BTreeMap<PackId, StoredPack>>,
+    /// A pack that could not be read is not among them, and is tried again for the next snapshot that needs it.
+    indexed: Mutex<BTreeSet<PackId>>,
     unreadable: OnceLock<Vec<(PackId, PackFileError)>>,
 }
 
 impl OnDemand {
-    /// Lists the packs for an empty index, and reads none of them.
-    pub(crate) fn new(backend: Arc<dyn Backend>, index: Arc<Index>) -> Result<Self, IndexError> {
-        let pending = Mutex::new(backend.list_packs()?.items.into_iter().map(|it| (it.pack, it)).collect());
-        Ok(Self { backend, index, pending, unreadable: OnceLock::new() })
+    /// Starts with an empty index.
+    pub(crate) fn new(backend: Arc<dyn Backend>, index: Arc<Index>) -> Self {
+        Self { backend, index, indexed: Mutex::default(), unreadable: OnceLock::new() }
     }
 
-    /// Adds the packs that a snapshot needs, or all of them if the list is not known.
-    pub(crate) fn add(&self, needed: Option<&NeededPacks>, keys: &dyn OpensDataKeys) -> Result<(), IndexError> {
-        let mut pending = self.pending();
-        let missing: Vec<StoredPack> = match needed {
-            Some(needed) => needed.packs().filter_map(|it| pending.get(&it.pack)).copied().collect(),
-            None => pending.values().copied().collect(),
+    /// Adds the packs that a snapshot needs, or all of them if the list is not known. Returns those that can't be opened.
+    pub(crate) fn add(
+        &self,
+        needed: Option<&NeededPacks>,
+        keys: &dyn OpensDataKeys,
+    ) -> Result<Vec<(PackId, PackFileError)>, IndexError> {
+        let mut indexed = self.indexed();
+        let mut missing = match needed {
+            Some(needed) => needed.packs().map(|it| StoredPack { pack: it.pack, bytes: it.bytes }).collect(),
+            None => self.backend.list_packs()?.items,
         };
-        let failed = BTreeMap::from_iter(self.index.add_stored(self.backend.as_ref(), keys, &missing)?);
-        for stored in missing.iter().filter(|stored| !failed.contains_key(&stored.pack)) {
-            pending.remove(&stored.pack);
+        missing.retain(|it| !indexed.contains(&it.pack));
+        let failed = self.index.add_stored(self.backend.as_ref(), keys, &missing)?;
+        indexed.extend(missing.iter().map(|it| it.pack));
+        for (pack, _) in &failed {
+            indexed.remove(pack);
         }
-        Ok(())
+        Ok(failed)
     }
 
     /// The stored packs that can't be opened. The first call reads every pack that is not indexed.
-    pub(crate) fn unreadable(&self, keys: &dyn OpensDataKeys) -> &[(PackId, PackFileError)] {
-        self.unreadable.get_or_init(|| {
-            let pending: Vec<StoredPack> = self.pending().values().copied().collect();
+    pub(crate) fn unreadable(&self, keys: &dyn OpensDataKeys) -> Result<&[(PackId, PackFileError)], BackendError> {
+        let mut pending = self.backend.list_packs()?.items;
+        pending.retain(|it| !self.indexed().contains(&it.pack));
+        Ok(self.unreadable.get_or_init(|| {
             let contents = pending.chunks(BATCH_PACKS).flat_map(|batch| read_batch(self.backend.as_ref(), keys, batch));
             pending.iter().zip(contents).filter_map(|(stored, read)| Some((stored.pack, read.err()?))).collect()
-        })
+        }))
     }
 
-    fn pending(&self) -> MutexGuard<'_, BTreeMap<PackId, StoredPack>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    fn indexed(&self) -> MutexGuard<'_, BTreeSet<PackId>> {
+        self.indexed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -74,7 +80,7 @@ mod tests {
         let mut needed = NeededPacks::new();
         needed.apply(manifest.verify(&domain.signers(), Predecessor::None).unwrap().head()).unwrap();
         let index = Arc::new(Index::in_memory().unwrap());
-        let on_demand = OnDemand::new(Arc::clone(depot.backend()), Arc::clone(&index)).unwrap();
+        let on_demand = OnDemand::new(Arc::clone(depot.backend()), Arc::clone(&index));
         let indexed = || index.packs().unwrap().iter().map(|it| it.pack).collect::<Vec<_>>();
 
         let other_keys = Domain::new(Profile::Blake3, 2).keys();
@@ -82,7 +88,7 @@ mod tests {
         assert!(indexed().is_empty());
         on_demand.add(Some(&needed), &domain.keys()).unwrap();
         assert_eq!(indexed(), [packs[7].header.identity.pack]);
-        assert_eq!(on_demand.unreadable(&other_keys).len(), 19);
+        assert_eq!(on_demand.unreadable(&other_keys).unwrap().len(), 19);
         on_demand.add(None, &domain.keys()).unwrap();
         assert_eq!(indexed().len(), 20);
     }

@@ -9,6 +9,8 @@
 //!
 //! The newest is the last in its chain, whatever time it claims: a clock may have been wrong, or an agent stolen.
 
+use std::collections::BTreeMap;
+
 use jiff::tz::TimeZone;
 use strongroom_connector::redact::redact_url;
 use strongroom_core::error::Code;
@@ -18,12 +20,15 @@ use strongroom_core::manifest::{ManifestHead, VerifiedManifest};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
+use strongroom_retention::suspects::LastGood;
 
 use super::Manifests;
 use crate::verify;
 
 /// The shortest id prefix after a source's name.
 const ID_DIGITS_MIN: usize = 4;
+/// The snapshots on either side of a time that are read, because the catalog's times differ from those in the manifests.
+const TIME_MARGIN: usize = 4;
 /// The selector of a source's last good snapshot, after its name.
 pub const LAST_GOOD: &str = "last-good";
 
@@ -31,8 +36,8 @@ impl Manifests {
     /// The snapshot that a selector names.
     pub fn select(&self, selector: &str) -> Result<&VerifiedManifest, Failure> {
         if let Some(back) = steps_back(selector) {
-            let last = self.sources().into_iter().filter_map(|source| self.last_of(source));
-            let last = last.max_by_key(|manifest| manifest.head().started);
+            let last = self.sources().into_iter().map(|source| self.newest(source)).collect::<Result<Vec<_>, _>>()?;
+            let last = last.into_iter().flatten().max_by_key(|manifest| manifest.head().started);
             return self.before_last(
                 last.ok_or_else(|| self.none_yet("there are no snapshots yet".to_owned()))?.head().source,
                 back,
@@ -44,6 +49,10 @@ impl Manifests {
         if let Some((name, at)) = selector.rsplit_once('@') {
             return self.select_of_source(name, at);
         }
+        if let Some(found) = self.listed_as(selector)? {
+            return Ok(found);
+        }
+        self.read_all()?;
         let is_prefix = |manifest: &&VerifiedManifest| {
             !selector.is_empty() && manifest.head().snapshot.to_string().starts_with(&selector.to_ascii_lowercase())
         };
@@ -64,6 +73,36 @@ impl Manifests {
                     .advise("List them with `strongroom snapshots`; the newest is `latest`."),
             )),
         }
+    }
+
+    /// The snapshot that the catalog lists under an id prefix, if that saves reading all manifests.
+    fn listed_as(&self, prefix: &str) -> Result<Option<&VerifiedManifest>, Failure> {
+        if self.has_read_all() || prefix.is_empty() {
+            return Ok(None);
+        }
+        let Some(entry) = self.catalog.find(&prefix.to_ascii_lowercase())? else { return Ok(None) };
+        let found = self.range(entry.source, entry.sequence..=entry.sequence)?.pop();
+        Ok(found.filter(|it| it.head().snapshot == entry.snapshot))
+    }
+
+    /// The snapshots among which a time selects: those that the catalog lists around it, if their manifests confirm that
+    /// they enclose it, and otherwise all.
+    fn around(&self, source: SourceId, moment: Moment) -> Result<Vec<&VerifiedManifest>, Failure> {
+        let (sequences, catalog) = (self.sequences(source), self.catalog.all()?);
+        let listed = || catalog.iter().filter(|it| it.source == source);
+        let is_before = |time| time <= moment.last && (moment.is_day || !moment.contains(time));
+        let early = listed().filter(|it| !is_before(it.taken)).map(|it| it.sequence).min();
+        let late = listed().filter(|it| it.taken <= moment.last).map(|it| it.sequence).max();
+        let Some((early, late)) = early.or(late).zip(late.or(early)).filter(|_| !self.has_read_all()) else {
+            return self.history(source);
+        };
+        let at = |sequence: u64| sequences.partition_point(|it| *it < sequence);
+        let first = at(early.min(late)).checked_sub(TIME_MARGIN).and_then(|at| sequences.get(at)).copied();
+        let last = sequences.get(at(early.max(late)) + TIME_MARGIN).copied();
+        let window = self.range(source, first.unwrap_or_default()..=last.unwrap_or(u64::MAX))?;
+        let encloses = (first.is_none() || window.first().is_some_and(|it| is_before(it.head().started)))
+            && (last.is_none() || window.last().is_some_and(|it| it.head().started > moment.last));
+        if encloses { Ok(window) } else { self.history(source) }
     }
 
     fn select_of_source(&self, name: &str, at: &str) -> Result<&VerifiedManifest, Failure> {
@@ -88,7 +127,7 @@ impl Manifests {
             Ok(moment) => moment,
             Err(_) if at.len() >= ID_DIGITS_MIN && at.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
                 let found = match self.select(at) {
-                    Err(failure) if failure.code() == Code::Forgotten => return Err(failure),
+                    Err(failure) if !matches!(failure.code(), Code::NotFound | Code::Ambiguous) => return Err(failure),
                     found => found.ok().filter(|it| it.head().source == source),
                 };
                 return found.ok_or_else(|| self.none(format!("the source {name} has no single snapshot {at}")));
@@ -100,11 +139,12 @@ impl Manifests {
                 )));
             }
         };
-        if let Some(exact) = self.taken_at(source, moment)? {
+        let candidates = self.around(source, moment)?;
+        if let Some(exact) = self.taken_at(source, &candidates, moment)? {
             return Ok(exact);
         }
         let time = moment.last;
-        let (by_then, later): (Vec<_>, Vec<_>) = self.of_source(source).partition(|it| it.head().started <= time);
+        let (by_then, later): (Vec<_>, Vec<_>) = candidates.into_iter().partition(|it| it.head().started <= time);
         let found = by_then.into_iter().max_by_key(|it| it.head().sequence);
         let found = found.ok_or_else(|| self.none(format!("the source {name} has no snapshot from before {at}")))?;
         let Some(earlier) = later.iter().find(|it| it.head().sequence < found.head().sequence) else {
@@ -122,7 +162,15 @@ impl Manifests {
         self.before_last(source, 0)?;
         let known = self.suspects.get(&source).ok_or_else(last_good_needs_coordinator)?;
         let is_good = |head: &ManifestHead| head.complete && known.may_be_last_good(head.snapshot, head.sequence);
-        let found = self.of_source(source).filter(|it| is_good(it.head())).max_by_key(|it| it.head().sequence);
+        let end = match known.last_good {
+            LastGood::Snapshot(id) => {
+                self.listed_as(&id.to_string())?.map_or(u64::MAX, |it| it.head().sequence.saturating_add(1))
+            }
+            LastGood::Newest => u64::MAX,
+            LastGood::Missing => 0,
+        };
+        let found =
+            self.before(source, end).find(|it| it.as_ref().map_or(true, |it| is_good(it.head()))).transpose()?;
         found.ok_or_else(|| {
             let what = format!("no complete snapshot of {name} without a suspect change is available");
             let next = format!("Select one by its id from `strongroom snapshots {name}`.");
@@ -132,24 +180,35 @@ impl Manifests {
 
     /// The snapshot that is `back` steps before the newest of a source.
     fn before_last(&self, source: SourceId, back: usize) -> Result<&VerifiedManifest, Failure> {
-        let mut chain: Vec<&VerifiedManifest> = self.of_source(source).collect();
-        chain.sort_by_key(|manifest| manifest.head().sequence);
-        let (name, count) = (self.name(source), chain.len() as u64);
-        chain.into_iter().nth_back(back).ok_or_else(|| match count {
+        let nth = || match self.sequences(source).into_iter().nth_back(back) {
+            Some(sequence) => self.range(source, sequence..=sequence).map(|mut it| it.pop()),
+            None => Ok(None),
+        };
+        // The first read may find invalid manifests, which the second does not count.
+        let found = nth().and_then(|_| nth())?;
+        let (name, count) = (self.name(source), self.sequences(source).len() as u64);
+        found.ok_or_else(|| match count {
             0 => self.none_yet(format!("the source {name} has no snapshots yet")),
             _ => self.none(format!("the source {name} has only {}", text::plural(count, "snapshot", "snapshots"))),
         })
     }
 
     /// The snapshot for which this very time is printed, if there is one.
-    fn taken_at(&self, source: SourceId, moment: Moment) -> Result<Option<&VerifiedManifest>, Failure> {
+    fn taken_at<'a>(
+        &self,
+        source: SourceId,
+        candidates: &[&'a VerifiedManifest],
+        moment: Moment,
+    ) -> Result<Option<&'a VerifiedManifest>, Failure> {
         if moment.is_day {
             return Ok(None);
         }
-        let matching = |times: &dyn Fn(&VerifiedManifest) -> Vec<WallTime>| -> Vec<&VerifiedManifest> {
-            self.of_source(source).filter(|it| times(it).into_iter().any(|time| moment.contains(time))).collect()
+        let matching = |times: &dyn Fn(&VerifiedManifest) -> Vec<WallTime>| -> Vec<&'a VerifiedManifest> {
+            candidates.iter().copied().filter(|it| times(it).into_iter().any(|time| moment.contains(time))).collect()
         };
-        let mut found = matching(&|it| self.listed_times.get(&it.head().snapshot).copied().into_iter().collect());
+        let listed = self.catalog.all()?.iter().filter(|_| self.catalog.are_times_printed);
+        let listed: BTreeMap<_, _> = listed.map(|it| (it.snapshot, it.taken)).collect();
+        let mut found = matching(&|it| listed.get(&it.head().snapshot).copied().into_iter().collect());
         if found.is_empty() {
             found = matching(&|it| vec![it.head().started]);
         }
@@ -166,10 +225,6 @@ impl Manifests {
         Ok(found.pop())
     }
 
-    fn last_of(&self, source: SourceId) -> Option<&VerifiedManifest> {
-        self.of_source(source).max_by_key(|manifest| manifest.head().sequence)
-    }
-
     fn none_yet(&self, what: String) -> Failure {
         self.or_unreadable(Failure::new(Code::NotFound, what).advise("Take one with `strongroom backup NAME`."))
     }
@@ -179,7 +234,7 @@ impl Manifests {
     }
 
     fn or_unreadable(&self, failure: Failure) -> Failure {
-        if self.findings().iter().any(verify::Finding::is_fault) {
+        if self.known_findings().iter().any(verify::Finding::is_fault) {
             failure.advise("Some manifests could not be read: run `strongroom verify`.")
         } else {
             failure

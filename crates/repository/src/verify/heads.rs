@@ -7,14 +7,12 @@ use strongroom_core::manifest::{
     ManifestHead, NeededPacks, PackRef, Predecessor, UnverifiedManifest, VerifiedManifest,
 };
 use strongroom_core::seal::VerifyingKey;
+use strongroom_retention::Sequences;
 use strongroom_retention::order::Tombstones;
 
 use super::{Finding, Signers};
-use crate::backend::{ReadRequest, StoredManifest};
+use crate::backend::{BackendError, Listing, StoredManifest};
 use crate::depot::{Depot, DepotError};
-
-/// The manifests that are requested together.
-const BATCH_MANIFESTS: usize = 512;
 
 /// The manifests of a depot that have valid signatures.
 #[derive(Debug, Default)]
@@ -28,6 +26,29 @@ pub struct Heads {
 }
 
 impl Heads {
+    /// Replaces the tombstones, and reports the gaps that the new ones do not explain.
+    pub fn set_tombstones(&mut self, tombstones: BTreeMap<SourceId, Tombstones>) {
+        self.tombstones = tombstones;
+        self.findings.retain(|it| !matches!(it, Finding::MissingManifest { .. }));
+        let heads = || self.verified.iter().map(VerifiedManifest::head);
+        let (mut stored, mut needed) = (BTreeMap::<_, Vec<u64>>::new(), BTreeMap::<_, Vec<u64>>::new());
+        for (source, sequence) in
+            heads().map(|it| (it.source, it.sequence)).chain(self.findings.iter().filter_map(position))
+        {
+            stored.entry(source).or_default().push(sequence);
+        }
+        for head in heads().filter(|it| !it.restarts_packs && !self.is_collected(it)) {
+            needed.entry(head.source).or_default().push(head.sequence.saturating_sub(1));
+        }
+        for (source, stored) in stored {
+            let prunable = self.tombstones.get(&source).map(Tombstones::prunable).unwrap_or_default();
+            // No tombstone explains the gap before an increment that is not collected.
+            let explained = prunable.without(&needed.remove(&source).into_iter().flatten().collect());
+            self.findings.extend(gaps(source, &stored.into_iter().collect(), &explained));
+        }
+        self.findings.sort_by_key(position);
+    }
+
     /// Whether a snapshot was forgotten.
     pub fn is_forgotten(&self, head: &ManifestHead) -> bool {
         self.tombstones.get(&head.source).is_some_and(|it| it.forgotten.contains(head.sequence))
@@ -79,25 +100,56 @@ impl Heads {
     }
 }
 
-/// Reads and checks every manifest. A gap or a bad head is a finding; reading continues after it, with that link
-/// unverified.
+/// The source and sequence number of a finding about a manifest.
+const fn position(finding: &Finding) -> Option<(SourceId, u64)> {
+    match *finding {
+        Finding::BadManifest { source, sequence, .. } | Finding::MissingManifest { source, sequence } => {
+            Some((source, sequence))
+        }
+        _ => None,
+    }
+}
+
+/// One finding for each range of manifests that is neither stored nor explained.
+pub(crate) fn gaps(source: SourceId, stored: &Sequences, explained: &Sequences) -> Vec<Finding> {
+    let missing = Sequences::range(1, stored.last().unwrap_or_default()).without(stored).without(explained);
+    missing.ranges().iter().map(|&(sequence, _)| Finding::MissingManifest { source, sequence }).collect()
+}
+
+/// Reads and checks every manifest. A bad head, or a gap that no tombstone explains, is a finding; reading continues after
+/// it, with that link unverified.
 pub fn read_heads(depot: &Depot, signers: Signers<'_>) -> Result<Heads, DepotError> {
     let listing = depot.backend().list_manifests()?;
+    let mut heads = read_listed(depot, &listing, signers)?;
+    heads.set_tombstones(read_tombstones(depot, &listing)?);
+    Ok(heads)
+}
+
+/// The tombstones of the sources in a listing.
+pub(crate) fn read_tombstones(
+    depot: &Depot,
+    listing: &Listing<StoredManifest>,
+) -> Result<BTreeMap<SourceId, Tombstones>, BackendError> {
+    let firsts = listing.items.chunk_by(|a, b| a.source == b.source).filter_map(<[_]>::first);
+    firsts.map(|it| Ok((it.source, depot.tombstones(it.source)?))).collect()
+}
+
+/// Reads and checks the listed manifests. Gaps are reported when the caller sets the tombstones.
+pub(crate) fn read_listed(
+    depot: &Depot,
+    listing: &Listing<StoredManifest>,
+    signers: Signers<'_>,
+) -> Result<Heads, BackendError> {
     let mut heads = Heads::default();
-    heads.findings.extend(listing.foreign.into_iter().map(|path| Finding::ForeignFile { path }));
+    heads.findings.extend(listing.foreign.iter().cloned().map(|path| Finding::ForeignFile { path }));
     for manifests in listing.items.chunk_by(|a, b| a.source == b.source) {
-        let Some(StoredManifest { source, .. }) = manifests.first().copied() else {
-            continue;
-        };
-        heads.tombstones.insert(source, depot.tombstones(source)?);
+        let Some(&StoredManifest { source, .. }) = manifests.first() else { continue };
         let mut chain = Chain::new(source, signers(source));
-        for batch in manifests.chunks(BATCH_MANIFESTS) {
-            let requests: Vec<_> = batch.iter().copied().map(ReadRequest::Manifest).collect();
-            let mut prefetched = depot.backend().prefetch(&requests).into_iter();
-            for StoredManifest { sequence, .. } in batch.iter().copied() {
-                let bytes = prefetched.next().flatten();
-                let bytes = bytes.map_or_else(|| depot.backend().read_manifest(source, sequence), Ok)?;
-                chain.add(sequence, &bytes, &mut heads);
+        for (sequence, read) in depot.read_manifests(source, manifests.iter().map(|it| it.sequence)) {
+            match read {
+                // It was pruned after the listing.
+                Err(BackendError::NoManifest { .. }) if depot.tombstones(source)?.collected.contains(sequence) => {}
+                read => chain.add(sequence, &read?, &mut heads),
             }
         }
     }
@@ -105,7 +157,7 @@ pub fn read_heads(depot: &Depot, signers: Signers<'_>) -> Result<Heads, DepotErr
 }
 
 /// The progress through one source's chain.
-struct Chain {
+pub(crate) struct Chain {
     source: SourceId,
     signers: Vec<VerifyingKey>,
     next: u64,
@@ -115,14 +167,13 @@ struct Chain {
 }
 
 impl Chain {
-    const fn new(source: SourceId, signers: Vec<VerifyingKey>) -> Self {
+    pub(crate) const fn new(source: SourceId, signers: Vec<VerifyingKey>) -> Self {
         Self { source, signers, next: 1, after: Predecessor::None, packs: None }
     }
 
-    fn add(&mut self, sequence: u64, bytes: &[u8], heads: &mut Heads) {
+    pub(crate) fn add(&mut self, sequence: u64, bytes: &[u8], heads: &mut Heads) {
         let source = self.source;
         if sequence != self.next {
-            heads.findings.push(Finding::MissingManifest { source, sequence: self.next });
             self.lose_track();
         }
         self.next = sequence.saturating_add(1);
@@ -135,9 +186,10 @@ impl Chain {
             Ok(manifest) if manifest.head().sequence != sequence => {
                 "its sequence number does not match its file name".to_owned()
             }
-            Ok(manifest) => match self.apply(&manifest) {
+            Ok(mut manifest) => match self.apply(&manifest) {
                 Ok(()) => {
                     self.after = manifest.as_predecessor();
+                    manifest.link_base(&heads.verified);
                     heads.verified.push(manifest);
                     return;
                 }

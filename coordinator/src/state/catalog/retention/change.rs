@@ -15,7 +15,7 @@ use strongroom_retention::order::Tombstones;
 
 use super::{
     Forgotten, Holds, RetentionSettings, Settings, SnapshotTimes, Tracked, Tracking, entry, holds, indispensable,
-    listed, newest, tracking,
+    listed, newest, pruning, tracking,
 };
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
@@ -96,7 +96,7 @@ impl Effect for ChangeRetention {
     }
 
     fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + BATCH_MAX.max(PENDING_MAX)
+        ROWS_WRITTEN_MAX + BATCH_MAX.max(PENDING_MAX) + pruning::ROWS_PRUNED_MAX
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> Effected {
@@ -119,7 +119,11 @@ impl Effect for ChangeRetention {
         changing.tracking.guard.observe_clocks(now.cluster_ms, now.wall);
         changing.apply(cx, &self.change)?;
         cx.put::<Tracked>(&source, &changing.tracking)?;
-        if changing.deletions != before {
+        let has_pruned = self.change == Change::Collect
+            && changing.tracking.guard.pause(now).is_none()
+            && pruning::prune(cx, source, &changing.deletions.tombstones())?;
+        // A new version has depots delete the manifests of earlier collections. It would void the confirmations of an erasure.
+        if changing.deletions != before || (has_pruned && before.erased.is_none()) {
             cx.put::<Forgotten>(
                 &source,
                 &Deletions { version: before.version.saturating_add(1), ..changing.deletions },

@@ -13,6 +13,7 @@ use crate::state::catalog::copies::{CopyCheck, PACK_COPIES_MAX, PackCopies};
 use crate::state::catalog::damage::damaged_in;
 use crate::state::catalog::holdings;
 use crate::state::catalog::packs::PACKS_PER_COMMIT_MAX;
+use crate::state::catalog::receipts::remove_copy;
 use crate::state::catalog::snapshots::SnapshotPacks;
 use crate::state::registry::depots::Depots;
 use crate::state::registry::residency;
@@ -80,7 +81,7 @@ impl Effect for ReleaseCopies {
     }
 
     fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + usize::try_from(RELEASED_MAX).unwrap_or_default() * (PACKS_PER_COMMIT_MAX + 1)
+        ROWS_WRITTEN_MAX + usize::try_from(RELEASED_MAX).unwrap_or_default() * 2 * (PACKS_PER_COMMIT_MAX + 1)
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> Effected {
@@ -95,8 +96,10 @@ impl Effect for ReleaseCopies {
         }
         let collected = cx.change.get::<Forgotten>(&self.source)?.unwrap_or_default().collected;
         for sequence in self.first..=self.last {
-            let (snapshot, _) =
-                snapshot_at(&cx.change, self.source, sequence)?.ok_or(Refusal::Missing(Thing::Snapshot))?;
+            let Some((snapshot, _)) = snapshot_at(&cx.change, self.source, sequence)? else {
+                require(collected.contains(sequence), Refusal::Missing(Thing::Snapshot))?;
+                continue;
+            };
             // A depot confirms a manifest only when it has all packs that the snapshot needs.
             let manifest = manifest_entry(self.source, sequence).0;
             require(
@@ -105,11 +108,11 @@ impl Effect for ReleaseCopies {
             )?;
             let added = cx.change.get::<SnapshotPacks>(&snapshot)?.unwrap_or_default().added;
             for pack in added.iter().map(|added| added.pack).chain([manifest]) {
-                cx.change.remove::<PackCopies>(&(pack, self.depot));
+                remove_copy(cx, pack, self.depot)?;
             }
         }
         if self.first == 1 {
-            cx.change.remove::<PackCopies>(&(manifest_entry(self.source, CONFIRMS_MANIFESTS).0, self.depot));
+            remove_copy(cx, manifest_entry(self.source, CONFIRMS_MANIFESTS).0, self.depot)?;
         }
         Ok(Answer::Applied)
     }

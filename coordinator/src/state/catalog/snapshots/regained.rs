@@ -84,7 +84,7 @@ impl Effect for RegainSnapshot {
 }
 
 /// Refuses once an upload has committed to the source since the group was founded the last time.
-fn require_forlorn(cx: &Context<'_>, newest: Option<&HeadRow>) -> Result<(), Fault> {
+pub(in crate::state) fn require_forlorn(cx: &Context<'_>, newest: Option<&HeadRow>) -> Result<(), Fault> {
     let Some(newest) = newest else { return Ok(()) };
     let newest = cx.need::<Snapshots>(&newest.snapshot, Thing::Snapshot)?;
     let foundings = cx.change.list_before::<Refoundings>(&[], None, FOUNDINGS_MAX)?;
