@@ -13,6 +13,7 @@ mod connector;
 mod registry;
 pub mod redact;
 pub mod source;
+pub mod changes;
 pub mod target;
 pub mod live;
 pub mod sandbox;

@@ -5,6 +5,7 @@
 //! indefinitely for a lock, and never returns a row from outside the view. It reports anything that it can't capture as
 //! a finding.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -13,6 +14,7 @@ use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::record::{ClassSchema, DynamicValue, Encoded, KeyError, RecordEncoder};
 
+use crate::changes::{ChangeTracker, RowVersion};
 use crate::profile::AppliedProfile;
 use crate::target::FeedVisitor;
 
@@ -25,12 +27,38 @@ pub struct RowWriter<'a> {
     encoder: RecordEncoder,
     consume: &'a mut RowConsumer<'a>,
     rows: u64,
+    version: Option<&'a Cell<Option<RowVersion>>>,
 }
 
 impl<'a> RowWriter<'a> {
     /// A writer for the rows of a class.
     pub fn new(ids: IdFunctions, schema: &ClassSchema, consume: &'a mut RowConsumer<'a>) -> Self {
-        Self { encoder: RecordEncoder::new(ids.clone(), schema), ids, consume, rows: 0 }
+        Self { encoder: RecordEncoder::new(ids.clone(), schema), ids, consume, rows: 0, version: None }
+    }
+
+    /// Publishes each row's version in `cell`, where the consumer reads it.
+    #[must_use]
+    pub const fn with_version_cell(mut self, cell: Option<&'a Cell<Option<RowVersion>>>) -> Self {
+        self.version = cell;
+        self
+    }
+
+    /// Where versions are published, for a view that passes rows through a writer of its own.
+    pub const fn version_cell(&self) -> Option<&'a Cell<Option<RowVersion>>> {
+        self.version
+    }
+
+    /// Whether the consumer uses versions. If it does not, the source need not read them.
+    pub const fn wants_versions(&self) -> bool {
+        self.version.is_some()
+    }
+
+    /// Sets the version of the rows that end from now on. A row without one is read again by the next backup.
+    #[inline]
+    pub fn set_version(&mut self, version: Option<RowVersion>) {
+        if let Some(cell) = self.version {
+            cell.set(version);
+        }
     }
 
     /// Starts a row.
@@ -43,6 +71,12 @@ impl<'a> RowWriter<'a> {
     #[inline]
     pub fn text(&mut self, index: usize, text: &[u8]) {
         self.encoder.text(index, text);
+    }
+
+    /// Adds a value in the form that its column's codec gives its text.
+    #[inline]
+    pub fn canonical(&mut self, index: usize, bytes: &[u8]) {
+        self.encoder.canonical(index, bytes);
     }
 
     /// Adds a value that carries its own storage class.
@@ -243,6 +277,11 @@ pub trait ConsistentView: Send + Sync {
     /// Reads one part of a class to its end. `lane` is below [`CaptureOptions::readers`] and names the connection to
     /// use; a lane is used by one thread at a time.
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError>;
+
+    /// What finds the changed rows without reading the others, if the source can.
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        None
+    }
 
     /// Whether [`Self::read_since`] is worth calling.
     fn is_incremental(&self) -> bool {
