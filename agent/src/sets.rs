@@ -16,6 +16,7 @@ use std::time::Duration;
 pub(crate) use cluster::ClusterBarrier;
 pub use local::LocalBarrier;
 use strongroom_backup::recovery_set::SetCapture;
+use strongroom_connector::changes::ChangeTracker;
 use strongroom_connector::profile::AppliedProfile;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, Inspection, NativeBlob, PartRead, RowTap, RowWriter, Source, SourceClass,
@@ -121,6 +122,10 @@ impl ConsistentView for MemberView {
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
         self.view.read(lane, class, part, rows)
+    }
+
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        self.view.tracker()
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {

@@ -178,6 +178,12 @@ impl App {
         self
     }
 
+    /// The same, with backups that read in this mode.
+    pub(crate) const fn with_scan(mut self, scan: strongroom_backup::scan::ScanMode) -> Self {
+        self.client.scan = scan;
+        self
+    }
+
     /// A nested run in another room, for the demonstration.
     pub(crate) fn within(&self, room: PathBuf) -> Self {
         let mut app = Self { output: self.output.within(), ..self.clone() };

@@ -316,6 +316,9 @@ pub(crate) struct Backup {
     /// Store everything again, which starts a new chain that needs no earlier snapshot
     #[arg(long, env = "STRONGROOM_FULL")]
     pub(crate) full: bool,
+    /// Read every row, store only the changes, and check that earlier increments missed none
+    #[arg(long, env = "STRONGROOM_FULL_SCAN")]
+    pub(crate) full_scan: bool,
     /// Read a new source's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strongroom_connector::changes::ChangeTracker;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, Inspection, NativeBlob, PartRead, RowTap, RowWriter, Source, SourceClass,
     SourceError, SourceMetadata,
@@ -187,6 +188,10 @@ impl ConsistentView for HeldCut {
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
         self.cut.read(lane, class, part, rows)
+    }
+
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        self.cut.tracker()
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {

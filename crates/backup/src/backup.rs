@@ -10,11 +10,14 @@
 
 mod advance;
 mod manifest;
+mod manifest_bases;
 mod chain;
 mod detection;
 mod health;
 mod incremental;
 mod job;
+mod scan_plan;
+mod scan_state;
 mod snapshot_time;
 mod preflight;
 mod readopt;
@@ -24,4 +27,5 @@ pub mod safety_snapshot;
 pub use chain::{Chain, NewChain};
 pub(crate) use job::compare_with;
 pub use job::{BackupError, BackupJob, BackupOutcome, backup, backup_telling, backup_with, compare, disk_code};
+pub use manifest_bases::allow_delta_manifests;
 pub use readopt::{Readoption, Remembered};

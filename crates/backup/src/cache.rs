@@ -1,7 +1,7 @@
 //! The agent's cache of a source's newest committed snapshot, which lets a scan store only changes.
 //!
 //! ```text
-//!   index           one file per class: each leaf's keys, record digests, lineage   (rebuildable)
+//!   index           one file per class: each leaf's lineage, a token per record     (rebuildable)
 //!   snapshot_cache  the newest trees' forms and their delta bases                   (packs under the host key)
 //!   recent          the manifests of the newest snapshots                           (under the host key)
 //! ```
@@ -16,11 +16,15 @@ pub mod entry;
 pub mod snapshot_cache;
 pub mod index;
 pub mod recent;
+mod tokens;
 mod tree_file;
 mod values;
+mod verified;
 
 pub use compact::{CompactError, Living, compact, compact_if_grown};
 pub use entry::{LeafEntry, NodeEntry};
 pub use index::{ClassIndex, ClassWriter, Index, IndexError};
 pub use snapshot_cache::{SnapshotCache, SnapshotCacheError, SnapshotCacheUpdate, SnapshotCacheWriter};
+pub(crate) use tokens::{IndexedLeaf, Token};
 pub use tree_file::{Leaves, Span};
+pub(crate) use verified::{IndexTag, IndexedLeaves, IndexedTree, TaggedWriter};

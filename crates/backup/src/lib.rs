@@ -22,6 +22,7 @@ pub mod caveats;
 pub mod cache;
 pub mod checkpoint;
 pub mod rate_limit;
+pub mod scan;
 pub mod backup;
 pub mod view;
 pub mod names;

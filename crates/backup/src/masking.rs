@@ -1,12 +1,10 @@
 //! Masks records on their way out of a snapshot, and those of a source on their way into one.
 
 mod capture;
-mod checksum;
 
 use std::collections::BTreeSet;
 
 pub(crate) use capture::MaskedView;
-pub(crate) use checksum::{Checksum, ChecksumView};
 use strongroom_connector::source::SourceError;
 use strongroom_connector::target::FeedRecord;
 use strongroom_core::digest::IdFunctions;
@@ -19,7 +17,7 @@ pub use strongroom_masking::{MaskError, Masker, Options};
 use crate::profile::known_profile;
 
 /// The setting that marks a snapshot as masked at capture.
-const MASKED_SETTING: &str = "masked_at_capture";
+pub(crate) const MASKED_SETTING: &str = "masked_at_capture";
 
 /// Whether a snapshot was masked when it was taken.
 pub fn is_masked(body: &ManifestBody) -> bool {

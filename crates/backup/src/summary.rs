@@ -6,6 +6,7 @@ use strongroom_core::id::{SnapshotId, SnapshotRoot};
 
 use crate::backup::BackupOutcome;
 use crate::capture::Counters;
+use crate::scan::Scan;
 
 /// The numbers of a backup. They reveal no name and no value of the source.
 #[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
@@ -28,6 +29,9 @@ pub struct BackupTotals {
     pub removed: u64,
     /// Records changed since then.
     pub changed: u64,
+    /// How changes were found; `scan` has the details. Agents of earlier releases do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
     /// Bytes read from the source.
     pub bytes_read: u64,
     /// Bytes written for the depot.
@@ -52,6 +56,9 @@ pub struct BackupDetails {
     pub left_out: Vec<String>,
     /// Findings of the capture.
     pub findings: Vec<Finding>,
+    /// How the source was read. Agents of earlier releases do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scan: Option<Scan>,
 }
 
 impl BackupOutcome {
@@ -68,6 +75,7 @@ impl BackupOutcome {
             added: total(|counters| counters.added),
             removed: total(|counters| counters.removed),
             changed: total(|counters| counters.changed),
+            method: self.scan.as_ref().map(|scan| scan.method.clone()),
             bytes_read: self.bytes_read,
             bytes_stored: self.bytes_stored,
             started: self.started.to_rfc3339(),
@@ -82,6 +90,7 @@ impl BackupOutcome {
             profile: self.profile.clone(),
             left_out: self.left_out.clone(),
             findings: self.findings.clone(),
+            scan: self.scan.clone(),
         }
     }
 }

@@ -12,15 +12,22 @@ use strongroom_model::text;
 use strongroom_operations::finding::Finding;
 use strongroom_operations::status::damage::NEWEST_DAMAGED;
 use strongroom_operations::status::drills::DRILL_FAILED;
-use strongroom_operations::status::findings::{LOGIN_EXPIRING, RPO_BREACHED, RUN_FAILED};
+use strongroom_operations::status::findings::{CHANGES_MISSED, LOGIN_EXPIRING, RPO_BREACHED, RUN_FAILED};
 use strongroom_operations::status::model::{Overview, SourceSeen};
 use strongroom_operations::status::quorum::CLUSTER_STALLED;
 use strongroom_operations::status::retention::{DELETION_PAUSED, is_paused_by_suspect};
 use strongroom_operations::suspect::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT};
 
 /// The kinds of finding that are reported at once.
-const IMMEDIATE: [&str; 6] =
-    [RUN_FAILED, DRILL_FAILED, Kind::VOLUME_FULL.name, SUSPECT_SNAPSHOT, REFERENCES_BROKEN, LOGIN_EXPIRING];
+const IMMEDIATE: [&str; 7] = [
+    RUN_FAILED,
+    DRILL_FAILED,
+    Kind::VOLUME_FULL.name,
+    SUSPECT_SNAPSHOT,
+    REFERENCES_BROKEN,
+    LOGIN_EXPIRING,
+    CHANGES_MISSED,
+];
 /// How long any other problem must last to be reported. Restarts and elections take less.
 const GRACE_US: i64 = 30_000_000;
 /// The interval between reminders of an open problem.

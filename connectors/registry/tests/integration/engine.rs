@@ -6,6 +6,7 @@ mod detection;
 mod detection_year;
 mod faults;
 pub(crate) mod host;
+mod increments;
 mod properties;
 mod readopt;
 mod references;

@@ -8,6 +8,7 @@
 )]
 
 mod conformance;
+mod differential;
 mod engine;
 mod files;
 mod mysql;

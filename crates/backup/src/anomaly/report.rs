@@ -47,6 +47,9 @@ pub struct Comparison {
     /// When the source's login expires, in RFC 3339.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login_expires: Option<String>,
+    /// Whether a recent audit found changes that increments had missed. Manifests have the details under `scan`.
+    #[serde(skip)]
+    pub has_missed_changes: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

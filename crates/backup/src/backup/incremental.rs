@@ -1,7 +1,9 @@
 //! Lets a source read only what has changed, by giving it the preceding snapshot from the agent's cache.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use strongroom_connector::changes::ChangeTracker;
 use strongroom_connector::source::{
     ConsistentView, NativeBlob, PartRead, PreviousClass, RowTap, RowWriter, SourceClass, SourceError, SourceMetadata,
 };
@@ -33,6 +35,8 @@ pub(super) fn base(
 pub(super) struct IncrementalView<'a> {
     pub(super) current: &'a dyn ConsistentView,
     pub(super) previous: SnapshotView<'a, SnapshotCache>,
+    /// Set once the source has read only the changes of a class.
+    pub(super) is_used: AtomicBool,
 }
 
 impl IncrementalView<'_> {
@@ -43,7 +47,9 @@ impl IncrementalView<'_> {
         let unreadable = |error| Err(SourceError::engine(Code::Damaged, "the agent's cache", format!("{error}")));
         let records = |visit: &mut FeedVisitor<'_>| then.feed(visit).unwrap_or_else(unreadable);
         let previous = PreviousClass { position: &self.previous.body().source_position, records: &records };
-        self.current.read_since(class, &previous, rows)
+        let read = self.current.read_since(class, &previous, rows)?;
+        self.is_used.fetch_or(read.is_some(), Ordering::Relaxed);
+        Ok(read)
     }
 }
 
@@ -58,6 +64,10 @@ impl ConsistentView for IncrementalView<'_> {
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
         self.read_changes(class, rows)?.map_or_else(|| self.current.read(lane, class, part, rows), Ok)
+    }
+
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        self.current.tracker()
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {

@@ -25,17 +25,20 @@ use super::detection::{DetectionStep, state_file};
 use super::incremental::{self, IncrementalView};
 use super::manifest::{Described, describe};
 use super::preflight::look_ahead;
+use super::scan_plan::{History, ScanPlan, Scanned};
+use super::scan_state::ScanState;
 use super::snapshot_time::SnapshotTime;
 use crate::anomaly::{Comparison, Detection};
 use crate::cache::recent::Recent;
 use crate::cache::{CompactError, Index, IndexError, SnapshotCache, SnapshotCacheError};
 use crate::capture::{
-    CaptureError, CaptureJob, CaptureOutcome, ClassBase, ClassOutcome, Mode, NullOutput, Output, OutputError, Progress,
-    SpillArea, Unreadable, capture, capture_readable,
+    CaptureError, CaptureJob, Captured, ClassBase, ClassOutcome, Mode, NullOutput, Output, OutputError, Progress,
+    Shortcuts, SpillArea, capture, capture_with,
 };
 use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointStore};
 use crate::profile::FilteredView;
 use crate::repository::{Repository, RepositoryError};
+use crate::scan::{self, Scan, ScanMode};
 use crate::upload::{Encryption, PackUpload};
 use crate::view::SnapshotView;
 
@@ -100,6 +103,8 @@ pub struct BackupOutcome {
     pub findings: Vec<Finding>,
     /// Its place in a snapshot of a recovery set.
     pub set: Option<crate::recovery_set::MemberSnapshot>,
+    /// How the source was read.
+    pub scan: Option<Scan>,
     /// Bytes read from the source.
     pub bytes_read: u64,
     /// Bytes that reached the depot, overhead included.
@@ -164,13 +169,14 @@ pub fn backup(job: &BackupJob<'_>) -> Result<BackupOutcome, BackupError> {
 
 /// Takes a snapshot, and tells what is found out about the source and the room before any row is read.
 pub fn backup_telling(job: &BackupJob<'_>, tell: &dyn Fn(&[Finding])) -> Result<BackupOutcome, BackupError> {
-    backup_with(job, &Detection::default(), tell).map(|(outcome, _)| outcome)
+    backup_with(job, &Detection::default(), ScanMode::Auto, tell).map(|(outcome, _)| outcome)
 }
 
 /// Like [`backup_telling`], and also returns how the snapshot compares with the previous one.
 pub fn backup_with(
     job: &BackupJob<'_>,
     detection: &Detection,
+    mode: ScanMode,
     tell: &dyn Fn(&[Finding]),
 ) -> Result<(BackupOutcome, Comparison), BackupError> {
     let store = CheckpointStore::new(Arc::clone(job.disk), job.state_dir, job.host.clone(), job.sealing.source)?;
@@ -190,9 +196,10 @@ pub fn backup_with(
     let bases = bases(cut.as_ref(), ledger.as_ref(), usable, job.sealing.entropy)?;
     let mut shipment = PackUpload::new(job.repository, job.sealing, Some(advance.writer()));
     let spool = Arc::new(spool(job)?);
-    let base = incremental::base(job, cut.as_ref(), held.filter(|_| usable));
+    let base = incremental::base(job, cut.as_ref(), held.filter(|_| usable && mode == ScanMode::Auto));
     let previous = base.as_ref().and_then(|body| SnapshotView::new(advance.image(), job.ids, body).ok());
-    let incremental = previous.map(|previous| IncrementalView { current: cut.as_ref(), previous });
+    let incremental =
+        previous.map(|previous| IncrementalView { current: cut.as_ref(), previous, is_used: false.into() });
     let capture_job = CaptureJob {
         ids: job.ids,
         cut: incremental.as_ref().map_or(cut.as_ref(), |view| view),
@@ -204,7 +211,12 @@ pub fn backup_with(
         spool: &spool,
         progress: job.progress,
     };
-    let (captured, unreadable, native) = read_all(&capture_job, &mut shipment, cut.as_ref())?;
+    let history = History { checkpoint: ledger.as_ref(), is_cached: has_previous, continues_chain: held.is_some() };
+    let plan = ScanPlan::new(job, &capture_job, history, mode)?;
+    let (captured, native) = read_all(&capture_job, plan.shortcuts(), &mut shipment)?;
+    let is_by_time = incremental.is_some_and(|view| view.is_used.into_inner());
+    let Scanned { scan, findings, state } = plan.finish(cut.as_ref(), &captured, is_by_time);
+    let Captured { outcome: captured, unreadable, .. } = captured;
     let finished = job.clock.wall();
     if cut.facts().is_spread {
         moment.extend();
@@ -214,9 +226,10 @@ pub fn backup_with(
     if let Some(opened) = view_time::of(&facts.position).filter(|_| facts.is_spread) {
         view_time::record(&mut facts.position, Interval { hi: finished, ..opened });
     }
+    facts.position.insert(scan::MANIFEST_KEY.to_owned(), serde_json::to_string(&scan).map_err(BackupError::Json)?);
     let mut classes = cut.classes().to_vec();
     let profile = cut.profile().map(Arc::clone);
-    let late = [unreadable.mark(&mut classes), cut.close()?].concat();
+    let late = [unreadable.mark(&mut classes), findings, cut.close()?].concat();
     let shipped = shipment.finish()?;
     let cache_is_broken = captured.cache_is_broken || shipped.image_failed.is_some();
     let image = shipped.image.as_ref().filter(|_| !cache_is_broken);
@@ -227,7 +240,7 @@ pub fn backup_with(
     let what =
         Described { moment, finished, facts, classes, captured, profile, blobs, early, late, packs, restarts_packs };
     let described = describe(job, ledger.as_ref(), what, step)?;
-    commit(job, &store, &advance, image, described)
+    commit(job, &store, &advance, image, described, state)
 }
 
 fn commit(
@@ -236,13 +249,17 @@ fn commit(
     advance: &Advance<'_>,
     image: Option<&crate::cache::SnapshotCacheUpdate>,
     described: super::manifest::Manifested,
+    scan_state: Option<ScanState>,
 ) -> Result<(BackupOutcome, Comparison), BackupError> {
-    let super::manifest::Manifested { recent, ledger, mut outcome, detected } = described;
+    let super::manifest::Manifested { recent, ledger, mut outcome, mut detected, bases } = described;
+    detected.comparison.has_missed_changes = outcome.scan.as_ref().is_some_and(|scan| scan.missed.is_some());
     store.write_pending(&ledger, job.sealing.entropy)?;
     job.repository.put_comparison(ledger.sequence, ledger.snapshot, &detected.comparison)?;
     job.repository.put_manifest(job.sealing.source, ledger.sequence, ledger.snapshot, &recent.manifest)?;
     outcome.bytes_stored += recent.manifest.len() as u64;
     store.adopt()?;
+    let bases_saved = bases.save(job);
+    let scan_saved = scan_state.map_or(Ok(()), |state| state.save(job, ledger.head_hash, &outcome.findings));
     let saved = detected.state.map_or(Ok(()), |state| state_file(job).save(&state, job.sealing.entropy));
     let saved = saved.map_err(|error| format!("the change counts could not be saved for the next comparison: {error}"));
     // The snapshot is committed. A cache that can't follow costs the next backup space, and this one nothing.
@@ -262,6 +279,7 @@ fn commit(
         |error| format!("the local snapshot cache could not be compacted and still holds unused data: {error}");
     let followed = followed.and_then(|()| advance.compact(&ledger).map_err(failed));
     let messages = followed.err().into_iter().chain(kept.err()).chain(saved.err()).chain(uncached(&outcome.classes));
+    let messages = messages.chain(bases_saved.err()).chain(scan_saved.err());
     let finding = |message| Finding { severity: Severity::Warning, subject: "cache".into(), message };
     let findings: Vec<Finding> = messages.map(finding).collect();
     outcome.findings.extend(findings);
@@ -346,7 +364,7 @@ pub(crate) fn compare_with(
         lanes: job.readers,
         mode: Mode::Compare,
         index: Some(advance.index()),
-        image: None,
+        image: Some(advance.image()),
         spool: &spool,
         progress: job.progress,
     };
@@ -361,25 +379,22 @@ pub(crate) fn compare_with(
 /// Captures the records and asks for the native blobs at the same time.
 pub(super) fn read_all(
     job: &CaptureJob<'_>,
+    shortcuts: &Shortcuts,
     output: &mut dyn Output,
-    cut: &dyn ConsistentView,
-) -> Result<(CaptureOutcome, Unreadable, Vec<NativeBlob>), BackupError> {
+) -> Result<(Captured, Vec<NativeBlob>), BackupError> {
     std::thread::scope(|scope| {
         let native = scope.spawn(|| {
-            let native = cut.blobs();
+            let native = job.cut.blobs();
             if native.is_err() {
                 job.progress.stop.store(true, std::sync::atomic::Ordering::Relaxed);
             }
             native
         });
-        let captured = capture_readable(job, output);
+        let captured = capture_with(job, shortcuts, output);
         let native = native.join().unwrap_or(Err(SourceError::Stopped));
         match (captured, native) {
             (Err(CaptureError::Source(SourceError::Stopped)), Err(error)) => Err(error.into()),
-            (captured, native) => {
-                let (captured, unreadable) = captured?;
-                Ok((captured, unreadable, native?))
-            }
+            (captured, native) => Ok((captured?, native?)),
         }
     })
 }

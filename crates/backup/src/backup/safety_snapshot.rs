@@ -32,7 +32,7 @@ use super::blobs::{BlobStore, SCHEMAS, store_blobs};
 use super::job::{BackupError, bases, body_finding, read_all};
 use super::manifest::{class_entry, missing_rows};
 use crate::cache::{Index, SnapshotCache, SnapshotCacheWriter};
-use crate::capture::{CaptureJob, Mode, Output, OutputError, Progress, SpillArea};
+use crate::capture::{CaptureJob, Captured, Mode, Output, OutputError, Progress, Shortcuts, SpillArea};
 use crate::repository::RepositoryError;
 use crate::view::{SnapshotView, ViewError};
 
@@ -234,7 +234,7 @@ fn capture_target(
         spool: job.spool,
         progress: job.progress,
     };
-    let (captured, unreadable, native) = read_all(&capture, output, view.as_ref())?;
+    let (Captured { outcome: captured, unreadable, .. }, native) = read_all(&capture, &Shortcuts::new(), output)?;
     let mut store = BlobStore::new(ids, &[], output)?;
     store_blobs(&mut store, view.as_ref(), &native)?;
     let (blobs, facts, mut classes) = (store.finish()?, view.facts().clone(), view.classes().to_vec());

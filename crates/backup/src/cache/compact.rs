@@ -24,6 +24,7 @@ use strongroom_core::tree::reader::{ReadError, TreeReader};
 
 use super::index::{ClassIndex, Index, IndexError};
 use super::snapshot_cache::{CHUNKS_BELOW_BYTES, SnapshotCache, SnapshotCacheError, SnapshotCacheWriter};
+use super::verified::IndexedLeaves;
 
 /// The image is compacted when it has grown to this many times its size after the last compaction.
 const GROWTH_MAX: u64 = 2;
@@ -136,8 +137,9 @@ struct Copy<'a> {
 
 impl Copy<'_> {
     fn class(&mut self, class: &ClassIndex<'_>) -> Result<(), CompactError> {
-        for leaf in class.leaves()? {
-            if let Some(id) = leaf?.1.lineage.id() {
+        let mut leaves = IndexedLeaves::open(*class)?;
+        while let Some((_, leaf)) = leaves.read()? {
+            if let Some(id) = leaf.lineage.id() {
                 self.chain(id.hint(), false)?;
             }
         }
@@ -152,8 +154,9 @@ impl Copy<'_> {
     /// Copies the values that records of a class refer to.
     fn values(&mut self, class: &ClassIndex<'_>, context: LeafContext) -> Result<(), CompactError> {
         let mut reader = TreeReader::new(self.image, context);
-        for leaf in class.leaves()? {
-            let Some(id) = leaf?.1.lineage.id() else { continue };
+        let mut leaves = IndexedLeaves::open(*class)?;
+        while let Some((_, leaf)) = leaves.read()? {
+            let Some(id) = leaf.lineage.id() else { continue };
             let leaf = reader.leaf(LeafId(id.0)).map_err(|error| CompactError::Unread(unread(error)))?;
             for at in 0..leaf.len() {
                 let mut cells = Cells::new(leaf.record(at));

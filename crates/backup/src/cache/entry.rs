@@ -1,4 +1,4 @@
-//! The encoding of index entries, one per leaf or node.
+//! The index entries of nodes, and those that earlier releases wrote for leaves. The next backup converts the latter.
 //!
 //! ```text
 //! leaf  = lineage  varint(records)  (varint(shared with key before) varint(rest length) rest)*  digest (16)*
@@ -87,7 +87,7 @@ impl NodeEntry {
     }
 }
 
-fn put_lineage(out: &mut Vec<u8>, lineage: &Lineage) {
+pub(super) fn put_lineage(out: &mut Vec<u8>, lineage: &Lineage) {
     put_varint(out, lineage.generations().len() as u64);
     for (generation, id) in lineage.generations() {
         put_varint(out, u64::from(*generation));
@@ -95,7 +95,7 @@ fn put_lineage(out: &mut Vec<u8>, lineage: &Lineage) {
     }
 }
 
-fn read_lineage(reader: &mut Reader<'_>) -> Result<Lineage, Malformed> {
+pub(super) fn read_lineage(reader: &mut Reader<'_>) -> Result<Lineage, Malformed> {
     let count = reader.bounded(GENERATIONS_MAX)?;
     let mut generations = Vec::with_capacity(count);
     for _ in 0..count {

@@ -5,7 +5,7 @@
 //! that the source no longer has keeps its file in case it returns. A database next to the files records which snapshot
 //! they describe, and the locations of the forms in the local snapshot cache.
 //!
-//! Record keys are stored here unencrypted, unlike all other record data that a host keeps between runs; see
+//! Each leaf's first key is stored here unencrypted, unlike all other record data that a host keeps between runs; see
 //! `docs/design/decisions/backup.md#record-keys`.
 //!
 //! The index is never trusted: readers recompute the class root first. The root does not cover the delta bases that a
@@ -191,7 +191,7 @@ pub struct ClassIndex<'a> {
 }
 
 impl<'a> ClassIndex<'a> {
-    /// The leaves in key order, with their places.
+    /// The leaves that [`ClassWriter::put`] wrote, in key order and with their places.
     pub fn leaves(&self) -> Result<Leaves, IndexError> {
         Leaves::open(self.index.disk.as_ref(), &self.present())
     }
@@ -256,6 +256,10 @@ impl<'a> ClassWriter<'a> {
     /// The next leaf is another one.
     pub fn put(&mut self, leaf: &LeafEntry) {
         self.attempt(|writer| writer.put(leaf));
+    }
+
+    pub(super) fn put_encoded(&mut self, entry: &[u8]) {
+        self.attempt(|writer| writer.put_encoded(entry));
     }
 
     /// Remembers an inner node, whenever it comes.

@@ -1,8 +1,8 @@
 //! The index file of one class: its leaves in key order, then its nodes.
 //!
 //! ```text
-//! file  = leaf*  node*  offset of the first node (8, big-endian)
-//! leaf  = varint(length)  LeafEntry
+//! file  = leaf*  [varint(32) tag]  node*  offset of the first node (8, big-endian)
+//! leaf  = varint(length)  IndexedLeaf, or the LeafEntry of an earlier release
 //! node  = level (1)  varint(length) first key  varint(length) NodeEntry
 //! ```
 //!
@@ -109,13 +109,16 @@ impl Leaves {
         Ok(Self(TreeFile::open(disk, path)?.map(|from| Stretch::new(from.file, 0..from.nodes))))
     }
 
-    fn read(&mut self) -> Result<Option<(Span, LeafEntry)>, IndexError> {
+    pub(super) fn read_with<T>(
+        &mut self,
+        decode: impl FnOnce(&[u8]) -> Result<T, Malformed>,
+    ) -> Result<Option<(Span, T)>, IndexError> {
         let Some(from) = &mut self.0 else { return Ok(None) };
         if from.look(1)?.is_empty() {
             return Ok(None);
         }
         let start = from.place();
-        let leaf = LeafEntry::decode(from.take(LEAF_RECORD_BYTES_MAX)?)?;
+        let leaf = decode(from.take(LEAF_RECORD_BYTES_MAX)?)?;
         Ok(Some((start..from.place(), leaf)))
     }
 }
@@ -124,7 +127,7 @@ impl Iterator for Leaves {
     type Item = Result<(Span, LeafEntry), IndexError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.read().transpose()
+        self.read_with(LeafEntry::decode).transpose()
     }
 }
 
@@ -175,8 +178,12 @@ impl<'a> TreeWriter<'a> {
 
     /// The next leaf is a new one.
     pub(super) fn put(&mut self, leaf: &LeafEntry) -> Result<(), IndexError> {
+        self.put_encoded(&leaf.encode())
+    }
+
+    pub(super) fn put_encoded(&mut self, entry: &[u8]) -> Result<(), IndexError> {
         self.copy_kept()?;
-        put_bytes(&mut self.buffer, &leaf.encode());
+        put_bytes(&mut self.buffer, entry);
         self.pass()
     }
 

@@ -1,25 +1,28 @@
 //! Builds one class's tree: merges the old records with the new rows, splits them into leaves, and emits each part.
 
+use std::rc::Rc;
+use std::sync::Arc;
+
 use strongroom_core::blob::BlobError;
 use strongroom_core::codec::Malformed;
+use strongroom_core::digest::IdFunctions;
 use strongroom_core::frame::ObjectKind;
 use strongroom_core::id::ObjectId;
 use strongroom_core::record::KeyError;
 use strongroom_core::tree::cutter::Cutter;
-use strongroom_core::tree::leaf::LeafContext;
+use strongroom_core::tree::leaf::{Leaf, LeafContext};
 use strongroom_core::tree::params::{Top, TreeParams};
 use strongroom_core::tree::reader::ReadError;
 use strongroom_core::tree::scaffold::Scaffold;
 
 use super::job::Mode;
 use super::large_values::Beside;
-use super::merge::{Counters, MergeError, merge};
+use super::merge::{Differences, MergeError, MergeSink, MergedRecord, merge};
 use super::part::PartBuilder;
 use super::pending::{Arena, Pending};
-use super::previous_tree::{OldNode, OldRecords};
+use super::previous_tree::{OldLeaf, OldNode, OldTree};
 use super::sorter::Merged;
-use crate::cache::index::ClassWriter;
-use crate::cache::{IndexError, SnapshotCache, SnapshotCacheError};
+use crate::cache::{IndexError, IndexTag, IndexedLeaves, SnapshotCache, SnapshotCacheError, TaggedWriter};
 
 /// Takes encoded objects on their way into frames.
 pub(super) type ObjectSink<'a> = dyn FnMut(ObjectId, ObjectKind, &[u8]) -> Result<(), BuildError> + 'a;
@@ -54,9 +57,11 @@ pub enum BuildError {
 #[derive(Debug)]
 pub(super) struct Built {
     pub top: Option<Top>,
-    pub tally: Counters,
-    /// Whether the index could be written.
-    pub index: Result<(), IndexError>,
+    pub differences: Differences,
+    /// The size of its records, if they are stored.
+    pub record_bytes: u64,
+    /// The tag of its index file, if that could be written.
+    pub index: Result<Option<IndexTag>, IndexError>,
 }
 
 /// Everything that the building of one class needs.
@@ -67,38 +72,76 @@ pub(super) struct ClassBuild<'a> {
     pub image: Option<&'a SnapshotCache>,
     pub old_nodes: Vec<OldNode>,
     pub beside: &'a Beside,
-    pub index: ClassWriter<'a>,
+    pub index: TaggedWriter<'a>,
     pub sink: &'a mut ObjectSink<'a>,
     pub is_stopped: &'a dyn Fn() -> bool,
 }
 
 impl ClassBuild<'_> {
     /// Merges, cuts, stores, and gives the top.
-    pub(super) fn run(mut self, old: OldRecords<'_>, new: Merged) -> Result<Built, BuildError> {
-        let keyless = self.context.key_plan.is_none();
-        let ids = self.context.ids.clone();
-        let old_nodes = std::mem::take(&mut self.old_nodes);
-        let mut builder = PartBuilder::new(&self.context, self.mode, self.image, old_nodes, &mut self.index, self.sink);
-        let mut scaffold = Scaffold::new(&ids, self.params);
-        let mut cutter = Cutter::new(self.params.leaf_records_target);
-        let mut arena = Arena::default();
-        let tally = merge::<BuildError>(old, new, keyless, |record| {
-            builder.store_large(&record, self.beside)?;
-            let hash = ids.border(0, record.key);
-            let pending = Pending::new(&record, self.mode, &mut arena)?;
-            if let Some(items) = cutter.push(hash, pending) {
-                if (self.is_stopped)() {
-                    return Err(BuildError::Stopped);
-                }
-                builder.leaf(&items, &arena, &mut scaffold)?;
-                arena.drop_before(items.last().map_or(0, |last| last.start));
-            }
-            Ok(())
-        })?;
+    pub(super) fn run(mut self, old: Option<(&OldTree, IndexedLeaves)>, new: Merged) -> Result<Built, BuildError> {
+        let mut leaves = LeafCutter {
+            ids: &self.context.ids,
+            mode: self.mode,
+            beside: self.beside,
+            is_stopped: self.is_stopped,
+            builder: PartBuilder::new(&self.context, self.mode, self.image, self.old_nodes, &mut self.index, self.sink),
+            scaffold: Scaffold::new(&self.context.ids, self.params),
+            cutter: Cutter::new(self.params.leaf_records_target),
+            arena: Arena::default(),
+        };
+        let differences = merge(old, new, self.context.key_plan.is_none(), &mut leaves)?;
+        let LeafCutter { mut builder, mut scaffold, cutter, arena, .. } = leaves;
         if let Some(items) = cutter.finish() {
             builder.leaf(&items, &arena, &mut scaffold)?;
         }
         let top = scaffold.finish(&mut |id, node| builder.node(id, &node))?;
-        Ok(Built { top, tally, index: self.index.finish() })
+        Ok(Built { top, differences, record_bytes: builder.record_bytes, index: self.index.finish() })
+    }
+}
+
+/// Splits the merged records into leaves.
+struct LeafCutter<'a, 'b> {
+    ids: &'b IdFunctions,
+    mode: Mode,
+    beside: &'b Beside,
+    is_stopped: &'b dyn Fn() -> bool,
+    builder: PartBuilder<'a, 'b>,
+    scaffold: Scaffold<'b>,
+    cutter: Cutter<Pending>,
+    arena: Arena,
+}
+
+impl LeafCutter<'_, '_> {
+    #[inline]
+    fn push(&mut self, item: Pending) -> Result<(), BuildError> {
+        let Some(items) = self.cutter.push(item.hash, item) else { return Ok(()) };
+        if (self.is_stopped)() {
+            return Err(BuildError::Stopped);
+        }
+        self.builder.leaf(&items, &self.arena, &mut self.scaffold)?;
+        self.arena.drop_before(items.last().map_or(0, |last| last.start));
+        Ok(())
+    }
+}
+
+impl MergeSink for LeafCutter<'_, '_> {
+    type Error = BuildError;
+
+    fn load(&self, leaf: &OldLeaf) -> Result<Arc<Leaf>, BuildError> {
+        self.builder.image_leaf(leaf.entry.id()?)
+    }
+
+    fn leaf(&mut self, leaf: &Rc<OldLeaf>) -> Result<(), BuildError> {
+        for (at, hash) in (0..).zip(leaf.entry.border_hashes()) {
+            self.push(Pending::unread(leaf, at, hash, &self.arena))?;
+        }
+        Ok(())
+    }
+
+    fn record(&mut self, record: &MergedRecord<'_>) -> Result<(), BuildError> {
+        self.builder.store_large(record, self.beside)?;
+        let item = Pending::new(record, self.ids.border(0, record.key), self.mode, &mut self.arena)?;
+        self.push(item)
     }
 }

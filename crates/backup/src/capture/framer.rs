@@ -15,6 +15,9 @@ use super::output::Output;
 const LEVEL_FULL: i32 = 3;
 const LEVEL_DELTA: i32 = 12;
 
+/// With zstd blocks that end at column borders, level 2 is within 1 % of level 3's size, and faster.
+const LEVEL_LEAVES: i32 = 2;
+
 /// A frame with its number and the level at which it is compressed.
 pub(super) type PlainItem = (u64, (PlainFrame, i32));
 
@@ -49,6 +52,8 @@ impl Framer {
     }
 
     fn send(&mut self, frame: PlainFrame, level: i32) -> Result<(), BuildError> {
+        let level =
+            if frame.entries().iter().all(|entry| entry.kind == ObjectKind::FullLeaf) { LEVEL_LEAVES } else { level };
         self.number += 1;
         self.to.send((self.number - 1, (frame, level))).map_err(|_| BuildError::Stopped)
     }

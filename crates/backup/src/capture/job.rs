@@ -12,7 +12,7 @@ use super::build::BuildError;
 use super::merge::Counters;
 use super::output::OutputError;
 use super::spill::{SpillArea, SpillError};
-use crate::cache::{Index, SnapshotCache};
+use crate::cache::{Index, IndexTag, SnapshotCache};
 use crate::rate_limit::RateLimiter;
 
 /// What a capture is for.
@@ -104,6 +104,18 @@ pub struct ClassOutcome {
     pub incremental: bool,
     /// Why the cache can't follow the class, if so.
     pub uncached: Option<String>,
+}
+
+/// How a class was read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClassScan {
+    /// Whether only its changes were read.
+    pub is_shortcut: bool,
+    pub records_read: u64,
+    /// Whether a record changed although its row version did not.
+    pub has_unversioned_change: bool,
+    /// The tag of its index file once the snapshot is committed.
+    pub tag: Option<IndexTag>,
 }
 
 /// What a capture came to: one entry per class of the cut, nothing for skipped ones.

@@ -1,60 +1,37 @@
-//! Loads the table of known records from the index, after verifying the index against the committed root.
+//! Loads what the index has of a class, after verifying it against the committed root.
 //!
-//! The index is untrusted, so it is read twice: to recompute the class root, and to fill the table. If the root differs
-//! from the committed one, no record counts as known and the class is stored in full.
+//! If the root differs from the committed one, no record counts as known and the class is stored in full.
 
-use std::sync::atomic::Ordering;
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::tree::params::class_root;
 
-use strongroom_core::record::Key;
-use strongroom_core::tree::leaf::leaf_id;
-use strongroom_core::tree::node::Child;
-use strongroom_core::tree::params::{PartId, class_root};
-use strongroom_core::tree::scaffold::Scaffold;
-
+use super::job::ClassBase;
 use super::known::Known;
+use super::previous_tree::OldTree;
 use super::shared::Shared;
+use crate::cache::{Index, IndexedLeaves, IndexedTree};
 
-/// Loads the table of known records, if the index reproduces the committed root of the class.
-pub(super) fn recall(shared: &Shared<'_>, class: usize) -> Option<Known> {
-    let state = shared.states.get(class)?;
-    if state.whole.load(Ordering::Relaxed) {
-        return None;
-    }
-    let known = recall_committed(shared, class);
-    if known.is_none() {
-        state.whole.store(true, Ordering::Relaxed);
-    }
-    known
+/// The tree in the index, if it is the committed one.
+pub(crate) fn committed_tree(index: &Index, ids: &IdFunctions, base: &ClassBase) -> Option<IndexedTree> {
+    let (params, (root, schema)) = (base.params?, base.committed?);
+    let tree = IndexedTree::read(index.class(base.class), ids, params)?;
+    (class_root(ids, params, &schema, Some(tree.top)) == root).then_some(tree)
 }
 
-fn recall_committed(shared: &Shared<'_>, class: usize) -> Option<Known> {
-    let base = shared.job.bases.get(class)?;
-    let (index, params, (root, schema)) = (shared.job.index?, base.params?, base.committed?);
-    let ids = shared.job.ids;
-    let mut records = 0_u64;
-    let mut scaffold = Scaffold::new(ids, params);
-    let mut nothing = |_: PartId, _| Ok::<_, std::convert::Infallible>(());
-    for entry in index.class(base.class).leaves().ok()? {
-        let (_, entry) = entry.ok()?;
-        let id = PartId::from(leaf_id(ids, entry.keys.iter().zip(entry.digests.iter().copied())));
-        if entry.lineage.id() != Some(id) {
-            return None;
-        }
-        let first_key = Key::from_bytes(entry.keys.get(0));
-        let count = entry.digests.len() as u64;
-        records += count;
-        let Ok(()) = scaffold.push_leaf(Child { first_key, id, records: count }, &mut nothing);
+/// The old tree of a class. For a full scan, it comes with the table of known records.
+pub(super) fn recall(shared: &Shared<'_>, class: usize) -> Option<OldTree> {
+    if let Some(shortcut) = shared.shortcuts?.get(&class) {
+        return Some(OldTree::new(shortcut.tree.clone(), None));
     }
-    let Ok(top) = scaffold.finish(&mut nothing);
-    if class_root(ids, params, &schema, top) != root {
-        return None;
-    }
-    let memory = shared.known_memory.share(Known::bytes_wanted(records), &|| shared.is_stopped());
-    let mut known = Known::new(records, memory);
-    for entry in index.class(base.class).leaves().ok()? {
-        for digest in entry.ok()?.1.digests {
-            known.push(digest);
+    let (index, base) = (shared.job.index?, shared.job.bases.get(class)?);
+    let tree = committed_tree(index, shared.job.ids, base)?;
+    let mut known =
+        Known::new(shared.known_memory.share(Known::bytes_wanted(tree.top.records), &|| shared.is_stopped()));
+    let mut leaves = IndexedLeaves::open(index.class(base.class)).ok()?;
+    while let Some((_, leaf)) = leaves.read().ok()? {
+        for token in leaf.tokens().ok()? {
+            known.push(token);
         }
     }
-    Some(known)
+    Some(OldTree::new(tree, Some(known)))
 }

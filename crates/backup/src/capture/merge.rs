@@ -1,22 +1,27 @@
-//! Merges the old tree's keys with the new rows into the new tree's records, in key order.
+//! Merges the old tree with the new rows into the new tree's records, in key order.
 //!
-//! Each record is classified as kept (seen in the table of known records, or found equal here), changed, added or
-//! removed. In a keyless class only ordinals distinguish equal records, so ordinals are reassigned.
+//! A leaf that loses no record and gains no row is passed on unread. In the others, each record is kept, changed, added
+//! or removed. In a keyless class only ordinals distinguish equal records, so ordinals are reassigned.
 
-use std::cmp::Ordering;
 use std::rc::Rc;
+use std::sync::Arc;
 
+use strongroom_connector::changes::RowVersion;
+use strongroom_core::codec::Malformed;
 use strongroom_core::id::RecordDigest;
 use strongroom_core::record::keyless_key;
+use strongroom_core::tree::leaf::Leaf;
 
-use super::previous_tree::{OldLeaf, OldRecords};
+use super::previous_tree::{OldLeaf, OldTree};
 use super::sorter::{Merged, Row};
 use super::spill::SpillError;
-use crate::cache::IndexError;
+use crate::cache::{IndexError, IndexedLeaves};
 
 /// Where a record of the new tree comes from.
 #[derive(Clone)]
 pub(super) enum Origin {
+    /// At a position of an old leaf that was not read, so its key, digest and version are not known.
+    Unread(Rc<OldLeaf>, u32),
     /// As it was, at a position of an old leaf.
     Kept(Rc<OldLeaf>, u32),
     /// Its key was there, with another content.
@@ -56,87 +61,149 @@ pub enum MergeError {
 pub(super) struct MergedRecord<'a> {
     pub key: &'a [u8],
     pub digest: RecordDigest,
+    pub version: Option<RowVersion>,
     pub origin: Origin,
     /// The row, unless the record is as it was.
     pub row: Option<Row<'a>>,
 }
 
-/// Runs the merge: `emit` gets each record of the new tree in key order.
-pub(super) fn merge<E: From<MergeError>>(
-    mut old: OldRecords<'_>,
+/// Receives the new tree's records in key order.
+pub(super) trait MergeSink {
+    type Error: From<MergeError> + From<Malformed>;
+
+    /// The content of an old leaf.
+    fn load(&self, leaf: &OldLeaf) -> Result<Arc<Leaf>, Self::Error>;
+    /// Takes all records of an old leaf.
+    fn leaf(&mut self, leaf: &Rc<OldLeaf>) -> Result<(), Self::Error>;
+    fn record(&mut self, record: &MergedRecord<'_>) -> Result<(), Self::Error>;
+}
+
+/// What a merge found.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Differences {
+    pub tally: Counters,
+    /// Whether a record changed although its row version did not.
+    pub has_unversioned_change: bool,
+}
+
+/// Runs the merge.
+pub(super) fn merge<S: MergeSink>(
+    old: Option<(&OldTree, IndexedLeaves)>,
     mut new: Merged,
     keyless: bool,
-    mut emit: impl FnMut(MergedRecord<'_>) -> Result<(), E>,
-) -> Result<Counters, E> {
-    let mut tally = Counters::default();
-    let mut ordinals = Ordinals::default();
-    let mut new_keys = NewKeys::default();
-    let unread = |error: SpillError| E::from(MergeError::from(error));
-    loop {
-        old.settle().map_err(|error| E::from(error.into()))?;
-        let row = new.peek().map_err(unread)?;
-        let Some(order) = order_of(&old, row.as_ref(), keyless) else { return Ok(tally) };
-        if order.is_eq() && !keyless && old.is_seen() {
-            return Err(MergeError::DuplicateKey.into());
+    sink: &mut S,
+) -> Result<Differences, S::Error> {
+    let ordinals = keyless.then(Ordinals::default);
+    let mut merger = Merger { sink, ordinals, new_keys: NewKeys::default(), found: Differences::default() };
+    if let Some((tree, mut leaves)) = old {
+        let (mut next, mut position) = (leaves.read().map_err(MergeError::from)?, 0);
+        while let Some((span, entry)) = next {
+            next = leaves.read().map_err(MergeError::from)?;
+            let leaf = Rc::new(OldLeaf { entry, span, position });
+            position += leaf.entry.records as u64;
+            merger.leaf(tree, &leaf, next.as_ref().map(|(_, it)| it.first_key.as_slice()), &mut new)?;
         }
-        if order.is_lt() && !old.is_seen() {
-            tally.removed += 1;
-            old.advance();
-            continue;
+    }
+    merger.add_rows_before(None, &mut new)?;
+    Ok(merger.found)
+}
+
+struct Merger<'a, S> {
+    sink: &'a mut S,
+    /// Present in a keyless class.
+    ordinals: Option<Ordinals>,
+    new_keys: NewKeys,
+    found: Differences,
+}
+
+impl<S: MergeSink> Merger<'_, S> {
+    /// Merges one old leaf. `end` is the first key of the next one.
+    fn leaf(
+        &mut self,
+        tree: &OldTree,
+        leaf: &Rc<OldLeaf>,
+        end: Option<&[u8]>,
+        new: &mut Merged,
+    ) -> Result<(), S::Error> {
+        self.add_rows_before(Some(&leaf.entry.first_key), new)?;
+        let gains_row = new.peek().map_err(MergeError::from)?.is_some_and(|row| end.is_none_or(|end| row.key < end));
+        let is_renumbered = self.ordinals.as_ref().is_some_and(|it| !it.continues_with(&leaf.entry.first_key));
+        if gains_row || is_renumbered || leaf.entry.legacy.is_some() || !tree.retains_leaf(leaf, end) {
+            return self.records(tree, leaf, new);
         }
-        let Some(record) = record_of(&old, row, order) else { return Ok(tally) };
-        tally.count(&record.origin);
-        if keyless {
-            let key = ordinals.next(record.digest);
-            emit(MergedRecord { key: &key, ..record })?;
-        } else {
-            if order.is_ge() {
-                new_keys.note(record.key)?;
+        if let (Some(ordinals), Some(end)) = (&mut self.ordinals, end) {
+            *ordinals = Ordinals::before(end);
+        }
+        self.found.tally.records += leaf.entry.records as u64;
+        self.sink.leaf(leaf)
+    }
+
+    fn records(&mut self, tree: &OldTree, leaf: &Rc<OldLeaf>, new: &mut Merged) -> Result<(), S::Error> {
+        let content = self.sink.load(leaf)?;
+        for (at, token) in (0_u32..).zip(leaf.entry.tokens()?) {
+            let (key, position) = (content.key(at as usize), leaf.position + u64::from(at));
+            let digest = content.digest(at as usize).ok_or(Malformed::new("index leaf"))?;
+            let has_row = self.add_rows_before(Some(key), new)?;
+            let origin = Origin::Kept(Rc::clone(leaf), at);
+            let mut record = MergedRecord { key, digest, version: token.version(), origin, row: None };
+            // A seen record has no row of its own, so an equal row is another record, which needs a keyless class.
+            let is_seen = tree.seen.contains(position);
+            if has_row && is_seen && self.ordinals.is_none() {
+                return Err(MergeError::DuplicateKey.into());
             }
-            emit(record)?;
+            if has_row
+                && !is_seen
+                && let Some(row) = new.peek().map_err(MergeError::from)?
+            {
+                self.note(&row)?;
+                if row.digest != digest {
+                    self.found.has_unversioned_change |= row.version.is_some() && row.version == record.version;
+                    (record.origin, record.row) = (Origin::Changed(Rc::clone(leaf), at), Some(row));
+                }
+                self.emit(MergedRecord { digest: row.digest, version: row.version, ..record })?;
+                new.advance().map_err(MergeError::from)?;
+            } else if tree.retains(position, key) {
+                self.emit(record)?;
+            } else {
+                self.found.tally.removed += 1;
+            }
         }
-        if order.is_le() {
-            old.advance();
+        Ok(())
+    }
+
+    /// Adds the rows that sort before an old key, or all rows. Returns whether the next row has that key.
+    fn add_rows_before(&mut self, key: Option<&[u8]>, new: &mut Merged) -> Result<bool, S::Error> {
+        let key = if self.ordinals.is_some() { key.and_then(|key| key.get(..RecordDigest::LEN)) } else { key };
+        while let Some(row) = new.peek().map_err(MergeError::from)? {
+            if let Some(order) = key.map(|key| row.key.cmp(key)).filter(|order| order.is_ge()) {
+                return Ok(order.is_eq());
+            }
+            self.note(&row)?;
+            let Row { key, digest, version, .. } = row;
+            self.emit(MergedRecord { key, digest, version, origin: Origin::Added, row: Some(row) })?;
+            new.advance().map_err(MergeError::from)?;
         }
-        if order.is_ge() {
-            new.advance().map_err(unread)?;
+        Ok(false)
+    }
+
+    fn note(&mut self, row: &Row<'_>) -> Result<(), MergeError> {
+        if self.ordinals.is_some() { Ok(()) } else { self.new_keys.note(row.key) }
+    }
+
+    fn emit(&mut self, record: MergedRecord<'_>) -> Result<(), S::Error> {
+        self.found.tally.count(&record.origin);
+        match &mut self.ordinals {
+            Some(ordinals) => self.sink.record(&MergedRecord { key: &ordinals.next(record.digest), ..record }),
+            None => self.sink.record(&record),
         }
     }
-}
-
-/// Which of the two comes next: the old record, the row, or both as one. Nothing once both have ended.
-fn order_of(old: &OldRecords<'_>, row: Option<&Row<'_>>, keyless: bool) -> Option<Ordering> {
-    Some(match (old.current(), row) {
-        (None, None) => return None,
-        (Some(_), None) => Ordering::Less,
-        (None, Some(_)) => Ordering::Greater,
-        // A seen record has no row of its own, so an equal digest here is another record of a keyless class.
-        (Some((_, _, digest)), Some(row)) if keyless => {
-            digest.cmp(&row.digest).then(if old.is_seen() { Ordering::Less } else { Ordering::Equal })
-        }
-        (Some((_, key, _)), Some(row)) => key.cmp(row.key),
-    })
-}
-
-/// The record of the new tree that comes next, given that it is not one that was removed.
-fn record_of<'a>(old: &'a OldRecords<'_>, row: Option<Row<'a>>, order: Ordering) -> Option<MergedRecord<'a>> {
-    if order.is_gt() {
-        let row = row?;
-        return Some(MergedRecord { key: row.key, digest: row.digest, origin: Origin::Added, row: Some(row) });
-    }
-    let (leaf, key, digest) = old.current()?;
-    let (leaf, at) = (Rc::clone(leaf), old.leaf_position());
-    Some(match row.filter(|row| order.is_eq() && row.digest != digest) {
-        Some(row) => MergedRecord { key, digest: row.digest, origin: Origin::Changed(leaf, at), row: Some(row) },
-        None => MergedRecord { key, digest, origin: Origin::Kept(leaf, at), row: None },
-    })
 }
 
 impl Counters {
     fn count(&mut self, origin: &Origin) {
         self.records += 1;
         match origin {
-            Origin::Kept(..) => {}
+            Origin::Unread(..) | Origin::Kept(..) => {}
             Origin::Changed(..) => self.changed += 1,
             Origin::Added => self.added += 1,
         }
@@ -170,6 +237,17 @@ struct Ordinals {
 }
 
 impl Ordinals {
+    /// The state in which `key` is the next one for its digest.
+    fn before(key: &[u8]) -> Self {
+        let next = key.last_chunk().copied().map_or(0, u32::from_be_bytes);
+        Self { last: key.first_chunk().copied().map(RecordDigest), next }
+    }
+
+    fn continues_with(&self, key: &[u8]) -> bool {
+        let wanted = Self::before(key);
+        wanted.next == if self.last == wanted.last { self.next } else { 0 }
+    }
+
     fn next(&mut self, digest: RecordDigest) -> [u8; 20] {
         if self.last != Some(digest) {
             self.last = Some(digest);

@@ -14,11 +14,10 @@ use strongroom_core::limits::DELTA_PERCENT_MAX;
 use strongroom_core::record::{Cells, Key};
 use strongroom_core::tree::block::BlockWriter;
 use strongroom_core::tree::delta::{DeltaHead, put_delta};
-use strongroom_core::tree::leaf::{Leaf, LeafContext, Packed, leaf_id};
+use strongroom_core::tree::leaf::{Leaf, LeafContext};
 use strongroom_core::tree::lineage::Lineage;
 use strongroom_core::tree::node::{Child, Node};
 use strongroom_core::tree::params::PartId;
-use strongroom_core::tree::reader::{ReadError, TreeReader};
 use strongroom_core::tree::scaffold::Scaffold;
 
 use super::build::{BuildError, ObjectSink};
@@ -26,10 +25,9 @@ use super::job::Mode;
 use super::large_values::{Beside, BesideReader};
 use super::merge::{MergeError, MergedRecord, Origin};
 use super::pending::{Arena, Pending, nearest, unchanged};
-use super::previous_tree::{OldLeaf, OldNode};
+use super::previous_tree::{OldLeaf, OldNode, OldParts};
 use super::sorter::Large;
-use crate::cache::index::ClassWriter;
-use crate::cache::{LeafEntry, NodeEntry, SnapshotCache};
+use crate::cache::{IndexedLeaf, NodeEntry, SnapshotCache, TaggedWriter, Token};
 
 /// Blobs of this run that are remembered so as not to be stored twice.
 const BLOBS_REMEMBERED: usize = 1 << 16;
@@ -38,14 +36,25 @@ const BLOBS_REMEMBERED: usize = 1 << 16;
 pub(super) struct PartBuilder<'a, 'b> {
     context: &'b LeafContext,
     mode: Mode,
-    reader: Option<TreeReader<'b, SnapshotCache>>,
+    old_parts: OldParts<'b>,
     old_nodes: BTreeMap<(u8, Vec<u8>), Lineage>,
-    index: &'b mut ClassWriter<'a>,
+    index: &'b mut TaggedWriter<'a>,
     sink: &'b mut ObjectSink<'a>,
     block: BlockWriter,
     body: Vec<u8>,
     blobs: HashSet<BlobId>,
     splitter: Splitter,
+    buffers: NewLeaf,
+    /// The size of the records in all leaves so far.
+    pub(super) record_bytes: u64,
+}
+
+/// A leaf with the token and the border hash of each record.
+#[derive(Default)]
+struct NewLeaf {
+    leaf: Leaf,
+    tokens: Vec<Token>,
+    hashes: Vec<u64>,
 }
 
 impl<'a, 'b> PartBuilder<'a, 'b> {
@@ -54,13 +63,13 @@ impl<'a, 'b> PartBuilder<'a, 'b> {
         mode: Mode,
         image: Option<&'b SnapshotCache>,
         old_nodes: Vec<OldNode>,
-        index: &'b mut ClassWriter<'a>,
+        index: &'b mut TaggedWriter<'a>,
         sink: &'b mut ObjectSink<'a>,
     ) -> Self {
         Self {
             context,
             mode,
-            reader: image.map(|image| TreeReader::new(image, context.clone())),
+            old_parts: OldParts::new(image, context),
             old_nodes: old_nodes.into_iter().map(|(level, key, node)| ((level, key), node.lineage)).collect(),
             index,
             sink,
@@ -68,6 +77,8 @@ impl<'a, 'b> PartBuilder<'a, 'b> {
             body: Vec::new(),
             blobs: HashSet::new(),
             splitter: Splitter::new(&context.ids),
+            buffers: NewLeaf::default(),
+            record_bytes: 0,
         }
     }
 }
@@ -80,12 +91,11 @@ impl PartBuilder<'_, '_> {
         arena: &Arena,
         scaffold: &mut Scaffold<'_>,
     ) -> Result<(), BuildError> {
-        let Some(first) = items.first() else { return Ok(()) };
-        let first_key = Key::from_bytes(first.key(arena));
-        let id = match unchanged(items, arena) {
-            Some(leaf) => {
-                self.index.keep(&leaf.span);
-                leaf.entry.lineage.id().ok_or(Malformed::new("index leaf"))?
+        let (first_key, id) = match unchanged(items) {
+            Some(OldLeaf { entry, span, .. }) => {
+                self.index.leaf(entry, Some(span));
+                self.record_bytes += entry.record_bytes;
+                (Key::from_bytes(&entry.first_key), entry.id()?)
             }
             None => self.changed_leaf(items, arena)?,
         };
@@ -93,46 +103,54 @@ impl PartBuilder<'_, '_> {
         scaffold.push_leaf(child, &mut |id, node| self.node(id, &node))
     }
 
-    fn changed_leaf(&mut self, items: &[Pending], arena: &Arena) -> Result<PartId, BuildError> {
-        let pairs = items.iter().map(|item| (item.key(arena), item.digest));
-        let id = PartId::from(leaf_id(&self.context.ids, pairs));
-        if self.mode != Mode::Store {
-            return Ok(id);
+    fn changed_leaf(&mut self, items: &[Pending], arena: &Arena) -> Result<(Key, PartId), BuildError> {
+        let mut new = std::mem::take(&mut self.buffers);
+        self.complete(items, arena, &mut new)?;
+        let id = PartId::from(new.leaf.id(&self.context.ids));
+        if self.mode == Mode::Store {
+            let lineage = self.store_leaf(id, &new.leaf, nearest(items))?;
+            self.index.leaf(&IndexedLeaf::new(lineage, &new.leaf, &new.tokens, &new.hashes), None);
+            self.record_bytes += new.leaf.record_bytes() as u64;
         }
-        let leaf = self.complete(items, arena)?;
-        let lineage = self.store_leaf(id, &leaf, nearest(items))?;
-        let mut keys = Packed::default();
-        for item in items {
-            keys.push(item.key(arena));
-        }
-        self.index.put(&LeafEntry { lineage, keys, digests: items.iter().map(|item| item.digest).collect() });
-        Ok(id)
+        self.buffers = new;
+        Ok((Key::from_bytes(self.buffers.leaf.key(0)), id))
     }
 
-    /// The leaf with all of its records: new ones from the arena, kept ones from the image.
-    fn complete(&mut self, items: &[Pending], arena: &Arena) -> Result<Leaf, BuildError> {
-        let mut leaf = Leaf::default();
-        let mut at_hand: Option<(PartId, Arc<Leaf>)> = None;
+    /// Collects a leaf's records: new ones from the arena, and kept ones from the local snapshot cache.
+    fn complete(&self, items: &[Pending], arena: &Arena, new: &mut NewLeaf) -> Result<(), BuildError> {
+        let NewLeaf { leaf, tokens, hashes } = new;
+        leaf.clear();
+        tokens.clear();
+        hashes.clear();
+        let (mut loaded, mut content, mut old_tokens) = (None, Arc::<Leaf>::default(), Vec::new());
         for item in items {
-            let Origin::Kept(old, at) = &item.origin else {
-                leaf.push(item.key(arena), item.digest, item.record(arena));
-                continue;
+            if let Origin::Unread(old, _) | Origin::Kept(old, _) = &item.origin
+                && loaded.replace(old.position) != Some(old.position)
+            {
+                (content, old_tokens) = (self.image_leaf(old.entry.id()?)?, old.entry.tokens()?);
+            }
+            let record = match item.origin {
+                Origin::Unread(_, at) => {
+                    let at = at as usize;
+                    let (digest, token) =
+                        content.digest(at).zip(old_tokens.get(at)).ok_or(Malformed::new("index leaf"))?;
+                    leaf.push(content.key(at), digest, content.record(at));
+                    tokens.push(*token);
+                    hashes.push(self.context.ids.border(0, content.key(at)));
+                    continue;
+                }
+                Origin::Kept(_, at) => content.record(at as usize),
+                Origin::Changed(..) | Origin::Added => item.record(arena),
             };
-            let id = old.entry.lineage.id().ok_or(Malformed::new("index leaf"))?;
-            let content = match &at_hand {
-                Some((known, content)) if *known == id => Arc::clone(content),
-                _ => self.image_leaf(id)?,
-            };
-            leaf.push(item.key(arena), item.digest, content.record(*at as usize));
-            at_hand = Some((id, content));
+            leaf.push(item.key(arena), item.digest, record);
+            tokens.push(Token::new(item.digest, item.version));
+            hashes.push(item.hash);
         }
-        Ok(leaf)
+        Ok(())
     }
 
-    fn image_leaf(&mut self, id: PartId) -> Result<Arc<Leaf>, BuildError> {
-        let no_image = || ReadError::Shape { what: "there is no local snapshot cache" };
-        let reader = self.reader.as_mut().ok_or_else(no_image).map_err(BuildError::SnapshotCache)?;
-        reader.leaf(LeafId(id.0)).map_err(BuildError::SnapshotCache)
+    pub(super) fn image_leaf(&self, id: PartId) -> Result<Arc<Leaf>, BuildError> {
+        self.old_parts.leaf(id).map_err(BuildError::SnapshotCache)
     }
 
     /// Stores the leaf as a delta where that pays, else in full.
@@ -188,8 +206,7 @@ impl PartBuilder<'_, '_> {
     fn wanted(&mut self, record: &MergedRecord<'_>, content: &[u8]) -> Result<Vec<(u64, bool)>, BuildError> {
         let mut earlier = Vec::new();
         if let Origin::Changed(old, at) = &record.origin {
-            let id = old.entry.lineage.id().ok_or(Malformed::new("index leaf"))?;
-            blobs_of(self.image_leaf(id)?.record(*at as usize), &mut earlier)?;
+            blobs_of(self.image_leaf(old.entry.id()?)?.record(*at as usize), &mut earlier)?;
         }
         let mut blobs = Vec::new();
         blobs_of(content, &mut blobs)?;
@@ -250,8 +267,8 @@ impl PartBuilder<'_, '_> {
         let mut full = Vec::new();
         node.put_full(&mut full);
         let base = nearest.and_then(|lineage| Some((lineage, lineage.next_base()?)));
-        if let (Some((lineage, (generation, base_id))), Some(reader)) = (base, &self.reader) {
-            let base = reader.node(NodeId(base_id.0)).map_err(BuildError::SnapshotCache)?;
+        if let Some((lineage, (generation, base_id))) = base {
+            let base = self.old_parts.node(base_id).map_err(BuildError::SnapshotCache)?;
             let mut delta = Vec::new();
             node.put_delta(DeltaHead { generation, base: base_id.hint() }, &base, &mut delta);
             if delta.len() * 100 <= full.len() * DELTA_PERCENT_MAX {

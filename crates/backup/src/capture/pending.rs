@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use strongroom_connector::changes::RowVersion;
 use strongroom_core::codec::Malformed;
 use strongroom_core::id::RecordDigest;
 
@@ -10,11 +11,13 @@ use super::merge::{MergedRecord, Origin};
 use super::previous_tree::OldLeaf;
 
 /// Dead bytes at the front of the arena from which on it is moved.
-const DEAD_BYTES_MAX: usize = 4 << 20;
+const DEAD_BYTES_MAX: usize = 256 << 10;
 
 /// One record that waits for its leaf. Key and record lie in the arena.
 pub(super) struct Pending {
     pub(super) digest: RecordDigest,
+    pub(super) version: Option<RowVersion>,
+    pub(super) hash: u64,
     pub(super) origin: Origin,
     pub(super) start: u64,
     key_len: u32,
@@ -50,7 +53,7 @@ impl Arena {
 
 impl Pending {
     /// Takes a record in. Its content is kept only where it is to be stored.
-    pub(super) fn new(record: &MergedRecord<'_>, mode: Mode, arena: &mut Arena) -> Result<Self, Malformed> {
+    pub(super) fn new(record: &MergedRecord<'_>, hash: u64, mode: Mode, arena: &mut Arena) -> Result<Self, Malformed> {
         let start = arena.end();
         arena.bytes.extend_from_slice(record.key);
         let mut record_len = 0;
@@ -60,11 +63,19 @@ impl Pending {
         }
         Ok(Self {
             digest: record.digest,
+            version: record.version,
+            hash,
             origin: record.origin.clone(),
             start,
             key_len: len_of(record.key)?,
             record_len,
         })
+    }
+
+    /// A record of an old leaf that was not read.
+    pub(super) fn unread(leaf: &Rc<OldLeaf>, at: u32, hash: u64, arena: &Arena) -> Self {
+        let (digest, origin) = (RecordDigest([0; RecordDigest::LEN]), Origin::Unread(Rc::clone(leaf), at));
+        Self { digest, version: None, hash, origin, start: arena.end(), key_len: 0, record_len: 0 }
     }
 
     pub(super) fn key<'a>(&self, arena: &'a Arena) -> &'a [u8] {
@@ -80,15 +91,10 @@ fn len_of(bytes: &[u8]) -> Result<u32, Malformed> {
     u32::try_from(bytes.len()).map_err(|_| Malformed::new("row: length"))
 }
 
-/// The old leaf that these items are, record for record.
-pub(super) fn unchanged<'a>(items: &'a [Pending], arena: &Arena) -> Option<&'a OldLeaf> {
-    let Origin::Kept(leaf, 0) = &items.first()?.origin else { return None };
-    let same = items.len() == leaf.entry.digests.len()
-        && items.iter().enumerate().all(|(position, item)| {
-            matches!(&item.origin, Origin::Kept(other, at) if Rc::ptr_eq(leaf, other) && *at as usize == position)
-                && item.key(arena) == leaf.entry.keys.get(position)
-        });
-    same.then_some(leaf)
+/// The unread old leaf that consists of exactly these items. The records of such a leaf arrive together.
+pub(super) fn unchanged(items: &[Pending]) -> Option<&OldLeaf> {
+    let Origin::Unread(leaf, 0) = &items.first()?.origin else { return None };
+    (items.len() == leaf.entry.records).then_some(leaf)
 }
 
 /// The old leaf that most of the items come from.
@@ -96,7 +102,9 @@ pub(super) fn nearest(items: &[Pending]) -> Option<&OldLeaf> {
     let mut best: Option<(&Rc<OldLeaf>, usize)> = None;
     let mut run: Option<(&Rc<OldLeaf>, usize)> = None;
     for item in items {
-        let (Origin::Kept(leaf, _) | Origin::Changed(leaf, _)) = &item.origin else { continue };
+        let (Origin::Unread(leaf, _) | Origin::Kept(leaf, _) | Origin::Changed(leaf, _)) = &item.origin else {
+            continue;
+        };
         run = match run {
             Some((current, count)) if Rc::ptr_eq(current, leaf) => Some((current, count + 1)),
             _ => Some((leaf, 1)),

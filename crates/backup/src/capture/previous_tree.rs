@@ -1,68 +1,90 @@
-//! Reads the old tree's records from the index, in key order.
+//! The old tree of a class: which of its records the source still has, and their content in the local snapshot cache.
 
-use std::rc::Rc;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::{Arc, OnceLock};
 
-use strongroom_core::id::RecordDigest;
+use strongroom_core::id::{LeafId, NodeId};
+use strongroom_core::record::Encoded;
+use strongroom_core::tree::leaf::{Leaf, LeafContext};
+use strongroom_core::tree::node::Node;
+use strongroom_core::tree::params::{PartId, Top};
+use strongroom_core::tree::reader::{ReadError, TreeReader};
 
 use super::known::Known;
-use crate::cache::{IndexError, LeafEntry, Leaves, NodeEntry, Span};
+use super::seen::Seen;
+use crate::cache::{IndexedLeaf, IndexedTree, NodeEntry, SnapshotCache, SnapshotCacheError, Span};
 
 /// A node of the old tree: its level, its first key and what the index holds of it.
 pub(super) type OldNode = (u8, Vec<u8>, NodeEntry);
 
 /// A leaf of the old tree.
 pub(super) struct OldLeaf {
-    pub entry: LeafEntry,
+    pub entry: IndexedLeaf,
     /// Where the index has it.
     pub span: Span,
+    /// The position of its first record in the tree.
+    pub position: u64,
 }
 
-/// The old tree's records in key order.
-pub(super) struct OldRecords<'a> {
-    leaves: Option<Leaves>,
-    known: Option<&'a Known>,
-    leaf: Option<Rc<OldLeaf>>,
-    at: usize,
-    position: u64,
+/// The old tree while its class is read.
+pub(super) struct OldTree {
+    pub index: IndexedTree,
+    /// Present in a full scan.
+    pub known: Option<Known>,
+    pub seen: Seen,
+    /// Set if the source lists the keys that may have changed. All other records are then retained.
+    pub touched: OnceLock<BTreeSet<Vec<u8>>>,
 }
 
-impl<'a> OldRecords<'a> {
-    /// The records behind these leaves; none where there are no leaves.
-    pub(super) const fn new(leaves: Option<Leaves>, known: Option<&'a Known>) -> Self {
-        Self { leaves, known, leaf: None, at: 0, position: 0 }
+impl OldTree {
+    pub(super) fn new(index: IndexedTree, known: Option<Known>) -> Self {
+        Self { seen: Seen::new(index.top.records), index, known, touched: OnceLock::new() }
     }
 
-    /// Makes the next record current.
-    pub(super) fn settle(&mut self) -> Result<(), IndexError> {
-        while self.leaf.as_ref().is_none_or(|leaf| self.at >= leaf.entry.digests.len()) {
-            self.leaf = None;
-            let next = self.leaves.as_mut().and_then(Iterator::next).transpose()?;
-            let Some((span, entry)) = next else { return Ok(()) };
-            self.leaf = Some(Rc::new(OldLeaf { entry, span }));
-            self.at = 0;
-        }
-        Ok(())
+    pub(super) fn retains_all(&self) -> bool {
+        self.touched.get().map_or_else(|| self.seen.count() == self.index.top.records, BTreeSet::is_empty)
     }
 
-    /// The current record: its leaf, its key and its digest.
-    pub(super) fn current(&self) -> Option<(&Rc<OldLeaf>, &[u8], RecordDigest)> {
-        let leaf = self.leaf.as_ref()?;
-        Some((leaf, leaf.entry.keys.get(self.at), *leaf.entry.digests.get(self.at)?))
+    /// Whether all records of a leaf are retained. `end` is the first key of the next leaf.
+    pub(super) fn retains_leaf(&self, leaf: &OldLeaf, end: Option<&[u8]>) -> bool {
+        let Some(touched) = self.touched.get() else {
+            return (leaf.position..leaf.position + leaf.entry.records as u64).all(|at| self.seen.contains(at));
+        };
+        let next =
+            touched.range::<[u8], _>((Bound::Included(leaf.entry.first_key.as_slice()), Bound::Unbounded)).next();
+        next.is_none_or(|key| end.is_some_and(|end| key.as_slice() >= end))
     }
 
-    /// The current record's position in its leaf.
-    pub(super) fn leaf_position(&self) -> u32 {
-        u32::try_from(self.at).unwrap_or(u32::MAX)
+    pub(super) fn retains(&self, position: u64, key: &[u8]) -> bool {
+        self.touched.get().map_or_else(|| self.seen.contains(position), |touched| !touched.contains(key))
+    }
+}
+
+type CacheError = ReadError<SnapshotCacheError>;
+
+const NO_CACHE: CacheError = ReadError::Shape { what: "there is no local snapshot cache" };
+
+/// Reads the old tree's parts from the local snapshot cache, on one thread.
+pub(super) struct OldParts<'a>(Option<RefCell<TreeReader<'a, SnapshotCache>>>);
+
+impl<'a> OldParts<'a> {
+    pub(super) fn new(cache: Option<&'a SnapshotCache>, context: &LeafContext) -> Self {
+        Self(cache.map(|cache| RefCell::new(TreeReader::new(cache, context.clone()))))
     }
 
-    /// Whether a lane saw a row that is the current record.
-    pub(super) fn is_seen(&self) -> bool {
-        self.known.is_some_and(|known| known.is_seen(self.position))
+    pub(super) fn leaf(&self, id: PartId) -> Result<Arc<Leaf>, CacheError> {
+        self.0.as_ref().ok_or(NO_CACHE)?.borrow_mut().leaf(LeafId(id.0))
     }
 
-    /// Leaves the current record behind.
-    pub(super) fn advance(&mut self) {
-        self.at += 1;
-        self.position += 1;
+    pub(super) fn node(&self, id: PartId) -> Result<Node, CacheError> {
+        self.0.as_ref().ok_or(NO_CACHE)?.borrow().node(NodeId(id.0))
+    }
+
+    /// Whether the tree has this record under this key. The row of a keyless class lacks its ordinal, and is never found.
+    pub(super) fn contains(&self, top: Top, row: &Encoded<'_>) -> bool {
+        let found = self.0.as_ref().and_then(|reader| reader.borrow_mut().find(Some(top), row.key).ok()?);
+        found.is_some_and(|(leaf, at)| leaf.digest(at) == Some(row.digest))
     }
 }

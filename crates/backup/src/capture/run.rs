@@ -4,6 +4,7 @@
 //! source. The first error stops all stages and is the one reported.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
@@ -12,9 +13,10 @@ use strongroom_connector::source::{Finding, SourceClass};
 
 use super::class::build_classes;
 use super::framer::{compress_frames, write_frames};
-use super::job::{CaptureError, CaptureJob, CaptureOutcome};
-use super::output::Output;
+use super::job::{CaptureError, CaptureJob, CaptureOutcome, ClassScan, Mode};
+use super::output::{NullOutput, Output};
 use super::shared::Shared;
+use super::shortcut::Shortcuts;
 use super::worker::read_lane;
 
 /// Compressed and plain frames that wait between stages.
@@ -42,28 +44,45 @@ impl Unreadable {
     }
 }
 
-/// Runs a capture to its end. When storing, a class that the source reports as unreadable has no outcome.
-pub fn capture(job: &CaptureJob<'_>, output: &mut dyn Output) -> Result<CaptureOutcome, CaptureError> {
-    capture_readable(job, output).map(|(outcome, _)| outcome)
+/// The outcome of a capture, with how each class was read.
+#[derive(Default)]
+pub(crate) struct Captured {
+    pub outcome: CaptureOutcome,
+    pub unreadable: Unreadable,
+    /// By position in the view.
+    pub scans: BTreeMap<usize, ClassScan>,
 }
 
-/// The same, with the reasons for the unreadable classes.
-pub(crate) fn capture_readable(
+/// Runs a capture to its end. When storing, a class that the source reports as unreadable has no outcome.
+pub fn capture(job: &CaptureJob<'_>, output: &mut dyn Output) -> Result<CaptureOutcome, CaptureError> {
+    capture_with(job, &Shortcuts::new(), output).map(|captured| captured.outcome)
+}
+
+/// The same, reading only the changes of the classes that have a shortcut.
+pub(crate) fn capture_with(
     job: &CaptureJob<'_>,
+    shortcuts: &Shortcuts,
     output: &mut dyn Output,
-) -> Result<(CaptureOutcome, Unreadable), CaptureError> {
-    let mut unreadable = Unreadable::default();
-    let mut outcome = CaptureOutcome { classes: vec![None; job.cut.classes().len()], cache_is_broken: false };
+) -> Result<Captured, CaptureError> {
+    let mut captured = Captured::default();
     let mut todo: Vec<usize> = (0..job.cut.classes().len()).collect();
     todo.retain(|at| job.cut.classes().get(*at).is_some_and(|class| class.skipped.is_none()));
-    // Classes whose cache failed are read again and stored whole.
-    let mut whole = false;
+    todo = run_once(job, output, &todo, Some(shortcuts), &mut captured)?;
+    // Classes whose cache failed are read again and stored in full.
     while !todo.is_empty() {
-        let again = run_once(job, output, &todo, whole, &mut outcome, &mut unreadable)?;
-        whole = true;
-        todo = again;
+        todo = run_once(job, output, &todo, None, &mut captured)?;
     }
-    Ok((outcome, unreadable))
+    Ok(captured)
+}
+
+/// The trees that the shortcuts lead to, without storing anything. Other classes have no outcome.
+pub(crate) fn try_shortcuts(job: &CaptureJob<'_>, shortcuts: &Shortcuts) -> Result<CaptureOutcome, CaptureError> {
+    let (mut captured, todo) = (Captured::default(), shortcuts.keys().copied().collect::<Vec<_>>());
+    run_once(&CaptureJob { mode: Mode::Compare, ..*job }, &mut NullOutput, &todo, Some(shortcuts), &mut captured)?;
+    for counter in [&job.progress.records, &job.progress.bytes, &job.progress.classes] {
+        counter.store(0, Ordering::Relaxed);
+    }
+    Ok(captured.outcome)
 }
 
 /// Runs all stages over some classes, and gives those that must be read again.
@@ -71,11 +90,14 @@ fn run_once(
     job: &CaptureJob<'_>,
     output: &mut dyn Output,
     todo: &[usize],
-    whole: bool,
-    outcome: &mut CaptureOutcome,
-    unreadable: &mut Unreadable,
+    shortcuts: Option<&Shortcuts>,
+    Captured { outcome, unreadable, scans }: &mut Captured,
 ) -> Result<Vec<usize>, CaptureError> {
-    let shared = Shared::new(job, todo, whole);
+    outcome.classes.resize(job.cut.classes().len(), None);
+    if todo.is_empty() {
+        return Ok(Vec::new());
+    }
+    let shared = Shared::new(job, todo, shortcuts);
     let (done_to, done) = bounded(todo.len().max(1));
     let (plain_to, plain) = bounded(FRAMES_WAITING);
     let (packed_to, packed) = bounded(FRAMES_WAITING);
@@ -97,7 +119,7 @@ fn run_once(
         let shared = &shared;
         let (outcome, again) = (&mut *outcome, &mut again);
         scope.spawn(move || {
-            shared.guard(|| build_classes(shared, &done, plain_to, outcome, again));
+            shared.guard(|| build_classes(shared, &done, plain_to, outcome, scans, again));
             drop(ended_to);
         });
         let written = write_frames(&packed, output, &|| shared.is_stopped());

@@ -4,7 +4,7 @@
 //! over one that only reports the stop.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use strongroom_connector::source::{PartRead, SourceError};
@@ -12,35 +12,34 @@ use strongroom_connector::source::{PartRead, SourceError};
 use super::budget::Budget;
 use super::build::BuildError;
 use super::job::{CaptureError, CaptureJob};
-use super::known::Known;
+use super::previous_tree::OldTree;
+use super::shortcut::{Reading, Shortcuts};
 use super::sorter::Sorted;
 
 /// Memory for the tables of known records of all classes that are read or built at a time: those of three million
 /// records, of which one class has at most three quarters.
 const KNOWN_BYTES: usize = 64 << 20;
 
-/// The table of known records of one class.
+/// The old tree of one class.
 enum Recalled {
     /// No lane has asked for it.
     NotYet,
     /// Nothing is known.
     Nothing,
     /// In use until the class is built.
-    Table(Arc<Known>),
+    Tree(Arc<OldTree>),
 }
 
 /// One class while it is captured.
 pub(super) struct ClassState {
     /// Parts that no lane has finished.
     pub(super) parts_left: AtomicUsize,
-    /// The table of known records, once a lane asked for it; nothing if the class is read as if nothing were known.
-    known: Mutex<Recalled>,
+    /// The old tree, once a lane asked for it; nothing if the class is read as if nothing were known.
+    old: Mutex<Recalled>,
     /// Rows that are not known.
     pub(super) sorted: Mutex<Sorted>,
     pub(super) read: Mutex<PartRead>,
     pub(super) record_bytes: AtomicU64,
-    /// Whether the class is stored whole.
-    pub(super) whole: AtomicBool,
     /// Why the source can't read the class.
     pub(super) failure: OnceLock<String>,
 }
@@ -48,6 +47,8 @@ pub(super) struct ClassState {
 /// What the stages of one run share.
 pub(super) struct Shared<'a> {
     pub(super) job: &'a CaptureJob<'a>,
+    /// `None` if the cache is not used, and all classes are stored in full.
+    pub(super) shortcuts: Option<&'a Shortcuts>,
     pub(super) states: Vec<ClassState>,
     pub(super) known_memory: Arc<Budget>,
     work: Mutex<VecDeque<(usize, usize)>>,
@@ -55,25 +56,27 @@ pub(super) struct Shared<'a> {
 }
 
 impl<'a> Shared<'a> {
-    pub(super) fn new(job: &'a CaptureJob<'a>, todo: &[usize], whole: bool) -> Self {
+    pub(super) fn new(job: &'a CaptureJob<'a>, todo: &[usize], shortcuts: Option<&'a Shortcuts>) -> Self {
         let classes = job.cut.classes();
+        let parts = |at: usize, full| shortcuts.and_then(|it| it.get(&at)).map_or(full, |it| it.reading.parts());
         let states = classes
             .iter()
-            .map(|class| ClassState {
-                parts_left: AtomicUsize::new(class.parts),
-                known: Mutex::new(Recalled::NotYet),
+            .enumerate()
+            .map(|(at, class)| ClassState {
+                parts_left: AtomicUsize::new(parts(at, class.parts)),
+                old: Mutex::new(Recalled::NotYet),
                 sorted: Mutex::default(),
                 read: Mutex::new(PartRead::default()),
                 record_bytes: AtomicU64::new(0),
-                whole: AtomicBool::new(whole),
                 failure: OnceLock::new(),
             })
             .collect();
         let mut order: Vec<_> = todo.iter().filter_map(|at| Some((*at, classes.get(*at)?))).collect();
         order.sort_by_key(|(at, class)| (std::cmp::Reverse(class.bytes_estimate), *at));
-        let work = order.into_iter().flat_map(|(at, class)| (0..class.parts).map(move |part| (at, part))).collect();
+        let work =
+            order.into_iter().flat_map(|(at, class)| (0..parts(at, class.parts)).map(move |part| (at, part))).collect();
         let known_memory = Budget::new(KNOWN_BYTES);
-        Self { job, states, known_memory, work: Mutex::new(work), error: Mutex::new(None) }
+        Self { job, shortcuts, states, known_memory, work: Mutex::new(work), error: Mutex::new(None) }
     }
 
     /// Runs a stage. If it fails, all others are stopped.
@@ -85,6 +88,11 @@ impl<'a> Shared<'a> {
                 *first = Some(error);
             }
         }
+    }
+
+    /// How a class is read; `None` for a full scan.
+    pub(super) fn reading(&self, class: usize) -> Option<&'a Reading> {
+        Some(&self.shortcuts?.get(&class)?.reading)
     }
 
     /// The next part to read: class and part.
@@ -103,23 +111,23 @@ impl<'a> Shared<'a> {
 }
 
 impl ClassState {
-    /// The table of known records, which the first to ask has loaded.
-    pub(super) fn known(&self, load: impl FnOnce() -> Option<Known>) -> Option<Arc<Known>> {
-        let mut recalled = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+    /// The old tree, which the first caller loads.
+    pub(super) fn old(&self, load: impl FnOnce() -> Option<OldTree>) -> Option<Arc<OldTree>> {
+        let mut recalled = self.old.lock().unwrap_or_else(PoisonError::into_inner);
         if matches!(*recalled, Recalled::NotYet) {
-            *recalled = load().map_or(Recalled::Nothing, |known| Recalled::Table(Arc::new(known)));
+            *recalled = load().map_or(Recalled::Nothing, |old| Recalled::Tree(Arc::new(old)));
         }
         match &*recalled {
-            Recalled::Table(known) => Some(Arc::clone(known)),
+            Recalled::Tree(old) => Some(Arc::clone(old)),
             _ => None,
         }
     }
 
-    /// The table for whoever builds the class, and the last to need it. Others may wait for its memory.
-    pub(super) fn take_known(&self) -> Option<Arc<Known>> {
-        let mut recalled = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+    /// The old tree for the builder, which is the last to need it. Other classes may be waiting for its memory.
+    pub(super) fn take_old(&self) -> Option<Arc<OldTree>> {
+        let mut recalled = self.old.lock().unwrap_or_else(PoisonError::into_inner);
         match std::mem::replace(&mut *recalled, Recalled::Nothing) {
-            Recalled::Table(known) => Some(known),
+            Recalled::Tree(old) => Some(old),
             _ => None,
         }
     }

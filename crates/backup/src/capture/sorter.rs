@@ -1,7 +1,7 @@
 //! Sorts rows by key in bounded memory, spilling encrypted runs to disk.
 //!
-//! Each worker fills a buffer. A full buffer is sorted into a run, which is spilled unless it is small, and the runs of
-//! a class are then merged. A row is encoded by [`Encoded::put`]: key, digest, record, large values. Values that would
+//! Each worker fills a buffer. A full buffer is sorted into a run, which is spilled unless there is memory for it, and the runs of
+//! a class are then merged. A row is encoded as key, digest, row version, record and large values. Values that would
 //! fill much of a block are replaced by their location in a separate spill, flagged by a count that no record can have.
 //! A merge therefore holds one block per run and never a large value.
 
@@ -9,6 +9,7 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
 
+use strongroom_connector::changes::RowVersion;
 use strongroom_core::codec::{Malformed, Reader, put_bytes, put_varint};
 use strongroom_core::id::RecordDigest;
 use strongroom_core::limits::RECORD_COLUMNS_MAX;
@@ -20,9 +21,6 @@ use super::spill::{BLOCK_BYTES, Spill, SpillArea, SpillError};
 
 /// Runs that are merged at a time, each with one block in memory and one open file.
 const RUNS_MERGED_MAX: usize = 64;
-
-/// Runs up to this size stay in memory, as long as the spool has room for them.
-const KEPT_BYTES: usize = 2 << 20;
 
 /// Large values longer than this stand beside their row. A full piece of a large object, which is as long as a block,
 /// must be among them.
@@ -66,9 +64,23 @@ impl Sorted {
 /// A sorted run.
 pub(super) enum Run {
     /// In memory.
-    Kept(Vec<u8>),
+    Kept(KeptRun),
     /// On disk.
     Spilled(Spill),
+}
+
+/// A buffer that stays in memory, with the order of its rows.
+pub(super) struct KeptRun {
+    arena: Vec<u8>,
+    order: std::vec::IntoIter<Entry>,
+    spool: Arc<SpillArea>,
+    reserved_bytes: usize,
+}
+
+impl Drop for KeptRun {
+    fn drop(&mut self) {
+        self.spool.release(self.reserved_bytes);
+    }
 }
 
 impl Sorter {
@@ -83,16 +95,31 @@ impl Sorter {
         }
     }
 
-    /// Takes a row. Without `content`, only key and digest are kept.
+    /// Takes a row. Without `content`, only key, digest and version are kept.
     #[inline]
-    pub(super) fn push(&mut self, row: &Encoded<'_>, content: bool) -> Result<(), SpillError> {
+    pub(super) fn push(
+        &mut self,
+        row: &Encoded<'_>,
+        version: Option<RowVersion>,
+        content: bool,
+    ) -> Result<(), SpillError> {
         let at = self.arena.len();
+        put_bytes(&mut self.arena, row.key);
+        self.arena.extend_from_slice(row.digest.as_bytes());
+        self.arena.push(u8::from(version.is_some()));
+        if let Some(version) = version {
+            self.arena.extend_from_slice(&version.location.to_be_bytes());
+            self.arena.extend_from_slice(&version.revision.to_be_bytes());
+        }
+        let (record, large) = if content { (row.record, row.large) } else { Default::default() };
+        put_bytes(&mut self.arena, record);
         if content && is_large(row) {
             self.push_beside(row)?;
-        } else if content {
-            row.put(&mut self.arena);
         } else {
-            Encoded { record: &[], large: &[], ..*row }.put(&mut self.arena);
+            put_varint(&mut self.arena, large.len() as u64);
+            for value in large {
+                put_bytes(&mut self.arena, row.large_bytes.get(value.span.clone()).unwrap_or_default());
+            }
         }
         let len = place(self.arena.len() - at)?;
         self.entries.push(Entry { prefix: prefix(row.key), at: place(at)?, len });
@@ -102,9 +129,6 @@ impl Sorter {
     #[cold]
     fn push_beside(&mut self, row: &Encoded<'_>) -> Result<(), SpillError> {
         let place = self.beside.push(row.large_bytes, &self.spool)?;
-        put_bytes(&mut self.arena, row.key);
-        self.arena.extend_from_slice(row.digest.as_bytes());
-        put_bytes(&mut self.arena, row.record);
         for number in [BESIDE, place.spill, place.block] {
             put_varint(&mut self.arena, number);
         }
@@ -164,12 +188,12 @@ impl Sorter {
         let row =
             |entry: &Entry| arena.get(entry.at as usize..entry.at as usize + entry.len as usize).unwrap_or_default();
         self.entries.sort_unstable_by(|a, b| a.prefix.cmp(&b.prefix).then_with(|| key_of(row(a)).cmp(key_of(row(b)))));
-        if self.arena.len() <= KEPT_BYTES && self.spool.keep(self.arena.len()) {
-            let mut bytes = Vec::with_capacity(self.arena.len());
-            for entry in &self.entries {
-                bytes.extend_from_slice(row(entry));
-            }
-            self.sorted.runs.push(Run::Kept(bytes));
+        let reserved_bytes = self.arena.len() + self.entries.len() * size_of::<Entry>();
+        if self.spool.keep(reserved_bytes) {
+            self.arena.shrink_to_fit();
+            self.entries.shrink_to_fit();
+            let (arena, order) = (std::mem::take(&mut self.arena), std::mem::take(&mut self.entries).into_iter());
+            self.sorted.runs.push(Run::Kept(KeptRun { arena, order, spool: Arc::clone(&self.spool), reserved_bytes }));
         } else {
             let mut writer = self.spool.create()?;
             for entry in &self.entries {
@@ -206,12 +230,24 @@ fn key_of(row: &[u8]) -> &[u8] {
     Reader::new(row, "row").bytes().unwrap_or_default()
 }
 
+#[inline]
+fn read_version(reader: &mut Reader<'_>) -> Result<Option<RowVersion>, Malformed> {
+    Ok(match reader.u8()? {
+        0 => None,
+        _ => Some(RowVersion {
+            location: u32::from_be_bytes(reader.array()?),
+            revision: u64::from_be_bytes(reader.array()?),
+        }),
+    })
+}
+
 /// One row that comes out of the sorter.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Row<'a> {
     /// The key; the digest alone in keyless classes.
     pub key: &'a [u8],
     pub digest: RecordDigest,
+    pub version: Option<RowVersion>,
     pub record: &'a [u8],
     pub large: Large<'a>,
 }
@@ -236,13 +272,10 @@ struct Head {
 }
 
 impl Head {
-    fn new(run: Run) -> Result<Option<Self>, SpillError> {
-        let (run, block, file) = match run {
-            Run::Kept(bytes) => (Run::Kept(Vec::new()), bytes, None),
-            Run::Spilled(spill) => {
-                let file = spill.open()?;
-                (Run::Spilled(spill), Vec::new(), Some(file))
-            }
+    fn new(mut run: Run) -> Result<Option<Self>, SpillError> {
+        let (block, file) = match &mut run {
+            Run::Kept(kept) => (std::mem::take(&mut kept.arena), None),
+            Run::Spilled(spill) => (Vec::new(), Some(spill.open()?)),
         };
         let mut head = Self { block, at: 0, end: 0, next_block: 0, run, file, prefix: 0 };
         Ok(head.advance()?.then_some(head))
@@ -250,6 +283,11 @@ impl Head {
 
     /// Moves to the next row; false at the end.
     fn advance(&mut self) -> Result<bool, SpillError> {
+        if let Run::Kept(kept) = &mut self.run {
+            let Some(Entry { prefix, at, len }) = kept.order.next() else { return Ok(false) };
+            (self.prefix, self.at, self.end) = (prefix, at as usize, at as usize + len as usize);
+            return Ok(true);
+        }
         self.at = self.end;
         if self.at >= self.block.len() {
             let (Run::Spilled(spill), Some(file)) = (&self.run, &self.file) else { return Ok(false) };
@@ -263,6 +301,7 @@ impl Head {
         let mut reader = Reader::new(self.block.get(self.at..).unwrap_or_default(), "row");
         self.prefix = prefix(reader.bytes()?);
         reader.take(RecordDigest::LEN)?;
+        read_version(&mut reader)?;
         reader.bytes()?;
         match reader.varint()? {
             BESIDE => {
@@ -283,13 +322,14 @@ impl Head {
         let mut reader = Reader::new(self.row_bytes(), "row");
         let key = reader.bytes()?;
         let digest = RecordDigest(reader.array()?);
+        let version = read_version(&mut reader)?;
         let record = reader.bytes()?;
         let large = match reader.varint()? {
             BESIDE => Large::Beside(Place { spill: reader.varint()?, block: reader.varint()? }),
             // The record's cells tell as well how many there are.
             _ => Large::Inline(reader.rest()),
         };
-        Ok(Row { key, digest, record, large })
+        Ok(Row { key, digest, version, record, large })
     }
 }
 
@@ -317,7 +357,8 @@ impl Ord for Head {
 
 /// The rows of several runs in key order.
 pub(super) struct Merged {
-    heap: BinaryHeap<Head>,
+    /// Boxed, because the heap moves its items for every row.
+    heap: BinaryHeap<Box<Head>>,
 }
 
 impl Merged {
@@ -325,7 +366,7 @@ impl Merged {
     pub(super) fn new(mut runs: Vec<Run>, spool: &Arc<SpillArea>) -> Result<Self, SpillError> {
         while runs.len() > RUNS_MERGED_MAX {
             let rest = runs.split_off(RUNS_MERGED_MAX);
-            let mut merged = Self::of(runs, spool)?;
+            let mut merged = Self::of(runs)?;
             let mut writer = spool.create()?;
             while let Some(head) = merged.heap.peek() {
                 writer.push(head.row_bytes())?;
@@ -334,23 +375,20 @@ impl Merged {
             runs = rest;
             runs.push(Run::Spilled(writer.finish()?));
         }
-        Self::of(runs, spool)
+        Self::of(runs)
     }
 
-    fn of(runs: Vec<Run>, spool: &SpillArea) -> Result<Self, SpillError> {
+    fn of(runs: Vec<Run>) -> Result<Self, SpillError> {
         let mut heap = BinaryHeap::with_capacity(runs.len());
         for run in runs {
-            if let Run::Kept(bytes) = &run {
-                spool.release(bytes.len());
-            }
-            heap.extend(Head::new(run)?);
+            heap.extend(Head::new(run)?.map(Box::new));
         }
         Ok(Self { heap })
     }
 
     /// The row at the front.
     pub(super) fn peek(&self) -> Result<Option<Row<'_>>, SpillError> {
-        self.heap.peek().map(Head::row).transpose().map_err(SpillError::Malformed)
+        self.heap.peek().map(|head| head.row()).transpose().map_err(SpillError::Malformed)
     }
 
     /// Leaves the row at the front behind.

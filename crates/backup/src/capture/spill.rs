@@ -23,7 +23,7 @@ pub struct SpillMemory {
 
 impl SpillMemory {
     /// What a capture has unless somebody says otherwise.
-    pub const USUAL: Self = Self { buffer_bytes: 20 << 20, kept_bytes: 16 << 20 };
+    pub const USUAL: Self = Self { buffer_bytes: 20 << 20, kept_bytes: 48 << 20 };
 }
 
 /// Plaintext of one block.

@@ -2,21 +2,31 @@
 //!
 //! This is the hot path for every row: it allocates nothing and makes one indirect call, to the source's consumer.
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use crossbeam_channel::Sender;
-use strongroom_connector::source::{RowWriter, SourceClass, SourceError};
-use strongroom_core::id::RecordDigest;
+use strongroom_connector::changes::RowVersion;
+use strongroom_connector::source::{PartRead, RowWriter, SourceClass, SourceError};
 use strongroom_core::record::Encoded;
+use strongroom_core::tree::leaf::LeafContext;
 
 use super::job::{CaptureError, Mode};
 use super::known::Known;
 use super::load_known::recall;
+use super::previous_tree::{OldParts, OldTree};
+use super::seen::Seen;
 use super::shared::{ClassState, Shared};
+use super::shortcut::{Reading, VersionTable};
 use super::sorter::{Sorter, is_large};
 use super::spill::SpillError;
+use crate::cache::Token;
 use crate::rate_limit::RateLimiter;
+
+/// What a row version counts for in the read rate.
+const VERSION_BYTES: u64 = 12;
 
 /// Rows after which a lane says how far it is, and looks whether it must stop. A power of two.
 const ROWS_BETWEEN_CHECKS: u64 = 1024;
@@ -34,9 +44,10 @@ pub(super) fn read_lane(shared: &Shared<'_>, lane: usize, done: &Sender<usize>) 
             continue;
         };
         if state.failure.get().is_none() {
-            match read_part(shared, lane, (class, part), state, info) {
-                // A comparison can't do without a class.
-                Err(CaptureError::Source(error)) if shared.job.mode == Mode::Store => {
+            // A comparison can't do without a class, unless it is an audit that a full scan follows.
+            let may_skip = shared.job.mode == Mode::Store || shared.reading(class).is_some();
+            match read_part(shared, Part { lane, class, number: part, info }, state) {
+                Err(CaptureError::Source(error)) if may_skip => {
                     let reason = error.class_failure().ok_or(error)?;
                     state.failure.get_or_init(|| reason);
                 }
@@ -50,17 +61,69 @@ pub(super) fn read_lane(shared: &Shared<'_>, lane: usize, done: &Sender<usize>) 
     Ok(())
 }
 
-fn read_part(
-    shared: &Shared<'_>,
+/// One part of a class, and the connection that reads it.
+#[derive(Clone, Copy)]
+struct Part<'a> {
     lane: usize,
-    (class, part): (usize, usize),
-    state: &ClassState,
-    info: &SourceClass,
-) -> Result<(), CaptureError> {
-    let known = state.known(|| recall(shared, class));
+    class: usize,
+    number: usize,
+    info: &'a SourceClass,
+}
+
+/// Reads all rows of a part, or the changed ones if its class has a shortcut.
+fn read_rows(
+    shared: &Shared<'_>,
+    Part { lane, class, number, info }: Part<'_>,
+    old: Option<&OldTree>,
+    rows: &mut RowWriter<'_>,
+) -> Result<PartRead, SourceError> {
+    let job = shared.job;
+    let (Some(reading), Some(tracker), Some(old)) = (shared.reading(class), job.cut.tracker(), old) else {
+        return job.cut.read(lane, class, number, rows);
+    };
+    let Reading::Versions(ranges) = reading else {
+        let (mut keys, mut read) = (BTreeSet::new(), PartRead { expected: Some(0), ..PartRead::default() });
+        if matches!(reading, Reading::Keys) {
+            let mut touch = |row: &Encoded<'_>| {
+                keys.insert(row.key.to_vec());
+                Ok(())
+            };
+            read =
+                tracker.read_keys(lane, class, &mut RowWriter::new(job.ids.clone(), &info.schema, &mut touch), rows)?;
+        }
+        old.touched.get_or_init(|| keys);
+        return Ok(read);
+    };
+    let Some(range) = ranges.get(number) else { return Ok(PartRead::default()) };
+    // The ranges come from a sample, so their sizes vary.
+    let expected = usize::try_from(old.index.top.records).unwrap_or(0) / ranges.len() * 9 / 8;
+    let _memory = shared.known_memory.share(expected * VersionTable::ENTRY_BYTES, &|| shared.is_stopped());
+    let index = job.index.zip(job.bases.get(class)).map(|(index, base)| index.class(base.class));
+    // With an empty table, all rows of the range are read.
+    let mut table = index.and_then(|index| VersionTable::load(index, range, expected).ok()).unwrap_or_default();
+    let mut listed = 0_u64;
+    let mut keep = |version| {
+        listed += 1;
+        if listed.is_multiple_of(ROWS_BETWEEN_CHECKS)
+            && let Some(pace) = job.progress.pace.as_ref().filter(|_| !shared.is_stopped())
+        {
+            pace.wait_for(ROWS_BETWEEN_CHECKS * VERSION_BYTES);
+        }
+        table.keep(version, &old.seen)
+    };
+    tracker.read_versions(lane, class, range.clone(), &mut keep, rows)
+}
+
+fn read_part(shared: &Shared<'_>, part: Part<'_>, state: &ClassState) -> Result<(), CaptureError> {
+    let Part { class, info, .. } = part;
+    let old = state.old(|| recall(shared, class));
+    let old = old.as_deref();
+    let version = Cell::new(None);
     let mut sieve = Sieve {
         shared,
-        known: known.as_deref(),
+        old,
+        old_parts: OldParts::new(shared.job.image, &LeafContext::new(shared.job.ids.clone(), &info.schema)),
+        known: old.and_then(|old| Some((old.known.as_ref()?, &old.seen))),
         content: shared.job.mode == Mode::Store,
         sorter: Sorter::new(Arc::clone(shared.job.spool)),
         waiting: Vec::with_capacity(ROWS_WAITING),
@@ -76,10 +139,10 @@ fn read_part(
         if let Some(tap) = &mut tap {
             tap.see(row.record);
         }
-        sieve.take(row)
+        sieve.take(row, version.get())
     };
-    let mut rows = RowWriter::new(shared.job.ids.clone(), &info.schema, &mut consume);
-    let read = shared.job.cut.read(lane, class, part, &mut rows);
+    let rows = RowWriter::new(shared.job.ids.clone(), &info.schema, &mut consume);
+    let read = read_rows(shared, part, old, &mut rows.with_version_cell(shared.job.index.map(|_| &version)));
     sieve.sift();
     if let Some(error) = sieve.spill_error {
         return Err(error.into());
@@ -103,11 +166,13 @@ fn read_part(
 /// Takes the rows of one part, and keeps those that are not known.
 struct Sieve<'a> {
     shared: &'a Shared<'a>,
-    known: Option<&'a Known>,
+    old: Option<&'a OldTree>,
+    old_parts: OldParts<'a>,
+    known: Option<(&'a Known, &'a Seen)>,
     content: bool,
     sorter: Sorter,
-    /// Digests of the sorter's last rows, which may turn out to be known.
-    waiting: Vec<RecordDigest>,
+    /// Tokens of the sorter's last rows, which may turn out to be known.
+    waiting: Vec<Token>,
     touched: u32,
     spill_error: Option<SpillError>,
     records: u64,
@@ -119,7 +184,7 @@ struct Sieve<'a> {
 
 impl Sieve<'_> {
     #[inline]
-    fn take(&mut self, row: &Encoded<'_>) -> Result<(), SourceError> {
+    fn take(&mut self, row: &Encoded<'_>, version: Option<RowVersion>) -> Result<(), SourceError> {
         self.records += 1;
         self.record_bytes += row.record.len() as u64;
         if self.records.is_multiple_of(ROWS_BETWEEN_CHECKS) {
@@ -138,13 +203,17 @@ impl Sieve<'_> {
                 self.unpaced -= pace.step();
             }
         }
-        if is_large(row) && self.is_known(row) {
+        let token = Token::new(row.digest, version);
+        if is_large(row) && self.is_known(token) {
             return Ok(());
         }
-        let pushed = self.sorter.push(row, self.content);
-        if let Some(known) = self.known {
-            self.touched ^= known.touch(row.digest);
-            self.waiting.push(row.digest);
+        // The unchanged pieces of a changed file have a new version, but need not be spilled.
+        let is_stored = || is_large(row) && self.old.is_some_and(|old| self.old_parts.contains(old.index.top, row));
+        let content = self.content && !is_stored();
+        let pushed = self.sorter.push(row, version, content);
+        if let Some((known, _)) = self.known {
+            self.touched ^= known.touch(token);
+            self.waiting.push(token);
             if self.waiting.len() >= ROWS_WAITING || self.sorter.is_full() {
                 self.sift();
             }
@@ -158,17 +227,17 @@ impl Sieve<'_> {
 
     /// Looks a large row up at once, so that its values are copied only if it is not known.
     #[cold]
-    fn is_known(&mut self, row: &Encoded<'_>) -> bool {
+    fn is_known(&mut self, token: Token) -> bool {
         self.sift();
-        self.known.is_some_and(|known| known.mark(row.digest))
+        self.known.is_some_and(|(known, seen)| known.mark(token, seen))
     }
 
     /// Takes the rows that are known back out of the sorter. They were let wait because the table is far larger than
     /// the processor's cache: looked at one by one, each row would wait for memory.
     fn sift(&mut self) {
-        if let Some(known) = self.known {
+        if let Some((known, seen)) = self.known {
             let waiting = &self.waiting;
-            self.sorter.sift(waiting.len(), |at| !waiting.get(at).is_some_and(|digest| known.mark(*digest)));
+            self.sorter.sift(waiting.len(), |at| !waiting.get(at).is_some_and(|token| known.mark(*token, seen)));
         }
         std::hint::black_box(self.touched);
         self.waiting.clear();

@@ -1,9 +1,13 @@
 //! A consistent view whose rows are masked before anything else sees them.
 //!
-//! It is never incremental, because the previous snapshot's rows are masked already.
+//! The previous snapshot's records and keys are masked already, so the source can't use them to find changes. Row
+//! versions are not affected.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
+use strongroom_connector::changes::{Baseline, ChangeTracker, ClassChanges, RowVersion, Stamp};
 use strongroom_connector::profile::AppliedProfile;
 use strongroom_connector::source::{
     ConsistentView, Finding, NativeBlob, PartRead, RowTap, RowWriter, SourceClass, SourceError, SourceMetadata,
@@ -52,6 +56,76 @@ impl MaskedView {
         facts.settings.insert(MASKED_SETTING.to_owned(), "true".to_owned());
         Ok(Self { masker: Self::masker(&facts.database, inner.profile(), inner.classes())?, inner, facts })
     }
+
+    /// Masks the rows that `read` writes, and passes them on.
+    fn masked(
+        &self,
+        class: usize,
+        rows: &mut RowWriter<'_>,
+        read: impl FnOnce(&mut RowWriter<'_>) -> Result<PartRead, SourceError>,
+    ) -> Result<PartRead, SourceError> {
+        let (ids, schema) = (rows.ids().clone(), self.classes().get(class).map(|class| &class.schema));
+        let Some((mut masker, schema)) =
+            schema.and_then(|it| RecordMasker::new(Some(&self.masker), &ids, it)).zip(schema)
+        else {
+            return read(rows);
+        };
+        let version = rows.version_cell();
+        let mut consume = |row: &Encoded<'_>| {
+            let replaced = masker.mask(row.record, &large_values(row).collect::<Vec<_>>())?;
+            rows.forward(replaced.as_ref().unwrap_or(row))
+        };
+        read(&mut RowWriter::new(ids, schema, &mut consume).with_version_cell(version))
+    }
+
+    fn inner_tracker(&self) -> Result<&dyn ChangeTracker, SourceError> {
+        self.inner
+            .tracker()
+            .ok_or_else(|| SourceError::engine(Code::Internal, &self.facts.database, "tracks no changes"))
+    }
+}
+
+impl ChangeTracker for MaskedView {
+    fn method(&self) -> &'static str {
+        self.inner.tracker().map(ChangeTracker::method).unwrap_or_default()
+    }
+
+    fn audit_interval(&self) -> Duration {
+        self.inner.tracker().map(ChangeTracker::audit_interval).unwrap_or_default()
+    }
+
+    fn stamp(&self, class: usize) -> Stamp {
+        self.inner.tracker().map(|tracker| tracker.stamp(class)).unwrap_or_default()
+    }
+
+    fn plan(&self, class: usize, baseline: &Baseline<'_>) -> Result<ClassChanges, SourceError> {
+        let is_masked = self.classes().get(class).is_none_or(|it| self.masker.class(&it.schema.name).is_some());
+        Ok(match self.inner_tracker()?.plan(class, baseline)? {
+            ClassChanges::ByKey if is_masked => ClassChanges::ReadAll("masked rows can't be matched by key".to_owned()),
+            changes => changes,
+        })
+    }
+
+    fn read_versions(
+        &self,
+        lane: usize,
+        class: usize,
+        locations: RangeInclusive<u32>,
+        keep: &mut dyn FnMut(RowVersion) -> bool,
+        rows: &mut RowWriter<'_>,
+    ) -> Result<PartRead, SourceError> {
+        self.masked(class, rows, |rows| self.inner_tracker()?.read_versions(lane, class, locations, keep, rows))
+    }
+
+    fn read_keys(
+        &self,
+        lane: usize,
+        class: usize,
+        touched: &mut RowWriter<'_>,
+        rows: &mut RowWriter<'_>,
+    ) -> Result<PartRead, SourceError> {
+        self.masked(class, rows, |rows| self.inner_tracker()?.read_keys(lane, class, touched, rows))
+    }
 }
 
 impl ConsistentView for MaskedView {
@@ -64,17 +138,11 @@ impl ConsistentView for MaskedView {
     }
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
-        let (ids, schema) = (rows.ids().clone(), self.classes().get(class).map(|class| &class.schema));
-        let Some((mut masker, schema)) =
-            schema.and_then(|it| RecordMasker::new(Some(&self.masker), &ids, it)).zip(schema)
-        else {
-            return self.inner.read(lane, class, part, rows);
-        };
-        let mut consume = |row: &Encoded<'_>| {
-            let replaced = masker.mask(row.record, &large_values(row).collect::<Vec<_>>())?;
-            rows.forward(replaced.as_ref().unwrap_or(row))
-        };
-        self.inner.read(lane, class, part, &mut RowWriter::new(ids, schema, &mut consume))
+        self.masked(class, rows, |rows| self.inner.read(lane, class, part, rows))
+    }
+
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        self.inner.tracker().map(|_| self as _)
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use strongroom_connector::changes::ChangeTracker;
 use strongroom_connector::profile::AppliedProfile;
 use strongroom_connector::source::{
     ConsistentView, Finding, NativeBlob, PartRead, PreviousClass, RowTap, RowWriter, SourceClass, SourceError,
@@ -68,6 +69,10 @@ impl ConsistentView for FilteredView {
         rows: &mut RowWriter<'_>,
     ) -> Result<Option<PartRead>, SourceError> {
         self.inner.read_since(class, previous, rows)
+    }
+
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        self.inner.tracker()
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {

@@ -165,7 +165,10 @@ pub fn move_source_as(
         return Ok(plan);
     }
     if needs_backup {
-        let taken = crate::backup::backup(client, &BackupRequest { source, ..BackupRequest::default() })?;
+        // The source is replaced by this snapshot, so no later audit could correct it.
+        let mut scanning = client.clone();
+        scanning.scan = strongroom_backup::scan::ScanMode::Full;
+        let taken = crate::backup::backup(&scanning, &BackupRequest { source, ..BackupRequest::default() })?;
         if !taken.totals.complete {
             let what = format!("the last backup of {source} is incomplete, so it was not moved");
             return Err(Failure::new(Code::Incomplete, what));

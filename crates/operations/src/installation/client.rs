@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_backup::capture::Progress;
+use strongroom_backup::scan::ScanMode;
 use strongroom_connector::Registry;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
@@ -75,6 +76,8 @@ pub struct Client {
     pub passphrase: Arc<dyn Passphrase>,
     /// Parallel connections to a source or target, unless a request says otherwise.
     pub readers: usize,
+    /// Whether this client's backups may skip unchanged rows.
+    pub scan: ScanMode,
     /// Paths of external programs by name, such as `pg_dump`.
     pub tools: BTreeMap<String, PathBuf>,
     resolver: fn(&Location) -> Installation,
@@ -102,6 +105,7 @@ impl Client {
             observer,
             passphrase,
             readers: cores.clamp(READERS_DEFAULT_MIN, READERS_DEFAULT_MAX),
+            scan: ScanMode::Auto,
             tools: BTreeMap::new(),
             keys: Arc::default(),
             resolver,

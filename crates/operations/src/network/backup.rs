@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use strongroom_backup::scan::ScanMode;
 use strongroom_backup::summary::{BackupDetails, BackupTotals};
 use strongroom_core::error::Code;
 use strongroom_core::id::RunId;
@@ -45,6 +46,7 @@ fn take(client: &Client, request: &BackupRequest<'_>, wait: Duration, with_set: 
     job.request.tags = request.tags.to_vec();
     job.request.with_set = with_set;
     job.request.is_full = request.is_full;
+    job.request.is_full_scan = client.scan == ScanMode::Full;
     let _tracker = client.track(Operation::Backup, format!("backing up {name}"), &job.progress);
     let mut run = Run { client, job, what: format!("the backup of {name} failed") };
     let (totals, details) = run.take()?;
@@ -171,6 +173,7 @@ impl Run<'_> {
             added: 0,
             removed: 0,
             changed: 0,
+            method: None,
             bytes_read: run.bytes,
             bytes_stored: facts.bytes_stored,
             finished: self.client.clock.wall().to_rfc3339(),

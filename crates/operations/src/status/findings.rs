@@ -23,6 +23,8 @@ pub const RUN_FAILED: &str = "run_failed";
 pub const RPO_BREACHED: &str = "rpo_breached";
 /// The kind of finding for a source whose login is about to expire, according to its newest backup.
 pub const LOGIN_EXPIRING: &str = "login_expiring";
+/// The kind of finding for a source in which a full scan found changes that increments had missed.
+pub const CHANGES_MISSED: &str = "changes_missed";
 
 /// The findings, breaches first.
 pub fn judge(overview: &Overview) -> Vec<Finding> {
@@ -33,6 +35,7 @@ pub fn judge(overview: &Overview) -> Vec<Finding> {
     findings.extend(overview.sources.iter().filter_map(super::drills::finding));
     findings.extend(overview.sources.iter().filter_map(super::unconfirmed::finding));
     findings.extend(overview.sources.iter().filter_map(|it| expiring_login(it, overview)));
+    findings.extend(overview.sources.iter().filter_map(missed_changes));
     findings.extend(members(overview));
     findings.extend(agents(overview));
     findings.extend(super::failover::findings(overview));
@@ -46,6 +49,18 @@ pub fn code(findings: &[Finding]) -> Option<Code> {
     findings.iter().map(|finding| finding.gravity).min().map(|gravity| match gravity {
         Gravity::Breach => Code::PromiseBroken,
         Gravity::Attention => Code::Degraded,
+    })
+}
+
+fn missed_changes(source: &SourceSeen) -> Option<Finding> {
+    let name = &source.name;
+    (source.suspects.has_missed_changes && !source.disabled).then(|| {
+        let what = "a full scan found changes that increments had missed, so its backups now read every row";
+        let next = format!(
+            "See the affected classes and snapshots with `strongroom show {name}@latest`. Remove the cause, such as writes \
+             that bypass the binary log, then run: strongroom backup {name} --full-scan"
+        );
+        Finding::attention(CHANGES_MISSED, format!("source {name}"), what, next)
     })
 }
 

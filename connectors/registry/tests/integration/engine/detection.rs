@@ -36,7 +36,7 @@ impl Agent {
         let source = ProfiledSource::new(Box::new(self.tables.clone()), self.profile.clone());
         let (outcome, comparison) = self.host.with_job(&source, |job| {
             let job = BackupJob { clock: &self.clock, new_chain: self.new_chain, ..*job };
-            backup_with(&job, &self.detection, &|_| {}).unwrap()
+            backup_with(&job, &self.detection, strongroom_backup::scan::ScanMode::Auto, &|_| {}).unwrap()
         });
         self.sequence = outcome.sequence;
         comparison

@@ -35,6 +35,8 @@ tables! {
     Unconfirmed = UNCONFIRMED_SNAPSHOTS: SourceId => Sequences;
     /// When the login of each source's newest backup expires.
     LoginExpiries = LOGIN_EXPIRIES: SourceId => WallTime;
+    /// The sources whose newest backup reported that increments had missed changes.
+    MissedChanges = MISSED_CHANGES: SourceId => ();
 }
 
 /// Records how a snapshot compares with the one before it.
@@ -187,6 +189,11 @@ fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> 
         cx.put::<Unconfirmed>(&source, &known.union(&Sequences::range(report.sequence, report.sequence)))?;
     }
     if report.sequence >= findings.reported() {
+        if report.has_missed_changes {
+            cx.put::<MissedChanges>(&source, &())?;
+        } else if cx.change.get::<MissedChanges>(&source)?.is_some() {
+            cx.change.remove::<MissedChanges>(&source);
+        }
         if let Some(time) = report.login_expires {
             cx.put::<LoginExpiries>(&source, &time)?;
         } else if cx.change.get::<LoginExpiries>(&source)?.is_some() {
@@ -259,7 +266,15 @@ pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<Suspec
         None => selecting(state.last_good())?,
     };
     let unconfirmed = rows.get::<Unconfirmed>(&source)?.unwrap_or_default();
-    Ok(SuspectSummary { state, listed, last_good, unconfirmed, login_expires: rows.get::<LoginExpiries>(&source)? })
+    let has_missed_changes = rows.get::<MissedChanges>(&source)?.is_some();
+    Ok(SuspectSummary {
+        state,
+        listed,
+        last_good,
+        unconfirmed,
+        has_missed_changes,
+        login_expires: rows.get::<LoginExpiries>(&source)?,
+    })
 }
 
 /// What a source's agent needs for its next comparison.
