@@ -38,6 +38,11 @@ const TURN: Duration = Duration::from_secs(1);
 const PAGES_MAX: usize = 4;
 /// Up to this number of sources, every turn reads all of them.
 const FEW_SOURCES: usize = 64;
+/// With more, pages take one part in this many of the member's time, within the intervals below.
+const PAGE_TIME_SHARE: u32 = 20;
+/// Less than [`TURN`], so that no regular turn of an idle member goes without a page.
+const PAGE_INTERVAL_MIN: Duration = Duration::from_millis(900);
+const PAGE_INTERVAL_MAX: Duration = Duration::from_secs(3);
 /// Pages of sources that were touched that one turn reads: those whose contract is new are read twice.
 const STALE_PAGES_MAX: usize = 4;
 /// Runs of all sources at once: above this, the coordinator's own log and the depots are what runs wait for.
@@ -213,9 +218,10 @@ impl SchedulerLoop {
         let is_due = now >= self.next_page || !roll.is_whole() || roll.sources().nth(FEW_SOURCES).is_none();
         let pages = if is_due { PAGES_MAX } else { 0 };
         for _ in 0..pages {
-            self.next_page = now.plus(TURN / 2);
             let (after, terms) = (scheduler.roll.after(), Arc::clone(&self.terms));
             let mut page = self.read(move |rows| source_views(rows, &terms, after.as_ref(), PAGE_SOURCES)).await?;
+            let interval = self.clock.monotonic().since(now).saturating_mul(PAGE_TIME_SHARE);
+            self.next_page = now.plus(interval.clamp(PAGE_INTERVAL_MIN, PAGE_INTERVAL_MAX));
             let unknown = std::mem::take(&mut page.without_terms);
             scheduler.roll.take_page(page);
             self.learn(scheduler, unknown).await?;
