@@ -24,6 +24,7 @@ pub(super) const KINDS: &[Kind] = &[
         "SELECT i.type || ' ' || i.identity, d.description
         FROM pg_description d CROSS JOIN LATERAL pg_identify_object(d.classoid, d.objoid, d.objsubid) AS i
         WHERE (d.objoid >= 16384 OR i.identity = 'public') AND coalesce(i.schema, '') !~ '^pg_'
+            AND (d.objoid >= 16384 OR d.classoid = 'pg_namespace'::regclass) -- applied before the costly function
             AND i.identity NOT LIKE 'strongroom\\_restore\\_%'
             AND NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = d.classoid AND x.objid = d.objoid AND x.deptype = 'e')",
     ),
