@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use strongroom_connector::source::SourceError;
+use strongroom_core::record::Codec;
 use tokio_postgres::types::{ToSql, Type};
 
 use super::session::Session;
@@ -90,6 +91,8 @@ pub(crate) struct Table {
     pub(crate) unavailable: Option<&'static str>,
     /// Whether planning a query on it evaluates a user's function, which an index or a statistics object calls.
     pub(crate) plans_user_code: bool,
+    /// Whether the server can plan a query on it. Until that is tested, user code is assumed to fail.
+    pub(crate) is_plannable: bool,
     /// The database's encoding, if the table holds text that does not survive the conversion to UTF-8.
     pub(crate) raw_encoding: Option<String>,
     pub(crate) file: Option<u32>,
@@ -137,6 +140,19 @@ impl Table {
     }
 }
 
+/// The codec of a base type, by its fixed number in the catalogs.
+pub(super) const fn codec_of(base_type: u32) -> Codec {
+    match base_type {
+        20 | 21 | 23 => Codec::Integer,
+        2950 => Codec::Uuid,
+        1114 => Codec::Timestamp,
+        1184 => Codec::TimestampZone,
+        1082 => Codec::Date,
+        17 => Codec::HexBytes,
+        _ => Codec::Text,
+    }
+}
+
 /// All tables outside the server's own schemas, in the order of their names, with estimates of their rows.
 pub(crate) fn list_tables(session: &mut Session) -> Result<(Vec<Table>, BTreeMap<u32, u64>), SourceError> {
     read_tables(session, &format!("{TABLES} AND {OWN_SCHEMAS} ORDER BY n.nspname, c.relname"), &[])
@@ -179,6 +195,7 @@ fn read_tables(
             is_unlogged: persistence.cast_unsigned() == b'u',
             unavailable: session.cell::<bool>(&row, 11)?.then_some(UNLOGGED_ON_STANDBY),
             plans_user_code: session.cell(&row, 12)?,
+            is_plannable: !session.cell::<bool>(&row, 12)?,
             raw_encoding: None,
             file: session.cell(&row, 5)?,
             is_readable: session.cell(&row, 6)?,

@@ -4,23 +4,39 @@ use std::collections::BTreeMap;
 
 use strongroom_connector::generated::{GENERATED, is_generated};
 use strongroom_connector::source::{CaptureOptions, SourceClass};
-use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, KeySpec, Reference};
+use strongroom_core::record::{ClassSchema, Column, ColumnId, KeySpec, Reference};
 
-use super::catalog::{Table, TableFacts};
+use super::catalog::{Table, TableFacts, codec_of};
 use super::encoding;
 use super::names::{class_name, qualified, quoted};
-
-/// The first version that reads a range of row positions without reading the whole table.
-const RANGE_SCAN_VERSION: i32 = 14;
+use super::table_scan::{RANGE_SCAN_VERSION, TableScan};
 
 /// Parts of one class: enough to balance lanes, and few enough to plan and report.
 pub(super) const PARTS_MAX: u64 = 4096;
 
-/// A class of a cut, and the statements that read its parts.
+/// A class of a consistent view, and how it is read.
 #[derive(Clone, Debug)]
 pub(crate) struct PlannedClass {
     pub(crate) class: SourceClass,
-    pub(crate) statements: Vec<String>,
+    pub(crate) reader: ClassReader,
+}
+
+/// How the rows of a class are read.
+#[derive(Clone, Debug)]
+pub(crate) enum ClassReader {
+    /// By a query in binary `COPY`, which can include row versions.
+    Binary(TableScan),
+    /// By one text `COPY` statement per part, and always in full, for the given reason.
+    Text { statements: Vec<String>, reason: &'static str },
+}
+
+impl ClassReader {
+    pub(crate) const fn scan(&self) -> Option<&TableScan> {
+        match self {
+            Self::Binary(scan) => Some(scan),
+            Self::Text { .. } => None,
+        }
+    }
 }
 
 /// The class of a table.
@@ -52,19 +68,12 @@ pub(crate) fn plan_with_schema(
     schema: ClassSchema,
 ) -> PlannedClass {
     let skipped = (!table.is_captured()).then(|| skip_reason(table));
-    let statements = if skipped.is_some() {
-        vec![String::new()]
-    } else {
-        part_statements(table, &schema, facts, part_bytes, version)
-    };
-    let class = SourceClass {
-        schema,
-        parts: statements.len(),
-        records_estimate: estimate,
-        bytes_estimate: facts.bytes,
-        skipped,
-    };
-    PlannedClass { class, statements }
+    let reader = reader_of(table, &schema, facts);
+    let is_divisible = reader.scan().is_some() && version >= RANGE_SCAN_VERSION;
+    let parts = facts.bytes.div_ceil(part_bytes.max(1)).min(facts.blocks).clamp(1, PARTS_MAX);
+    let parts = if is_divisible { usize::try_from(parts).unwrap_or(1) } else { 1 };
+    let class = SourceClass { schema, parts, records_estimate: estimate, bytes_estimate: facts.bytes, skipped };
+    PlannedClass { class, reader }
 }
 
 fn skip_reason(table: &Table) -> String {
@@ -125,55 +134,33 @@ fn schema_of(table: &Table, facts: &TableFacts, name: &str, key: &[i16]) -> Clas
     ClassSchema { name: name.to_owned(), columns, key, references, dropped_id_max: 0 }
 }
 
-/// The codec of a base type, by its fixed number in the catalogs.
-pub(super) const fn codec_of(base_type: u32) -> Codec {
-    match base_type {
-        20 | 21 | 23 => Codec::Integer,
-        2950 => Codec::Uuid,
-        1114 => Codec::Timestamp,
-        1184 => Codec::TimestampZone,
-        1082 => Codec::Date,
-        17 => Codec::HexBytes,
-        _ => Codec::Text,
+fn reader_of(table: &Table, schema: &ClassSchema, facts: &TableFacts) -> ClassReader {
+    if !table.is_captured() {
+        return ClassReader::Text { statements: Vec::new(), reason: "the table is not captured" };
     }
-}
-
-/// One statement a part. `ONLY` leaves out the rows of inheriting tables, which are classes of their own.
-fn part_statements(
-    table: &Table,
-    schema: &ClassSchema,
-    facts: &TableFacts,
-    part_bytes: u64,
-    version: i32,
-) -> Vec<String> {
+    let filter = table.filter.as_deref().unwrap_or_default();
+    // Only a query can read generated columns.
+    if filter.is_empty() && (table.is_plannable || schema.columns.iter().any(is_generated)) {
+        return ClassReader::Binary(TableScan::new(table, schema, facts.blocks));
+    }
     let columns: Vec<String> = schema.columns.iter().map(|column| quoted(&column.name)).collect();
     let (columns, name) = (columns.join(", "), qualified(&table.schema, &table.name));
-    let select = format!("SELECT {columns} FROM ONLY {name}");
-    let to_stdout = format!("TO STDOUT{}", encoding::copy_options(schema));
-    if let Some(filter) = &table.filter {
-        return vec![format!("COPY ({select} {filter}) {to_stdout}")];
-    }
-    let parts = facts.bytes.div_ceil(part_bytes.max(1)).min(facts.blocks).clamp(1, PARTS_MAX);
-    if parts == 1 || version < RANGE_SCAN_VERSION || table.plans_user_code {
-        if schema.columns.iter().any(is_generated) {
-            return vec![format!("COPY ({select}) {to_stdout}")];
-        }
-        // This form is not planned, so no function of the user's runs under the empty search path.
+    let (rows, reason) = if filter.is_empty() {
         let list = if columns.is_empty() { columns } else { format!(" ({columns})") };
-        return vec![format!("COPY {name}{list} {to_stdout}")];
-    }
-    let border = |part: u64| facts.blocks * part / parts;
-    (0..parts)
-        .map(|part| {
-            let from = format!("ctid >= '({},0)'", border(part));
-            let to = if part + 1 < parts { format!(" AND ctid < '({},0)'", border(part + 1)) } else { String::new() };
-            format!("COPY ({select} WHERE {from}{to}) {to_stdout}")
-        })
-        .collect()
+        (
+            format!("{name}{list}"),
+            "the table can't be queried: an index is locked, corrupt or calls a function that fails",
+        )
+    } else {
+        (format!("(SELECT {columns} FROM ONLY {name} {filter})"), "an extension's condition selects the rows")
+    };
+    ClassReader::Text { statements: vec![format!("COPY {rows} TO STDOUT{}", encoding::copy_options(schema))], reason }
 }
 
 #[cfg(test)]
 mod tests {
+    use strongroom_core::record::Codec;
+
     use super::*;
     use crate::catalog::TableColumn;
 
@@ -195,6 +182,7 @@ mod tests {
             is_unlogged: false,
             unavailable: None,
             plans_user_code: false,
+            is_plannable: true,
             raw_encoding: None,
             file: Some(1),
             is_readable: true,
@@ -215,7 +203,7 @@ mod tests {
         let facts = TableFacts { keys: vec![vec![1], vec![2], vec![2, 3], vec![3]], ..TableFacts::default() };
         let generated = plan(&table, &facts, 15);
         assert_eq!(generated.class.schema.key, KeySpec::Columns(vec![ColumnId(1)]));
-        assert!(generated.statements[0].starts_with("COPY (SELECT \"sum\", "), "{:?}", generated.statements);
+        assert_eq!(generated.class.schema.columns[0].name, "sum");
 
         let name = generated.class.schema.name;
         let earlier = [(name.clone(), schema_of(&table, &facts, &name, &[]))].into();
@@ -223,7 +211,7 @@ mod tests {
         let planned = plan_table(&table, &facts, 0, 100, 15, &comparison);
         assert_eq!(planned.class.schema.key, KeySpec::Columns(vec![ColumnId(2)]));
         assert_eq!(planned.class.schema.columns[1].codec, Codec::Uuid);
-        assert_eq!(planned.statements, ["COPY \"public\".\"Device\" (\"name\", \"id\") TO STDOUT"]);
+        assert_eq!(planned.class.schema.columns.len(), 2);
     }
 
     #[test]
@@ -231,15 +219,15 @@ mod tests {
         let table = table(&[("id", 23, true, false)]);
         let facts = TableFacts { bytes: 250, blocks: 10, ..TableFacts::default() };
         let planned = plan(&table, &facts, 15);
-        let conditions: Vec<_> = planned.statements.iter().map(|sql| sql.split("WHERE ").nth(1).unwrap()).collect();
+        let (scan, parts) = (planned.reader.scan().unwrap(), planned.class.parts);
         assert_eq!(
-            conditions,
+            (0..parts).map(|part| scan.part_filter(part, parts)).collect::<Vec<_>>(),
             [
-                "ctid >= '(0,0)' AND ctid < '(3,0)') TO STDOUT",
-                "ctid >= '(3,0)' AND ctid < '(6,0)') TO STDOUT",
-                "ctid >= '(6,0)') TO STDOUT"
+                "WHERE ctid >= '(0,0)' AND ctid < '(3,0)'",
+                "WHERE ctid >= '(3,0)' AND ctid < '(6,0)'",
+                "WHERE ctid >= '(6,0)'"
             ]
         );
-        assert_eq!(plan(&table, &facts, 13).statements.len(), 1);
+        assert_eq!(plan(&table, &facts, 13).class.parts, 1);
     }
 }

@@ -4,22 +4,27 @@
 //! same rows. A worker that loses its connection fails its part with `SourceLost`; rows are never reread under another
 //! snapshot.
 
+use std::ops::RangeInclusive;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use strongroom_connector::changes::{Baseline, ChangeTracker, ClassChanges, RowVersion, Stamp};
 use strongroom_connector::source::{
     ConsistentView, Finding, NativeBlob, PartRead, RowWriter, SourceClass, SourceError, SourceMetadata,
 };
 use strongroom_core::error::Code;
+use strongroom_core::record::ClassSchema;
 use tokio_postgres::types::Type;
 
-use super::classes::PlannedClass;
+use super::classes::ClassReader;
 use super::copy::RowParser;
 use super::endpoint::Endpoint;
 use super::failure::{RECOVERY_CONFLICT, is_damage};
 use super::open::READING;
 use super::options::PostgresOptions;
+use super::row_versions::RowVersions;
 use super::session::Session;
-use super::{blobs, large_objects};
+use super::{blobs, large_objects, type_changes};
 
 /// Who waits for a lock that one of ours is in the way of, and for how long by now.
 const WAITING: &str = "SELECT a.pid, extract(epoch FROM clock_timestamp() - {since})::float8,
@@ -28,7 +33,10 @@ const WAITING: &str = "SELECT a.pid, extract(epoch FROM clock_timestamp() - {sin
     WHERE NOT l.granted AND pg_blocking_pids(l.pid) && $1::int4[]
     ORDER BY 2 DESC LIMIT 1";
 
-/// A cut under way.
+/// Interval between the full scans that audit row versions.
+const AUDIT_INTERVAL: Duration = Duration::from_hours(7 * 24);
+
+/// An open consistent view.
 pub(crate) struct PostgresView {
     pub(crate) endpoint: Endpoint,
     pub(crate) options: PostgresOptions,
@@ -38,7 +46,9 @@ pub(crate) struct PostgresView {
     pub(crate) snapshot: String,
     pub(crate) facts: SourceMetadata,
     pub(crate) classes: Vec<SourceClass>,
-    pub(crate) statements: Vec<Vec<String>>,
+    pub(crate) readers: Vec<ClassReader>,
+    /// `None` when a restore reads its rows back.
+    pub(crate) row_versions: Option<RowVersions>,
     pub(crate) records_only: bool,
     /// Read for verification: the target compares the definitions itself.
     pub(crate) under_restore: bool,
@@ -46,9 +56,31 @@ pub(crate) struct PostgresView {
 }
 
 impl PostgresView {
-    /// Divides planned classes into what callers see and what lanes run.
-    pub(crate) fn divide(planned: Vec<PlannedClass>) -> (Vec<SourceClass>, Vec<Vec<String>>) {
-        planned.into_iter().map(|planned| (planned.class, planned.statements)).unzip()
+    /// The stamp of a class whose row versions can be used.
+    fn stamp_of(&self, class: usize) -> Option<&Stamp> {
+        self.row_versions.as_ref()?.stamp(self.readers.get(class)?.scan()?).ok()
+    }
+
+    /// Reads from a class on a worker's connection.
+    fn on_worker(
+        &self,
+        lane: usize,
+        class: usize,
+        read: impl FnOnce(&mut Session, &SourceClass, &ClassReader) -> Result<PartRead, SourceError>,
+    ) -> Result<PartRead, SourceError> {
+        // Under a connection limit there are fewer connections than readers.
+        let lane = self.lanes.get(lane % self.lanes.len().max(1)).ok_or_else(|| self.wrong("lane"))?;
+        let (class, reader) =
+            self.classes.get(class).zip(self.readers.get(class)).ok_or_else(|| self.wrong("class"))?;
+        let mut session = lane.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = read(&mut session, class, reader).and_then(|done| {
+            // A query locks the table's indexes. Those of thousands of tables would fill the server's lock table.
+            if class.parts == 1 {
+                session.batch(&format!("ROLLBACK TO {READING}"))?;
+            }
+            Ok(done)
+        });
+        result.map_err(|error| self.read_failed(&mut session, error.about(&class.schema.name)))
     }
 
     fn leader(&self) -> MutexGuard<'_, Session> {
@@ -92,27 +124,18 @@ impl ConsistentView for PostgresView {
     }
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
-        // Under a connection limit there are fewer connections than readers.
-        let lane = self.lanes.get(lane % self.lanes.len().max(1)).ok_or_else(|| self.wrong("lane"))?;
-        let schema = &self.classes.get(class).ok_or_else(|| self.wrong("class"))?.schema;
-        let statement =
-            self.statements.get(class).and_then(|parts| parts.get(part)).ok_or_else(|| self.wrong("part"))?;
-        let mut session = lane.lock().unwrap_or_else(PoisonError::into_inner);
-        if large_objects::is_in_pieces(schema) {
-            return large_objects::read(&mut session, schema, statement, rows)
-                .map_err(|error| self.read_failed(&mut session, error.about(&schema.name)));
-        }
-        let mut parser = RowParser::new(&schema.name, schema.columns.len());
-        let before = rows.rows();
-        let mut bytes = 0;
-        let expected = session
-            .copy_out(statement, &mut |message| {
-                bytes += message.len() as u64;
-                parser.feed(message, rows)
-            })
-            .map_err(|error| self.read_failed(&mut session, error.about(&schema.name)))?;
-        parser.finish()?;
-        Ok(PartRead { captured: rows.rows() - before, expected, bytes })
+        let with_versions = rows.wants_versions() && self.stamp_of(class).is_some();
+        self.on_worker(lane, class, |session, class, reader| match reader {
+            ClassReader::Binary(_) if part >= class.parts => Err(self.wrong("part")),
+            ClassReader::Binary(scan) => scan.copy(session, &scan.part_filter(part, class.parts), with_versions, rows),
+            ClassReader::Text { statements, .. } => {
+                read_text(session, &class.schema, statements.get(part).ok_or_else(|| self.wrong("part"))?, rows)
+            }
+        })
+    }
+
+    fn tracker(&self) -> Option<&dyn ChangeTracker> {
+        if self.row_versions.is_some() { Some(self) } else { None }
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
@@ -152,8 +175,68 @@ impl ConsistentView for PostgresView {
             lane.get_mut().unwrap_or_else(PoisonError::into_inner).close();
         }
         let leader = this.leader.get_mut().unwrap_or_else(PoisonError::into_inner);
-        let whole = if leader.is_broken() { Ok(()) } else { leader.batch("ROLLBACK") };
+        let whole = if leader.is_broken() {
+            Ok(())
+        } else if this.under_restore {
+            leader.batch("ROLLBACK")
+        } else {
+            type_changes::end_and_check(leader)
+        };
         leader.close();
         whole.map(|()| Vec::new())
     }
+}
+
+impl ChangeTracker for PostgresView {
+    fn method(&self) -> &'static str {
+        "row_versions"
+    }
+
+    fn audit_interval(&self) -> Duration {
+        AUDIT_INTERVAL
+    }
+
+    fn stamp(&self, class: usize) -> Stamp {
+        self.stamp_of(class).cloned().unwrap_or_default()
+    }
+
+    fn plan(&self, class: usize, baseline: &Baseline<'_>) -> Result<ClassChanges, SourceError> {
+        Ok(match self.row_versions.as_ref().zip(self.readers.get(class)).ok_or_else(|| self.wrong("class"))? {
+            (versions, ClassReader::Binary(scan)) => versions.plan(scan, &self.facts.position, baseline),
+            (_, ClassReader::Text { reason, .. }) => ClassChanges::ReadAll((*reason).to_owned()),
+        })
+    }
+
+    fn read_versions(
+        &self,
+        lane: usize,
+        class: usize,
+        locations: RangeInclusive<u32>,
+        keep: &mut dyn FnMut(RowVersion) -> bool,
+        rows: &mut RowWriter<'_>,
+    ) -> Result<PartRead, SourceError> {
+        self.on_worker(lane, class, |session, _, reader| {
+            let (versions, scan) = self.row_versions.as_ref().zip(reader.scan()).ok_or_else(|| self.wrong("class"))?;
+            versions.read(session, scan, &locations, keep, rows)
+        })
+    }
+}
+
+fn read_text(
+    session: &mut Session,
+    schema: &ClassSchema,
+    statement: &str,
+    rows: &mut RowWriter<'_>,
+) -> Result<PartRead, SourceError> {
+    if large_objects::is_in_pieces(schema) {
+        return large_objects::read(session, schema, statement, rows);
+    }
+    let mut parser = RowParser::new(&schema.name, schema.columns.len());
+    let (before, mut bytes) = (rows.rows(), 0);
+    let expected = session.copy_out(statement, &mut |message| {
+        bytes += message.len() as u64;
+        parser.feed(message, rows)
+    })?;
+    parser.finish()?;
+    Ok(PartRead { captured: rows.rows() - before, expected, bytes })
 }

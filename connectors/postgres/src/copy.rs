@@ -1,4 +1,4 @@
-//! Parses `COPY … TO STDOUT` text into rows. This is the hot path of a capture.
+//! Parses `COPY … TO STDOUT` text into rows.
 //!
 //! The server separates fields with tabs, ends rows with a newline, writes NULL as `\N`, and escapes backslashes,
 //! control characters and both delimiters with a backslash. A field without a backslash is therefore passed on without

@@ -7,8 +7,7 @@
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_core::record::{ClassSchema, Codec};
 
-use super::catalog::{Table, TableColumn};
-use super::classes::codec_of;
+use super::catalog::{Table, TableColumn, codec_of};
 use super::names::{class_name, literal, qualified, quoted};
 use super::session::Session;
 

@@ -15,7 +15,7 @@ use strongroom_core::error::Code;
 use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, KeySpec};
 use tokio_postgres::types::Type;
 
-use super::classes::{PARTS_MAX, PlannedClass, with_earlier_ids};
+use super::classes::{ClassReader, PARTS_MAX, PlannedClass, with_earlier_ids};
 use super::endpoint::Endpoint;
 use super::session::Session;
 
@@ -107,7 +107,9 @@ pub(super) fn plan(
         statements(&CALLS.replace("{piece}", &PIECE_BYTES.to_string()), &[])
     };
     let schema = with_earlier_ids(if is_whole { schema_of_whole() } else { schema() }, options);
-    Ok(Some(PlannedClass { class: facts.class(schema, statements.len()), statements }))
+    let class = facts.class(schema, statements.len());
+    let reader = ClassReader::Text { statements, reason: "large objects are always read in full" };
+    Ok(Some(PlannedClass { class, reader }))
 }
 
 /// The class as an inspection tells of it, and what a capture would be refused for. Reads no object.

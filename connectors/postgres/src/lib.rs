@@ -1,16 +1,17 @@
 //! The connector for PostgreSQL 13 to 18, as a source and as a target.
 //!
-//! A capture reads one exported snapshot on several connections as `COPY` text, under settings that make the text
+//! A capture reads one exported snapshot on several connections by binary `COPY`, under settings that make values
 //! identical on every server, together with the definitions and state that rows do not hold. It writes nothing, and
 //! aborts when other sessions queue behind its locks.
 //!
 //! ```text
-//!   source ─► open (locks, snapshot) ─► view ─┬─ workers: COPY text ─► rows
+//!   source ─► open (locks, snapshot) ─► view ─┬─ workers: row versions, COPY ─► rows
 //!                                             └─ leader: catalogs ─► classes, metadata, blobs
 //!   target ─► staging or marked database ─► rows, definitions ─► verification ─► swap by renames
 //!   live   ─► one transaction: rows locked ─► written ─► read back ─► COMMIT
 //! ```
 
+mod binary_copy;
 mod blobs;
 mod catalog;
 mod classes;
@@ -38,13 +39,16 @@ mod pooler;
 mod raw_text;
 mod connect;
 mod route;
+mod row_versions;
 mod sequences;
 mod session;
 mod socket;
 mod sandbox;
 mod source;
+mod table_scan;
 mod target;
 mod tls;
+mod type_changes;
 
 pub use connector::PostgresConnector;
 pub use conninfo::{is_connection_string, redacted, resolve};

@@ -44,7 +44,7 @@ const LOCK_TABLES: usize = 500;
 /// `READ ONLY` and `REPEATABLE READ`: one snapshot for all statements, and nothing can be written.
 pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
 
-/// The savepoint to which a worker returns after a damaged table, keeping its snapshot.
+/// The savepoint to which a worker returns after a damaged table or to release locks, keeping its snapshot.
 pub(super) const READING: &str = "reading";
 
 /// A cut's transaction, before lanes join it.
@@ -98,8 +98,9 @@ pub(crate) fn open_snapshot(
 }
 
 /// Keeps what a lane reads from being gathered at the server first, as the planner likes to do with tables of which it
-/// knows nothing: a lane reads from end to end, or in the order of an index.
-const AS_IT_COMES: &str = "SET enable_sort TO off; SET enable_bitmapscan TO off";
+/// knows nothing: a lane reads from end to end, or in the order of an index. Values come from the table, never from an
+/// index alone.
+const AS_IT_COMES: &str = "SET enable_sort TO off; SET enable_bitmapscan TO off; SET enable_indexonlyscan TO off";
 
 /// Opens a connection that reads the snapshot. It waits for a lock no longer than `lock_wait`.
 pub(crate) fn join_snapshot(endpoint: &Endpoint, snapshot: &str, lock_wait: Duration) -> Result<Session, SourceError> {

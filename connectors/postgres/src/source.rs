@@ -8,13 +8,14 @@ use strongroom_connector::source::{
 };
 
 use super::catalog::{Table, table_facts};
-use super::classes::{PlannedClass, plan_table, plan_with_schema};
+use super::classes::{ClassReader, PlannedClass, plan_table, plan_with_schema};
 use super::consistent_view::PostgresView;
 use super::endpoint::Endpoint;
 use super::names::class_name;
 use super::open::{Opened, join_snapshot, open_snapshot};
 use super::options::{OpenStep, PostgresOptions};
-use super::{encoding, health, large_objects, metadata, obstacles};
+use super::row_versions::RowVersions;
+use super::{encoding, health, large_objects, metadata, obstacles, table_scan};
 
 /// A PostgreSQL database that is protected.
 #[derive(Clone, Debug)]
@@ -63,9 +64,13 @@ impl Source for PostgresSource {
         let mut facts = self.facts(&mut opened)?;
         if self.restored.is_none() {
             facts.findings.extend(encoding::mark_raw_tables(&mut opened.leader, &mut opened.tables)?);
+            table_scan::mark_plannable(&mut opened.leader, &mut opened.tables)?;
         }
         let planned = self.plan(&mut opened, options)?;
-        let (classes, statements) = PostgresView::divide(planned);
+        let (classes, readers): (Vec<_>, Vec<_>) = planned.into_iter().map(|it| (it.class, it.reader)).unzip();
+        let scans: Vec<_> = readers.iter().filter_map(ClassReader::scan).collect();
+        let row_versions =
+            self.restored.is_none().then(|| RowVersions::open(&mut opened.leader, &scans)).transpose()?;
         let pids = lanes.iter().chain([&opened.leader]).map(super::session::Session::pid).collect();
         let version = opened.leader.version();
         Ok(Box::new(PostgresView {
@@ -77,7 +82,8 @@ impl Source for PostgresSource {
             snapshot: opened.snapshot,
             facts,
             classes,
-            statements,
+            readers,
+            row_versions,
             records_only: options.records_only,
             under_restore: self.restored.is_some(),
             version,

@@ -117,6 +117,13 @@ impl RecordEncoder {
         self.scratch = scratch;
     }
 
+    /// Adds a value in the form that [`Codec::encode`] gives its text, for a source that reads typed values.
+    #[inline]
+    pub fn canonical(&mut self, index: usize, bytes: &[u8]) {
+        let Some(field) = self.fields.get(index) else { return };
+        self.put(field.id, CellKind::Canonical, bytes, field.in_key);
+    }
+
     /// Adds a value that carries its own storage class.
     pub fn dynamic(&mut self, index: usize, value: DynamicValue<'_>) {
         let Some(field) = self.fields.get(index) else { return };
