@@ -164,6 +164,24 @@ impl Cluster {
         self.wait_for("postgres", &format!("SELECT 1 WHERE pg_conf_load_time() > '{before}'"));
     }
 
+    /// Restarts the server. The shutdown mode `immediate` is a crash.
+    pub fn restart(&self, mode: &str) {
+        let log = self.folder.path().join("server.log").display().to_string();
+        self.server_tool("pg_ctl", &["-D", &self.data(), "-l", &log, "-m", mode, "-w", "-t", "60", "restart"]);
+    }
+
+    /// Kills one backend, and waits until the server has recovered. Its main process keeps running.
+    pub fn crash_backend(&self) {
+        let _victim = self.hold("postgres", "SET application_name TO victim;");
+        let find = "SELECT pid FROM pg_stat_activity WHERE application_name = 'victim'";
+        run(Command::new("kill").args(["-KILL", &self.query("postgres", find)]));
+        // A killed backend stays listed until the server reinitialises its shared memory.
+        wait::until("crash recovery", || {
+            let output = self.client_tool("psql").args(["-XAt", "-d", "postgres", "-c", find]).output().unwrap();
+            output.status.success() && output.stdout.is_empty()
+        });
+    }
+
     /// Kills the server, and starts it again as a standby without a primary: it replays what it had, and never hears more.
     pub fn fall_behind(&self) {
         self.server_tool("pg_ctl", &["-D", &self.data(), "-m", "immediate", "-w", "stop"]);
@@ -350,8 +368,13 @@ impl Holder {
         if let Some(input) = &mut self.input {
             let _ = writeln!(input, "SELECT 1;").and_then(|()| input.flush());
         }
+        !self.finish()
+    }
+
+    /// Waits for the session's statements, ends it, and returns whether they all succeeded.
+    pub fn finish(&mut self) -> bool {
         self.input = None;
-        !self.child.wait().unwrap().success()
+        self.child.wait().unwrap().success()
     }
 }
 

@@ -4,7 +4,7 @@ use strongroom_testkit::postgres::{Cluster, clusters};
 
 use crate::postgres::harness::{assert_equal, capture, round_trip, text};
 
-const VALUES: &str = include_str!("sql/values.sql");
+pub(super) const VALUES: &str = include_str!("sql/values.sql");
 
 #[test]
 fn every_type_comes_back_letter_by_letter() {
@@ -49,7 +49,7 @@ fn an_empty_database_is_a_whole_snapshot() {
     }
 }
 
-fn encoded_database(cluster: &Cluster, encoding: &str, script: &str) -> String {
+pub(super) fn encoded_database(cluster: &Cluster, encoding: &str, script: &str) -> String {
     let name = cluster.name("encoded");
     let like = format!("TEMPLATE template0 ENCODING '{encoding}' LC_COLLATE 'C' LC_CTYPE 'C'");
     cluster.psql("postgres", &format!("CREATE DATABASE {name} {like}"));
