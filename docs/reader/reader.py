@@ -5,7 +5,7 @@ Written from docs/spec/repository-format.md alone; sections are those of that pa
 checked on the way; the first that does not hold ends the run. Short, not fast: packs and classes are held in memory.
 What was read is counted on stderr. The passphrase comes from STRONGROOM_PASSPHRASE."""
 import hashlib, hmac, json, os, struct, sys, uuid
-from collections import Counter
+from collections import Counter, namedtuple
 from datetime import date
 from functools import cache
 from itertools import pairwise
@@ -50,13 +50,15 @@ class Cursor:
 def varint(n): return bytes([n]) if n < 128 else bytes([n & 127 | 128]) + varint(n >> 7)
 def sized(data): return varint(len(data)) + data
 
-def unzip(data, limit):
-    """The plaintext of an envelope (section 5)."""
+def unzip(data, limit, base=None):
+    """The plaintext of an envelope (section 5), or of a delta against a base (section 10.3)."""
+    prefix = zstandard.ZstdCompressionDict(base, zstandard.DICT_TYPE_RAWCONTENT) if base else None
+    data = b"\1" + data if base else data
     cursor = Cursor(data[1:])
     if data[:1] == b"\0":
         return cursor.rest()
     need(data[:1] == b"\1" and (length := cursor.varint()) <= limit, "an envelope")
-    plain = zstandard.ZstdDecompressor(max_window_size=1 << 27).stream_reader(cursor.rest()).read(length + 1)
+    plain = zstandard.ZstdDecompressor(prefix, max_window_size=1 << 27).stream_reader(cursor.rest()).read(length + 1)
     need(len(plain) == length, "the length of an envelope")
     return plain
 
@@ -118,6 +120,8 @@ def open_key_file(text, passphrase):
     need(profile.keyed(key, b"strongroom v1 host key id")[:8] == name, "the key of the key file")
     return profile, doc["key_id"], key
 
+Head = namedtuple("Head", "place own previous restarts added dropped classes root base opened")
+
 class Depot:
     """A depot's folder (section 2) with its keys (section 4.4) and the objects of its packs by hint (section 8)."""
     def __init__(self, folder, key_file, passphrase):
@@ -148,9 +152,10 @@ class Depot:
         need(kind == 1 and key_id in self.private, "a data key that the key file does not open")
         sealed = cursor.take(self.profile.enc), cursor.take(48)
         return lambda context: self.profile.hpke(self.private[key_id], b"strongroom v1 data key", context, *sealed)
-    def check_version(self, cursor):
+    def check_version(self, cursor, newest=1):
         version, _, _, flags = struct.unpack(">H3I", cursor.take(14))
-        need(version == 1 and flags == self.profile.byte - 1, "an unknown version or feature")
+        need(1 <= version <= newest and flags == self.profile.byte - 1, "an unknown version or feature")
+        return version
     def add_pack(self, pack, size):
         data = (self.folder / "packs" / pack.hex()[:2] / f"{pack.hex()}.pack").read_bytes()
         cursor = Cursor(data)
@@ -190,7 +195,7 @@ class Depot:
         need(outer.take(8) == b"SRMANI\r\n", "the magic of a manifest")
         raw = outer.take(outer.uint(4))
         signed, signature, body, head = data[:outer.at], outer.take(64), outer.rest(), Cursor(raw)
-        self.check_version(head)
+        version = self.check_version(head, 2)
         domain, source, labels = head.take(16), head.take(16), head.take(64)
         data_key, signer = self.data_key(head), head.take(8)
         need(signer in signers, "a signer that the keyring does not name")
@@ -198,27 +203,36 @@ class Depot:
         need(head.take(32) == profile.labelled("manifest body", body) and head.uint(8) == len(body), "a body's hash")
         sequence, previous, snapshot, root, flags = (head.take(n) for n in (8, 32, 16, 32, 1))
         head.take(32 if flags[0] & 4 else 16), head.varint(), head.varint()
-        classes = head.times(lambda: (head.take(16), head.take(2), head.take(32)))
+        if version == 1:
+            classes, base = self.class_set(head.times(lambda: head.take(50)[:16])), None
+        else:
+            _, _, classes, _, base = head.varint(), head.take(2), head.take(16), head.times(head.varint), head.take(32)
         added = head.times(lambda: (head.take(16), head.varint(), head.take(32)))
         dropped = head.times(lambda: head.take(16))
         names = domain, labels, source, snapshot, sequence
         context = b"strongroom manifest v1" + raw[:2] + bytes([profile.byte]) + b"".join(names)
-        opened = lambda: json.loads(unzip(profile.unseal(data_key(context), 0, context, body), 64 << 20))
-        place = source, int.from_bytes(sequence, "big"), previous
-        return place, profile.labelled("manifest head", raw), flags[0] & 2, added, dropped, classes, root, opened
+        opened = lambda base_json: unzip(profile.unseal(data_key(context), 0, context, body), 64 << 20, base_json)
+        place, own = (source, int.from_bytes(sequence, "big")), profile.labelled("manifest head", raw)
+        return Head(place, own, previous, flags[0] & 2, added, dropped, classes, root, base, opened)
+    def class_set(self, ids): return self.profile.labelled("manifest classes", b"".join(ids))[:16]
     def chain(self, source, last):
-        """Follows the heads of a source: classes, root and body of a snapshot, and the packs that it needs."""
-        previous, packs, rest = bytes(32), {}, None
+        """Follows the heads back to a full snapshot: a snapshot's head and body, and the packs that it needs."""
+        folder, heads, packs = self.folder / "manifests" / source.hex(), [], {}
         keys = [bytes.fromhex(key) for key in self.sources[source.hex()]["signing_keys"]]
         signers = {self.profile.labelled("public key", key)[:8]: key for key in keys}
-        paths = sorted((self.folder / "manifests" / source.hex()).glob("*.manifest"))[:last]
-        for number, path in enumerate(paths, 1):
-            place, own, anew, added, dropped, *rest = self.head(path.read_bytes(), signers)
-            need(place == (source, number, previous), "the chain of heads")
-            packs, previous = {} if anew else {pack: packs[pack] for pack in packs if pack not in dropped}, own
-            packs.update((pack, size) for pack, size, _ in added)
-        need(rest and last in (None, len(paths)), "a missing manifest")
-        return *rest, packs
+        paths = {int(path.stem): path for path in folder.glob("*.manifest")}
+        for number in range(last or max(paths, default=1), 0, -1):
+            need(number in paths, f"manifest {number} is missing")
+            head = self.head(paths[number].read_bytes(), signers)
+            need(head.place == (source, number) and (not heads or heads[-1].previous == head.own), "the chain of heads")
+            heads.append(head)
+            if head.restarts: break
+        for head in reversed(heads):
+            packs = {pack: packs[pack] for pack in packs if pack not in head.dropped}
+            packs.update((pack, size) for pack, size, _ in head.added)
+        by_hash = {head.own: head for head in heads}
+        text = lambda head: head.opened(text(by_hash[head.base]) if head.base else None)
+        return heads[0], json.loads(text(heads[0])), packs
     def blob(self, id_of, blob):
         """A blob's content (section 9)."""
         for kind, cursor in self.find(blob[:6], BLOB, CHUNK_LIST):
@@ -382,16 +396,16 @@ class Class:
 folder, key_file, *asked = map(Path, sys.argv[1:])
 depot = Depot(folder, key_file.read_text(), os.environb.get(b"STRONGROOM_PASSPHRASE", b""))
 source = bytes.fromhex(asked[1].name if len(asked) > 1 else next((folder / "manifests").iterdir()).name)
-heads, root, open_body, packs = depot.chain(source, int(asked[0].name) if asked else None)
+head, body, packs = depot.chain(source, int(asked[0].name) if asked else None)
 for pack, size in packs.items(): depot.add_pack(pack, size)
-id_key, keyed, body, blob = depot.id_key(source), depot.profile.keyed, open_body(), lambda id: depot.blob(id_of, id)
+id_key, keyed, blob = depot.id_key(source), depot.profile.keyed, lambda id: depot.blob(id_of, id)
 id_of = lambda label, data: keyed(keyed(id_key, b"strongroom v1 " + label.encode()), data)
 classes = {entry["id"]: entry for entry in body["classes"] if entry["captured"]}
-need([head[0].hex() for head in heads] == sorted(classes), "the classes of a head")
-message = varint(len(heads)) + b"".join(head[0] + bytes.fromhex(classes[head[0].hex()]["root"]) for head in heads)
+need(depot.class_set(map(bytes.fromhex, sorted(classes))) == head.classes, "the classes of a head")
+message = varint(len(classes)) + b"".join(bytes.fromhex(id + classes[id]["root"]) for id in sorted(classes))
 blobs = sorted((blob["role"].encode(), bytes.fromhex(blob["id"])) for blob in body["blobs"])
 message += varint(len(blobs)) + b"".join(sized(role) + blob for role, blob in blobs)
-need(id_of("snapshot", message) == root, "the snapshot root")
+need(id_of("snapshot", message) == head.root, "the snapshot root")
 schemas = {schema["name"]: schema for schema in json.loads(blob(bytes.fromhex(body["schemas"])))}
 for entry in classes.values():
     top, opened = entry["top"], Class(depot, id_of, entry, schemas[entry["name"]])

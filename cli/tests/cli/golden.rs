@@ -101,7 +101,11 @@ fn make(folder: &Path, profile: &str) {
     };
     with_passphrase(if profile == "fips" { &["init", "--fips"] } else { &["init"] });
     with_passphrase(&["source", "add", "cmdb", &place.url("cmdb.db")]);
+    // Enough classes and changes for delta manifests with several bases.
+    let for_tables = |count, sql: &str| (0..count).map(|it: u32| sql.replace('#', &it.to_string())).collect::<String>();
+    place.change("cmdb.db", &for_tables(40, "CREATE TABLE kind_# (id INTEGER PRIMARY KEY);"));
     for day in DAYS {
+        place.change("cmdb.db", &for_tables(8, "INSERT INTO kind_# DEFAULT VALUES;"));
         Connection::open(place.path("cmdb.db")).unwrap().execute_batch(day).unwrap();
         with_passphrase(&["backup", "cmdb"]);
         if day == DAYS[3] {

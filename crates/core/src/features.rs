@@ -35,8 +35,10 @@ impl FeatureLevel {
     pub const LONG_ABSENCE: Self = Self(9);
     /// Damaged copies, requests to check them, the deadlines of scheduled drills, and suspect snapshots.
     pub const DAMAGE: Self = Self(10);
+    /// Delta manifests, and the removal of collected snapshots' manifests. Depots and agents must support it too.
+    pub const COMPACT_HISTORY: Self = Self(11);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::DAMAGE;
+    pub const SUPPORTED: Self = Self::COMPACT_HISTORY;
 }
 
 impl fmt::Display for FeatureLevel {

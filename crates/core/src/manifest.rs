@@ -14,15 +14,22 @@
 //! ```
 //!
 //! Only a verified manifest gives its head away as fact; the unverified one says so in its name.
+//!
+//! Version 1 is self-contained. Version 2 is a delta manifest: its head only summarises the classes, and its body is
+//! compressed against that of an earlier manifest of the same chain, its base.
 
+mod bases;
 mod body;
+mod delta;
 mod head;
 mod packs;
 mod seal;
 mod signed;
 mod verify;
 
+pub use bases::ManifestBases;
 pub use body::{BlobEntry, ClassEntry, ClockReadings, Finding, IntegrationState, ManifestBody, NodeRef, Severity};
+pub use delta::DeltaHead;
 pub use head::{ClassHead, ClassTags, ManifestHead, PackRef, SnapshotTotals};
 pub use packs::NeededPacks;
 pub use seal::{ManifestDraft, SealedManifest, snapshot_root};
@@ -113,6 +120,12 @@ pub enum ManifestError {
     /// The compression library failed, which it only does without memory.
     #[error("compression failed")]
     Compression(#[source] std::io::Error),
+    /// The body is a delta against a manifest that is not available.
+    #[error("it is stored as a difference from manifest {sequence}, which is missing or damaged")]
+    MissingBase {
+        /// The sequence number of that manifest.
+        sequence: u64,
+    },
 }
 
 impl ManifestError {
@@ -125,6 +138,7 @@ impl ManifestError {
             | Self::BadSignature { .. }
             | Self::BrokenChain { .. }
             | Self::BrokenPackList { .. }
+            | Self::MissingBase { .. }
             | Self::Damaged { .. } => Code::Damaged,
             Self::Seal(error) => error.code(),
             Self::WrongProfile | Self::TooLong { .. } | Self::Encoding(_) | Self::Compression(_) => Code::Internal,

@@ -3,7 +3,7 @@
 //! Fields that a later release adds are skipped by an older reader, which never rewrites a body. A body of another
 //! version is an error of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +51,13 @@ pub struct ManifestBody {
     pub findings: Vec<Finding>,
     /// The operator's tags.
     pub tags: Vec<String>,
+}
+
+impl ManifestBody {
+    /// The ids of the classes that were captured.
+    pub fn captured_classes(&self) -> BTreeSet<ClassId> {
+        self.classes.iter().filter(|class| class.captured).map(|class| class.id).collect()
+    }
 }
 
 /// A body that says nothing, of a snapshot of nothing.

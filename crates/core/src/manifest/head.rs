@@ -1,7 +1,7 @@
-//! The clear head of a manifest, version 1.
+//! The clear head of a manifest.
 //!
 //! ```text
-//!   version        2   1                         sequence         8   from 1
+//!   version        2   1 or 2                    sequence         8   from 1
 //!   compatible     4   none yet                  previous        32   hash of the head before; zeros at 1
 //!   read-only      4   none yet                  snapshot id     16
 //!   incompatible   4   bit 0: FIPS profile       snapshot root   32
@@ -19,10 +19,14 @@
 //! ```
 //!
 //! Numbers are big-endian where no varint is named. Classes ascend by id, packs too, so one head has one encoding.
+//! Version 2 has a [`DeltaHead`] in place of the classes.
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use super::ManifestError;
+use super::delta::{DeltaHead, class_set};
 use crate::codec::{Malformed, Reader, put_varint};
 use crate::digest::Profile;
 use crate::id::{
@@ -33,7 +37,10 @@ use crate::merkle::labelled_hash;
 use crate::seal::{EpochNumber, Scope, WrapKind, WrappedKey, wrapped_len};
 use crate::time::{Interval, WallTime};
 
-pub(super) const VERSION: u16 = 1;
+const VERSION: u16 = 1;
+const VERSION_DELTA: u16 = 2;
+/// The size of one entry of the class list.
+pub(super) const CLASS_BYTES: usize = 50;
 const INCOMPATIBLE_FIPS: u32 = 1;
 const FLAG_COMPLETE: u8 = 1;
 const FLAG_RESTART: u8 = 2;
@@ -71,7 +78,11 @@ impl ClassTags {
         self.0 & other.0 == other.0
     }
 
-    const fn from_bits(bits: u16) -> Result<Self, Malformed> {
+    pub(super) const fn bits(self) -> u16 {
+        self.0
+    }
+
+    pub(super) const fn from_bits(bits: u16) -> Result<Self, Malformed> {
         if bits & !Self::ALL == 0 { Ok(Self(bits)) } else { Err(Malformed::new(WHAT)) }
     }
 }
@@ -142,8 +153,10 @@ pub struct ManifestHead {
     pub interval: Option<Interval>,
     /// Sums.
     pub totals: SnapshotTotals,
-    /// The classes, ascending by id.
+    /// The classes, ascending by id. Empty in a delta manifest: see [`Self::class_count`] and the body.
     pub classes: Vec<ClassHead>,
+    /// Set in a delta manifest.
+    pub delta: Option<DeltaHead>,
     /// Packs that this snapshot needs and its predecessor did not, ascending by id.
     pub packs_added: Vec<PackRef>,
     /// Packs that its predecessor needed and this one does not, ascending by id.
@@ -156,14 +169,36 @@ impl ManifestHead {
         HeadHash(labelled_hash(self.scope.profile, "manifest head", &self.encode()))
     }
 
+    /// The sequence numbers of all manifests that the body needs, ascending. They belong to the same chain.
+    pub fn bases(&self) -> &[u64] {
+        self.delta.as_ref().map(|delta| delta.bases.as_slice()).unwrap_or_default()
+    }
+
+    /// The number of captured classes.
+    pub fn class_count(&self) -> u64 {
+        self.delta.as_ref().map_or(self.classes.len() as u64, |delta| delta.class_count)
+    }
+
+    /// The union of the captured classes' tags.
+    pub fn class_tags(&self) -> ClassTags {
+        self.delta.as_ref().map_or_else(|| all_tags(&self.classes), |delta| delta.tags)
+    }
+
+    /// Whether exactly these classes were captured.
+    pub fn has_classes(&self, classes: &BTreeSet<ClassId>) -> bool {
+        let is_listed = || self.classes.iter().map(|it| &it.class).eq(classes);
+        let is_summarised = |delta: &DeltaHead| delta.class_set == class_set(self.scope.profile, classes);
+        self.class_count() == classes.len() as u64 && self.delta.as_ref().map_or_else(is_listed, is_summarised)
+    }
+
     /// The bytes of the head.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(512 + self.classes.len() * 50 + self.packs_added.len() * 52);
+        let mut out = Vec::with_capacity(512 + self.classes.len() * CLASS_BYTES + self.packs_added.len() * 52);
         let incompatible = match self.scope.profile {
             Profile::Blake3 => 0,
             Profile::Fips => INCOMPATIBLE_FIPS,
         };
-        out.extend_from_slice(&VERSION.to_be_bytes());
+        out.extend_from_slice(&version(self.delta.is_some()).to_be_bytes());
         for flags in [0, 0, incompatible] {
             out.extend_from_slice(&flags.to_be_bytes());
         }
@@ -199,7 +234,10 @@ impl ManifestHead {
         }
         put_varint(out, self.totals.records);
         put_varint(out, self.totals.plaintext_bytes);
-        put_varint(out, self.classes.len() as u64);
+        match &self.delta {
+            Some(delta) => delta.encode(out),
+            None => put_varint(out, self.classes.len() as u64),
+        }
         for class in &self.classes {
             out.extend_from_slice(&class.class.0);
             out.extend_from_slice(&class.tags.0.to_be_bytes());
@@ -219,7 +257,7 @@ impl ManifestHead {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ManifestError> {
         let mut reader = Reader::new(bytes, WHAT);
         let version = reader.u16()?;
-        if version != VERSION {
+        if ![VERSION, VERSION_DELTA].contains(&version) {
             return Err(ManifestError::UnknownVersion { found: version.into() });
         }
         let (_compatible, _read_only, incompatible) = (reader.u32()?, reader.u32()?, reader.u32()?);
@@ -228,10 +266,10 @@ impl ManifestHead {
             return Err(ManifestError::UnknownFeature { flags: unknown });
         }
         let profile = if incompatible == 0 { Profile::Blake3 } else { Profile::Fips };
-        Ok(Self::decode_known(profile, reader)?)
+        Ok(Self::decode_known(version, profile, reader)?)
     }
 
-    fn decode_known(profile: Profile, mut reader: Reader<'_>) -> Result<Self, Malformed> {
+    fn decode_known(version: u16, profile: Profile, mut reader: Reader<'_>) -> Result<Self, Malformed> {
         let domain = DomainId(reader.array()?);
         let source = SourceId(reader.array()?);
         let environment = EnvironmentHash(reader.array()?);
@@ -261,6 +299,10 @@ impl ManifestHead {
             _ => Some(Interval { lo: time(&mut reader)?, hi: time(&mut reader)? }),
         };
         let totals = SnapshotTotals { records: reader.varint()?, plaintext_bytes: reader.varint()? };
+        let (classes, delta) = match version {
+            VERSION => (list(&mut reader, CLASS_BYTES, class)?, None),
+            _ => (Vec::new(), Some(DeltaHead::decode(&mut reader)?)),
+        };
         let head = Self {
             scope: Scope { profile, domain, environment, places },
             source,
@@ -278,7 +320,8 @@ impl ManifestHead {
             finished,
             interval,
             totals,
-            classes: list(&mut reader, 50, class)?,
+            classes,
+            delta,
             packs_added: list(&mut reader, 49, pack)?,
             packs_dropped: list(&mut reader, PackId::LEN, |reader| Ok(PackId(reader.array()?)))?,
         };
@@ -286,12 +329,21 @@ impl ManifestHead {
         if head.is_ordered() { Ok(head) } else { Err(Malformed::new(WHAT)) }
     }
 
-    /// Whether classes and packs ascend, so that none stands twice.
+    /// Whether classes and packs ascend, so that none is listed twice, and bases are earlier in the chain.
     pub(super) fn is_ordered(&self) -> bool {
         self.classes.is_sorted_by(|a, b| a.class < b.class)
+            && self.delta.as_ref().is_none_or(|delta| !self.restarts_packs && delta.precedes(self.sequence))
             && self.packs_added.is_sorted_by(|a, b| a.pack < b.pack)
             && self.packs_dropped.is_sorted_by(|a, b| a < b)
     }
+}
+
+pub(super) const fn version(is_delta: bool) -> u16 {
+    if is_delta { VERSION_DELTA } else { VERSION }
+}
+
+pub(super) fn all_tags(classes: &[ClassHead]) -> ClassTags {
+    classes.iter().fold(ClassTags::default(), |tags, class| tags.with(class.tags))
 }
 
 fn time(reader: &mut Reader<'_>) -> Result<WallTime, Malformed> {

@@ -1,20 +1,18 @@
 //! Writes a manifest: seals the body, completes the head, signs.
 
+use super::bases::{ManifestBases, NextBody};
 use super::body::{BlobEntry, ManifestBody, Versioned};
-use super::head::{ClassHead, ManifestHead, PackRef, SnapshotTotals, VERSION};
+use super::delta::{DeltaHead, class_set};
+use super::head::{CLASS_BYTES, ClassHead, ManifestHead, PackRef, SnapshotTotals, all_tags, version};
 use super::{MAGIC, ManifestError, body};
 use crate::codec::{put_bytes, put_varint};
 use crate::digest::IdFunctions;
 use crate::entropy::Entropy;
-use crate::frame::Compressor;
 use crate::id::{HeadHash, PackId, SnapshotId, SnapshotRoot, SourceId};
 use crate::limits::MANIFEST_BODY_BYTES_MAX;
 use crate::merkle::labelled_hash;
 use crate::seal::{Aead, OpeningKey, Recipient, Scope, SigningKey, new_data_key};
 use crate::time::{Interval, WallTime};
-
-/// The body is written once and read seldom, so it may cost some effort.
-const BODY_LEVEL: i32 = 9;
 
 /// What the caller knows of a snapshot's head.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,10 +85,10 @@ pub fn snapshot_root(ids: &IdFunctions, classes: &[ClassHead], blobs: &[BlobEntr
     SnapshotRoot(ids.snapshot.digest(&message))
 }
 
-/// What body and wrapped key are bound to: label, scope, source, snapshot, sequence.
-pub(super) fn context(scope: &Scope, source: SourceId, snapshot: SnapshotId, sequence: u64) -> Vec<u8> {
+/// What body and wrapped key are bound to: label, version, scope, source, snapshot, sequence.
+pub(super) fn context(version: u16, scope: &Scope, source: SourceId, snapshot: SnapshotId, sequence: u64) -> Vec<u8> {
     let mut context = b"strongroom manifest v1".to_vec();
-    context.extend_from_slice(&VERSION.to_be_bytes());
+    context.extend_from_slice(&version.to_be_bytes());
     scope.encode(&mut context);
     context.extend_from_slice(&source.0);
     context.extend_from_slice(&snapshot.0);
@@ -99,7 +97,7 @@ pub(super) fn context(scope: &Scope, source: SourceId, snapshot: SnapshotId, seq
 }
 
 impl ManifestDraft {
-    /// Seals the body, signs the head and gives the file.
+    /// Writes a self-contained manifest: seals the body and signs the head.
     pub fn seal(
         self,
         body: &ManifestBody,
@@ -107,6 +105,19 @@ impl ManifestDraft {
         signing_key: &SigningKey,
         entropy: &dyn Entropy,
     ) -> Result<SealedManifest, ManifestError> {
+        self.seal_after(ManifestBases::default(), body, recipient, signing_key, entropy).map(|(sealed, _)| sealed)
+    }
+
+    /// Like [`Self::seal`], but writes a delta manifest if `bases` came with the preceding manifest and a delta is
+    /// worthwhile. Also returns the bases for the next one.
+    pub fn seal_after(
+        self,
+        mut bases: ManifestBases,
+        body: &ManifestBody,
+        recipient: Recipient<'_>,
+        signing_key: &SigningKey,
+        entropy: &dyn Entropy,
+    ) -> Result<(SealedManifest, ManifestBases), ManifestError> {
         let profile = self.scope.profile;
         if recipient.profile() != profile {
             return Err(ManifestError::WrongProfile);
@@ -115,21 +126,35 @@ impl ManifestDraft {
         if json.len() > MANIFEST_BODY_BYTES_MAX {
             return Err(ManifestError::TooLong { bytes: json.len() });
         }
-        let envelope = Compressor::new()
-            .and_then(|mut compressor| compressor.envelope(&json, BODY_LEVEL))
-            .map_err(ManifestError::Compression)?;
-        let context = context(&self.scope, self.source, self.snapshot, self.sequence);
+        let compressed = bases.compress(&NextBody {
+            json: &json,
+            continues: self.previous.filter(|_| !self.restarts_packs),
+            root: self.root,
+            class_list_bytes: self.classes.len() * CLASS_BYTES,
+        })?;
+        let delta = bases.references().map(|(bases, base_hash)| DeltaHead {
+            class_count: self.classes.len() as u64,
+            tags: all_tags(&self.classes),
+            class_set: class_set(profile, &self.classes.iter().map(|it| it.class).collect()),
+            bases,
+            base_hash,
+        });
+        let context = context(version(delta.is_some()), &self.scope, self.source, self.snapshot, self.sequence);
         let key = new_data_key(entropy)?;
         let wrapped = recipient.wrap(&context, &key, entropy)?;
         let mut sealed = Vec::new();
-        Aead::new(profile, &key)?.seal_append(0, &context, &envelope, &mut sealed)?;
+        Aead::new(profile, &key)?.seal_append(0, &context, &compressed, &mut sealed)?;
 
-        let head = self.into_head(wrapped, signing_key, &sealed);
+        let mut head = ManifestHead { delta, ..self.into_head(wrapped, signing_key, &sealed) };
         if !head.is_ordered() || head.sequence == 0 || head.previous.is_none() != (head.sequence == 1) {
             return Err(ManifestError::Damaged { what: "draft of a head" });
         }
-        let bytes = sign(&head, signing_key, &sealed)?;
-        Ok(SealedManifest { bytes, head_hash: head.hash(), head, opening_key: OpeningKey::from_bytes(*key) })
+        if head.delta.is_some() {
+            head.classes.clear();
+        }
+        let (bytes, head_hash) = (sign(&head, signing_key, &sealed)?, head.hash());
+        bases.record(&head, head_hash, compressed);
+        Ok((SealedManifest { bytes, head, head_hash, opening_key: OpeningKey::from_bytes(*key) }, bases))
     }
 
     fn into_head(mut self, key: crate::seal::WrappedKey, signing_key: &SigningKey, sealed_body: &[u8]) -> ManifestHead {
@@ -154,6 +179,7 @@ impl ManifestDraft {
             interval: self.interval,
             totals: self.totals,
             classes: self.classes,
+            delta: None,
             packs_added: self.packs_added,
             packs_dropped: self.packs_dropped,
         }

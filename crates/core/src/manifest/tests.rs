@@ -1,5 +1,7 @@
 //! A manifest is read as it was written, or refused; chains and lists of packs hold together.
 
+mod deltas;
+
 use std::collections::BTreeMap;
 
 use super::*;
@@ -157,8 +159,8 @@ fn a_signature_of_another_key_is_refused() {
 fn tells_foreign_and_unknown_files_apart() {
     let mut bytes = seal(draft(Profile::Blake3, 1, None)).bytes;
     assert!(matches!(UnverifiedManifest::parse(b"{}"), Err(ManifestError::NotAManifest)));
-    bytes[13] = 2;
-    assert!(matches!(UnverifiedManifest::parse(&bytes), Err(ManifestError::UnknownVersion { found: 2 })));
+    bytes[13] = 3;
+    assert!(matches!(UnverifiedManifest::parse(&bytes), Err(ManifestError::UnknownVersion { found: 3 })));
     bytes[13] = 1;
     bytes[22] = 1;
     assert!(matches!(UnverifiedManifest::parse(&bytes), Err(ManifestError::UnknownFeature { flags: 0x0100_0000 })));

@@ -1,15 +1,16 @@
 //! Reads a manifest, one stage of trust after the other.
 
-use super::body::{ClassEntry, Envelope, ManifestBody, VERSION};
-use super::head::{ClassHead, ManifestHead};
+use std::sync::Arc;
+
+use super::body::{Envelope, ManifestBody, VERSION};
+use super::delta::decompress;
+use super::head::{ClassHead, ClassTags, ManifestHead, version};
 use super::seal::{body_hash, context, snapshot_root};
 use super::{MAGIC, ManifestError};
 use crate::codec::Reader;
 use crate::digest::IdFunctions;
-use crate::frame::Decompressor;
 use crate::id::{HeadHash, SnapshotRoot};
-use crate::limits::MANIFEST_BODY_BYTES_MAX;
-use crate::seal::{Aead, OpeningKey, OpensDataKeys, SIGNATURE_LEN, VerifyingKey};
+use crate::seal::{Aead, OpeningKey, OpensDataKeys, SIGNATURE_LEN, VerifyingKey, WrappedKey};
 
 /// Which head came before, as far as the caller knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +77,11 @@ impl UnverifiedManifest {
             return Err(ManifestError::BrokenChain { expected, found: self.head.sequence });
         }
         let hash = self.head.hash();
-        Ok(VerifiedManifest { head: self.head, hash, body: self.body })
+        let ManifestHead { scope, source, snapshot, sequence, key, delta, .. } = &self.head;
+        let context = context(version(delta.is_some()), scope, *source, *snapshot, *sequence);
+        let body = Arc::new(SealedBody { key: key.clone(), context, bytes: self.body });
+        let bases = self.head.bases().last().map_or_else(|| Ok(Vec::new()), |base| Err(*base));
+        Ok(VerifiedManifest { head: self.head, hash, body, bases })
     }
 }
 
@@ -85,7 +90,17 @@ impl UnverifiedManifest {
 pub struct VerifiedManifest {
     head: ManifestHead,
     hash: HeadHash,
-    body: Vec<u8>,
+    body: Arc<SealedBody>,
+    /// The bodies of its bases, the oldest first, or the sequence number of one that is missing.
+    bases: Result<Vec<Arc<SealedBody>>, u64>,
+}
+
+/// A body with what is needed to decrypt it. The manifests that are based on it share it.
+#[derive(Debug)]
+struct SealedBody {
+    key: WrappedKey,
+    context: Vec<u8>,
+    bytes: Vec<u8>,
 }
 
 impl VerifiedManifest {
@@ -104,40 +119,70 @@ impl VerifiedManifest {
         Predecessor::Head { sequence: self.head.sequence, hash: self.hash }
     }
 
-    /// Opens the body with the keys of a custodian, a rescue or this host.
-    pub fn open_body(&self, keys: &dyn OpensDataKeys) -> Result<ManifestBody, ManifestError> {
-        let key = keys.open_data_key(&self.head.key, &self.context())?;
-        self.open_body_with(&key)
-    }
-
-    /// The root that the classes and blobs of a body have; nothing if the head lists other classes.
-    pub fn root_of(&self, ids: &IdFunctions, body: &ManifestBody) -> Option<SnapshotRoot> {
-        let of_head = |entry: &ClassEntry| {
-            let listed = self.head.classes.iter().find(|listed| listed.class == entry.id)?;
-            Some(ClassHead { class: entry.id, tags: listed.tags, root: entry.root })
-        };
-        let captured = body.classes.iter().filter(|entry| entry.captured);
-        let captured: Vec<ClassHead> = captured.filter_map(of_head).collect();
-        (captured.len() == self.head.classes.len()).then(|| snapshot_root(ids, &captured, &body.blobs))
-    }
-
-    /// Opens the body with its data key.
-    pub fn open_body_with(&self, key: &OpeningKey) -> Result<ManifestBody, ManifestError> {
-        const WHAT: &str = "body";
-        let aead = Aead::new(self.head.scope.profile, key.expose())?;
-        let mut sealed = self.body.clone();
-        let envelope = aead.open(0, &self.context(), &mut sealed, WHAT)?;
-        let mut decompressor = Decompressor::new().map_err(ManifestError::Compression)?;
-        let json = decompressor.open(envelope, MANIFEST_BODY_BYTES_MAX, WHAT)?;
-        let damaged = |_| ManifestError::Damaged { what: WHAT };
-        let version = serde_json::from_slice::<Envelope>(&json).map_err(damaged)?.version;
-        if version != VERSION {
-            return Err(ManifestError::UnknownVersion { found: version });
+    /// Links a delta manifest to its base, without which its body can't be opened. `earlier` is sorted by source and
+    /// sequence number, and is linked already.
+    pub fn link_base(&mut self, earlier: &[Self]) {
+        let Some(delta) = &self.head.delta else { return };
+        let Some((&sequence, below)) = delta.bases.split_last() else { return };
+        let found =
+            earlier.binary_search_by_key(&(self.head.source, sequence), |it| (it.head.source, it.head.sequence));
+        let base = found.ok().and_then(|at| earlier.get(at));
+        if let Some(base) = base.filter(|base| base.hash == delta.base_hash && base.head.bases() == below) {
+            self.bases = base.bases.clone().map(|mut bodies| {
+                bodies.push(Arc::clone(&base.body));
+                bodies
+            });
         }
-        serde_json::from_slice(&json).map_err(damaged)
     }
 
-    fn context(&self) -> Vec<u8> {
-        context(&self.head.scope, self.head.source, self.head.snapshot, self.head.sequence)
+    /// The sequence number of a manifest that the body needs, and that [`Self::link_base`] has not found.
+    pub fn missing_base(&self) -> Option<u64> {
+        self.bases.as_ref().err().copied()
     }
+
+    /// Opens the body with the keys of a keyring or of this host.
+    pub fn open_body(&self, keys: &dyn OpensDataKeys) -> Result<ManifestBody, ManifestError> {
+        let bases = self.bases.as_ref().map_err(|&sequence| ManifestError::MissingBase { sequence })?;
+        let mut json: Option<Vec<u8>> = None;
+        for body in bases.iter().chain([&self.body]) {
+            let key = keys.open_data_key(&body.key, &body.context)?;
+            json = Some(self.decrypt(body, &key, json.as_deref())?);
+        }
+        parse_body(&json.unwrap_or_default())
+    }
+
+    /// The root that the classes and blobs of a body have; nothing if the head states other classes.
+    pub fn root_of(&self, ids: &IdFunctions, body: &ManifestBody) -> Option<SnapshotRoot> {
+        let captured = body.classes.iter().filter(|entry| entry.captured);
+        // Tags are not part of the root.
+        let captured: Vec<ClassHead> =
+            captured.map(|entry| ClassHead { class: entry.id, tags: ClassTags::default(), root: entry.root }).collect();
+        let is_stated =
+            captured.len() as u64 == self.head.class_count() && self.head.has_classes(&body.captured_classes());
+        is_stated.then(|| snapshot_root(ids, &captured, &body.blobs))
+    }
+
+    /// Opens the body of a self-contained manifest with its data key. A delta manifest needs [`Self::open_body`].
+    pub fn open_body_with(&self, key: &OpeningKey) -> Result<ManifestBody, ManifestError> {
+        if self.head.delta.is_some() {
+            return Err(ManifestError::WrongKey { needed: self.head.key.key_id });
+        }
+        parse_body(&self.decrypt(&self.body, key, None)?)
+    }
+
+    /// The JSON of its own body or of a base.
+    fn decrypt(&self, body: &SealedBody, key: &OpeningKey, base: Option<&[u8]>) -> Result<Vec<u8>, ManifestError> {
+        let aead = Aead::new(self.head.scope.profile, key.expose())?;
+        let mut sealed = body.bytes.clone();
+        decompress(aead.open(0, &body.context, &mut sealed, "body")?, base)
+    }
+}
+
+fn parse_body(json: &[u8]) -> Result<ManifestBody, ManifestError> {
+    let damaged = |_| ManifestError::Damaged { what: "body" };
+    let version = serde_json::from_slice::<Envelope>(json).map_err(damaged)?.version;
+    if version != VERSION {
+        return Err(ManifestError::UnknownVersion { found: version });
+    }
+    serde_json::from_slice(json).map_err(damaged)
 }

@@ -1,0 +1,117 @@
+//! Chooses the base of the next manifest, so that its size follows the change and it needs few other manifests.
+//!
+//! The writer keeps a stack: a self-contained manifest at the bottom, and above it deltas against the entry below. A new
+//! body is compressed against the top, and pushed only once that delta is no longer small. When the stack is full, a
+//! backup that has changes replaces the upper entries with one delta that covers them all.
+
+use super::ManifestError;
+use super::delta::{BASES_MAX, compress, decompress};
+use super::head::ManifestHead;
+use crate::codec::{Malformed, Reader, put_bytes, put_varint};
+use crate::id::{HeadHash, SnapshotRoot};
+
+/// A class list and a body of up to this size are not worth a dependency on another manifest.
+const SELF_CONTAINED_BYTES: usize = 1_500;
+/// A delta of up to this size is not pushed: the next one repeats its changes.
+const SMALL_DELTA_BYTES: usize = 768;
+
+/// The manifests on which a source's next one can be based. It holds their bodies unencrypted.
+#[derive(Clone, Default)]
+pub struct ManifestBases {
+    /// The source's newest manifest.
+    newest: Option<(HeadHash, SnapshotRoot)>,
+    stack: Vec<Base>,
+}
+
+#[derive(Clone)]
+struct Base {
+    sequence: u64,
+    hash: HeadHash,
+    /// The body as it was before encryption.
+    compressed: Vec<u8>,
+}
+
+/// A body that is to be stored.
+pub(super) struct NextBody<'a> {
+    pub(super) json: &'a [u8],
+    /// The preceding head, unless this snapshot starts a chain.
+    pub(super) continues: Option<HeadHash>,
+    pub(super) root: SnapshotRoot,
+    /// What a self-contained head spends on the classes.
+    pub(super) class_list_bytes: usize,
+}
+
+impl ManifestBases {
+    /// The bytes that [`Self::decode`] reads.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = self.newest.map(|(hash, root)| [hash.0, root.0].concat()).unwrap_or_default();
+        for base in &self.stack {
+            put_varint(&mut out, base.sequence);
+            out.extend_from_slice(&base.hash.0);
+            put_bytes(&mut out, &base.compressed);
+        }
+        out
+    }
+
+    /// Reads the result of [`Self::encode`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        if bytes.is_empty() {
+            return Ok(Self::default());
+        }
+        let mut reader = Reader::new(bytes, "manifest bases");
+        let newest = Some((HeadHash(reader.array()?), SnapshotRoot(reader.array()?)));
+        let mut stack = Vec::new();
+        while reader.remaining() > 0 && stack.len() < BASES_MAX {
+            let (sequence, hash) = (reader.varint()?, HeadHash(reader.array()?));
+            stack.push(Base { sequence, hash, compressed: reader.bytes()?.to_vec() });
+        }
+        reader.finish()?;
+        Ok(Self { newest, stack })
+    }
+
+    /// Compresses a body, and leaves on the stack only the manifests that the result needs.
+    pub(super) fn compress(&mut self, next: &NextBody<'_>) -> Result<Vec<u8>, ManifestError> {
+        let full = compress(next.json, None)?;
+        let full_bytes = full.len() + next.class_list_bytes;
+        if self.newest.map(|(hash, _)| hash) != next.continues || full_bytes <= SELF_CONTAINED_BYTES {
+            self.stack.clear();
+        }
+        let is_unchanged = self.newest.is_some_and(|(_, root)| root == next.root);
+        let mut bodies: Vec<Vec<u8>> = Vec::new();
+        for base in &self.stack {
+            bodies.push(decompress(&base.compressed, bodies.last().map(Vec::as_slice))?);
+        }
+        let mut is_merging = false;
+        while let Some((base, body)) = self.stack.last().zip(bodies.pop()) {
+            let delta = compress(next.json, Some(body.as_slice()))?;
+            // The last place is reserved, so that the cost of a merge falls on a backup with changes.
+            let has_space = self.stack.len() + 1 < BASES_MAX;
+            let is_accepted = if is_merging {
+                has_space && delta.len() < base.compressed.len()
+            } else if is_unchanged {
+                self.stack.len() < BASES_MAX || delta.len() <= 2 * SMALL_DELTA_BYTES
+            } else {
+                has_space || delta.len() <= SMALL_DELTA_BYTES
+            };
+            if is_accepted && delta.len() * 2 < full_bytes {
+                return Ok(delta);
+            }
+            is_merging = true;
+            self.stack.pop();
+        }
+        Ok(full)
+    }
+
+    /// The sequence numbers on the stack, and the head at its top; `None` if it is empty.
+    pub(super) fn references(&self) -> Option<(Vec<u64>, HeadHash)> {
+        Some((self.stack.iter().map(|base| base.sequence).collect(), self.stack.last()?.hash))
+    }
+
+    /// Records the manifest that was written with the result of [`Self::compress`].
+    pub(super) fn record(&mut self, head: &ManifestHead, hash: HeadHash, compressed: Vec<u8>) {
+        self.newest = Some((hash, head.root));
+        if self.stack.is_empty() || (compressed.len() > SMALL_DELTA_BYTES && self.stack.len() < BASES_MAX) {
+            self.stack.push(Base { sequence: head.sequence, hash, compressed });
+        }
+    }
+}
