@@ -74,17 +74,17 @@ fn omission(catalog: &Catalog, kind: Kind, was_captured: bool) -> Result<Option<
     }
     let (is_needed, cause) = match catalog.access(kind)? {
         Access::Readable => return Ok(None),
-        // Releases and licences differ in their other endpoints.
+        // Releases and licences differ in their other endpoints, so there may be nothing to capture.
         Access::Absent => (kind.is_relational(), format!("the server has no /{}. To accept that,", kind.path())),
         Access::Forbidden(reason) => {
-            (!kind.is_read_only(), format!("the login may not list it ({reason}). Give it the role Server Admin, or"))
+            (true, format!("the login may not list it ({reason}). Give it the role Server Admin, or"))
         }
     };
     let message = format!("{cause} add exclude={class} to the URL");
     Ok(Some(if is_needed || was_captured {
         Finding::incomplete(class, message)
     } else {
-        Caveat::NotCaptured.finding(class, message)
+        Caveat::NotConfirmed.finding(class, message)
     }))
 }
 

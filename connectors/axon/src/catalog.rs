@@ -63,6 +63,7 @@ impl Catalog {
             let message = format!("the server rejects searches for these relationships: {}", rejected.join(", "));
             catalog.findings.push(Caveat::NotCaptured.note("Axon", message));
         }
+        catalog.findings.extend(endpoint.excluded.iter().map(|name| Caveat::NotCaptured.note(name, EXCLUDED)));
         let message = "other facets, and custom fields that the server does not return by default. Add them to the URL, \
                        as in facets=POLICY,PROCESS&fields=GLOSSARY.Steward";
         catalog.findings.push(Caveat::NotCaptured.note("Axon", message));
@@ -92,7 +93,7 @@ impl Probe<'_> {
                 return self.unreadable(facet, &rejection);
             }
             let reason = format!("the server does not offer it ({})", rejection.reason);
-            self.catalog.findings.push(Caveat::NotCaptured.finding(facet, &reason));
+            self.unconfirmed(facet, &reason);
             reason
         });
         self.add(listing, state);
@@ -123,6 +124,9 @@ impl Probe<'_> {
                 let reason = self.unreadable(&name, &rejection);
                 self.add(listing, Err(reason));
             }
+            Err(rejection) if are_related(facet, related) => {
+                self.unconfirmed(&name, &format!("the server does not offer it ({})", rejection.reason));
+            }
             Err(_) => self.rejected.push(name),
         }
         Ok(())
@@ -144,10 +148,11 @@ impl Probe<'_> {
             Some(_) => return Ok(Ok(total)),
         };
         let named = self.endpoint.fields.iter().filter(|(facet, _)| facet == owner).map(|(_, field)| field.clone());
-        let expected: BTreeSet<String> = named.chain(self.earlier_fields(listing)).collect();
+        let is_wanted = |field: &String| !self.endpoint.excluded.contains(&format!("{owner}.{field}"));
+        let expected: BTreeSet<String> = named.chain(self.earlier_fields(listing)).filter(is_wanted).collect();
         fields.extend(own_fields(owner).map(str::to_owned).chain(expected.iter().cloned()));
         let mut listed: BTreeSet<String> = listing.key().iter().chain(&[ID]).map(|it| (*it).to_owned()).collect();
-        fields.retain(|field| listed.insert(field.clone()));
+        fields.retain(|field| is_wanted(field) && listed.insert(field.clone()));
         let mut pending = vec![fields];
         while let Some(mut fields) = pending.pop() {
             match self.first(listing, &fields)? {
@@ -161,8 +166,10 @@ impl Probe<'_> {
                 Err(rejection) if rejection.cause == Cause::Unsupported => {}
                 Err(Rejection { cause, reason }) => {
                     let lost = fields.iter().filter(|field| cause == Cause::Forbidden || expected.contains(*field));
-                    let finding =
-                        |field| Finding::incomplete(listing.name(), format!("{field} can't be read: {reason}"));
+                    let finding = |field| {
+                        let next = format!("To accept that, add exclude={owner}.{field} to the URL");
+                        Finding::incomplete(listing.name(), format!("{field} can't be read: {reason}. {next}"))
+                    };
                     self.catalog.findings.extend(lost.map(finding));
                 }
             }
@@ -170,10 +177,8 @@ impl Probe<'_> {
         if listing.related.is_none() && listing.fields.is_empty() {
             return Ok(Err(Rejection { cause: Cause::Failed, reason: "the server returns only ids".to_owned() }));
         }
-        let missing: Vec<String> = expected.into_iter().filter(|it| it != ID && !listing.fields.contains(it)).collect();
-        if !missing.is_empty() {
-            let message = format!("the server does not return these fields: {}", missing.join(", "));
-            self.catalog.findings.push(Caveat::NotCaptured.finding(listing.name(), message));
+        for field in expected.iter().filter(|it| *it != ID && !listing.fields.contains(it)) {
+            self.unconfirmed(&format!("{owner}.{field}"), "the server does not return this field");
         }
         Ok(Ok(total))
     }
@@ -191,6 +196,12 @@ impl Probe<'_> {
     fn earlier_fields(&self, listing: &Listing) -> Vec<String> {
         let columns = self.earlier.get(&listing.name()).into_iter().flat_map(|schema| &schema.columns);
         columns.map(|column| column.name.clone()).filter(|name| !listing.key().contains(&name.as_str())).collect()
+    }
+
+    /// Reports something that the server either lacks or withholds. Its answer does not say which.
+    fn unconfirmed(&mut self, name: &str, reason: &str) {
+        let message = format!("{reason}. To accept that, add exclude={name} to the URL");
+        self.catalog.findings.push(Caveat::NotConfirmed.finding(name, message));
     }
 
     /// Makes the snapshot incomplete, and returns the reason for skipping the class.

@@ -20,7 +20,7 @@ pub(crate) struct Endpoint {
     pub(crate) facets: BTreeSet<String>,
     /// Further fields, each with its facet.
     pub(crate) fields: Vec<(String, String)>,
-    /// Facets and relationship classes.
+    /// Facets, relationship classes, and fields as `FACET.field`.
     pub(crate) excluded: BTreeSet<String>,
     pub(crate) page_size: u64,
 }
@@ -49,8 +49,11 @@ impl Endpoint {
         };
         let expected = "fields of captured facets, as in GLOSSARY.Steward,SYSTEM.CostCentre";
         let fields = parameters.value("fields", expected, |text| list(text, field))?.unwrap_or_default();
-        let class = |text: &str| name(text).filter(|it| it.splitn(2, BY).all(is_facet));
-        let expected = "captured facets or relationships, as in PEOPLE,ATTRIBUTE_X_FIELD";
+        let class = |text: &str| {
+            let class = name(text).filter(|it| it.splitn(2, BY).all(is_facet));
+            class.or_else(|| field(text).map(|(facet, field)| format!("{facet}.{field}")))
+        };
+        let expected = "captured facets, relationships or fields, as in PEOPLE,ATTRIBUTE_X_FIELD,GLOSSARY.Steward";
         let excluded = parameters.value("exclude", expected, |text| list(text, class))?.into_iter().flatten().collect();
         let size = |text: &str| text.parse().ok().filter(|size| (2..=10_000).contains(size));
         let page_size = parameters.value("page_size", "a number from 2 to 10000", size)?.unwrap_or(500);

@@ -21,7 +21,15 @@ const TABLES: [(&str, &str); 2] = [("currency", "fx_currency_instance"), ("price
 /// Ends the `source_type` of a column whose values have a currency code.
 const WITH_CODE: &str = " with code";
 
+/// A row with a larger value, such as a file, ends a batch.
+const BUFFERED_VALUE_BYTES_MAX: usize = 256 << 10;
+
 const FIELDS: [&str; 6] = ["id", "field", "amount", "currency", "currency.code", "parent"];
+
+/// Whether a table holds amounts.
+pub(crate) fn is_amount_table(name: &str) -> bool {
+    TABLES.iter().any(|(_, table)| *table == name)
+}
 
 fn table_of(kind: &str) -> Option<&'static str> {
     TABLES.iter().find(|(name, _)| *name == kind).map(|(_, table)| *table)
@@ -48,9 +56,16 @@ pub(crate) fn has_gained_currency(column: &Column, wanted: &Document, found: &Do
 
 /// The tables of amounts that are in use, each with the reason if it can't be read.
 #[derive(Default)]
-pub(crate) struct AmountTables(BTreeMap<&'static str, Option<String>>);
+pub(crate) struct AmountTables {
+    used: BTreeMap<&'static str, Option<String>>,
+    excluded: Vec<String>,
+}
 
 impl AmountTables {
+    pub(crate) fn without(excluded: &[String]) -> Self {
+        Self { used: BTreeMap::new(), excluded: excluded.to_vec() }
+    }
+
     /// Marks the columns whose values get a currency code: as in `like`, or else wherever the codes can be read.
     pub(crate) fn mark(
         &mut self,
@@ -62,7 +77,7 @@ impl AmountTables {
             let Some(table) = table_of(&column.source_type) else { continue };
             let has_code = match like.and_then(|it| it.column_named(&column.name)) {
                 Some(other) => coded(other).is_some(),
-                None => self.is_readable(instance, table)?,
+                None => self.excluded.iter().all(|it| it != table) && self.is_readable(instance, table)?,
             };
             if has_code {
                 column.source_type.push_str(WITH_CODE);
@@ -72,18 +87,21 @@ impl AmountTables {
     }
 
     fn is_readable(&mut self, instance: &Instance, table: &'static str) -> Result<bool, SourceError> {
-        if let Some(reason) = self.0.get(table) {
+        if let Some(reason) = self.used.get(table) {
             return Ok(reason.is_none());
         }
         let reason = tolerate(instance.page(Query::ids(table, ""), 1))?.err();
-        Ok(self.0.entry(table).or_insert(reason).is_none())
+        Ok(self.used.entry(table).or_insert(reason).is_none())
     }
 
     pub(crate) fn findings(self) -> impl Iterator<Item = Finding> {
-        self.0.into_iter().filter_map(|(table, reason)| match reason {
-            Some(reason) => Some(Caveat::NotCaptured.finding(
+        self.used.into_iter().filter_map(|(table, reason)| match reason {
+            Some(reason) => Some(Finding::incomplete(
                 table,
-                format!("the currency of amounts, which are converted to the login's. Let the login read this table ({reason})"),
+                format!(
+                    "can't be read ({reason}), so amounts are converted to the login's currency. Let the login read the table, \
+                     or add exclude={table} to the URL"
+                ),
             )),
             None if table == PRICES => {
                 Some(Caveat::NotCaptured.note(table, "the type of a price, and its amounts in further currencies"))
@@ -109,8 +127,9 @@ pub(crate) fn with_currencies(
     };
     let mut rows = Vec::new();
     produce(&mut |row| {
+        let is_small = row.values().all(|value| value.len() < BUFFERED_VALUE_BYTES_MAX);
         rows.push(row);
-        if rows.len() < VALUES_AT_ONCE { Ok(()) } else { flush(&mut rows) }
+        if is_small && rows.len() < VALUES_AT_ONCE { Ok(()) } else { flush(&mut rows) }
     })?;
     flush(&mut rows)
 }

@@ -20,13 +20,14 @@ use strongroom_core::record::{ClassSchema, Reference};
 use strongroom_core::time::WallTime;
 
 use crate::catalog::Catalog;
+pub(crate) use crate::files::FILE_NAME;
+use crate::files::{self, CONTENT_TYPE};
 use crate::instance::{CREATED, SYS_ID, UPDATED};
 
 /// Holds the `sys_id`, which a restore keeps in all other classes.
 const ASSIGNED_ID: &str = "assigned_id";
 const DIGEST: &str = "digest";
 pub(crate) const CONTENT: &str = "content";
-pub(crate) const FILE_NAME: &str = "file_name";
 pub(crate) const WRITTEN_ON: &str = "written_on";
 pub(crate) const WRITTEN_BY: &str = "written_by";
 const CREATED_BY: &str = "sys_created_by";
@@ -57,7 +58,7 @@ impl Attached {
     pub(crate) const fn table(self) -> &'static str {
         match self {
             Self::Journal => "sys_journal_field",
-            Self::Files => "sys_attachment",
+            Self::Files => files::TABLE,
         }
     }
 
@@ -80,7 +81,7 @@ impl Attached {
     pub(crate) const fn owner_field(self) -> &'static str {
         match self {
             Self::Journal => "element_id",
-            Self::Files => "table_sys_id",
+            Self::Files => files::OWNER,
         }
     }
 
@@ -95,7 +96,7 @@ impl Attached {
     pub(crate) fn schema(self, earlier: Option<&ClassSchema>) -> ClassSchema {
         let own: &[&str] = match self {
             Self::Journal => &["element", "value", WRITTEN_BY],
-            Self::Files => &["content_type", CONTENT],
+            Self::Files => &[CONTENT_TYPE, CONTENT],
         };
         let written = self.key_fields().into_iter().chain([self.table_field()]).chain(own.iter().copied());
         let written =

@@ -213,14 +213,6 @@ impl Catalog {
         if table == "cmdb" || self.extends(table, CI) { CI } else { self.ancestry(table).last().unwrap_or(table) }
     }
 
-    /// The fields that hold the id of a hidden attachment.
-    pub(crate) fn image_fields<'c>(&'c self, table: &'c str) -> impl Iterator<Item = &'c str> {
-        let fields = self.fields(table).into_iter();
-        fields
-            .filter(|(_, field)| matches!(field.kind.as_str(), "user_image" | "file_attachment"))
-            .map(|(name, _)| name)
-    }
-
     /// The fields whose values are appended to a journal.
     pub(crate) fn journal_fields<'c>(&'c self, table: &'c str) -> impl Iterator<Item = &'c str> {
         let fields = self.fields(table).into_iter();

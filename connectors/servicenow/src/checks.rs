@@ -12,9 +12,11 @@ use crate::endpoint::Endpoint;
 use crate::instance::{CLASS_NAME, Instance, Query, SYS_ID, UPDATED};
 
 pub(crate) const WRITE_PLAN: &str = "Creates, changes and deletes a CI of cmdb_ci_server with an attachment and a journal \
-                                     entry, and an asset. Business rules and notifications run.";
+                                     entry, an asset, and an inactive user with a photo. Business rules and notifications run.";
 
 const SERVER: &str = "cmdb_ci_server";
+/// A transparent image of one pixel.
+const PHOTO: &str = "data:image/gif;name=photo;base64,R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7";
 const NO_CIS: &str = "needs at least two CIs";
 
 pub(crate) fn reads(endpoint: &Endpoint, checks: &mut Checks) -> Result<(), SourceError> {
@@ -113,6 +115,11 @@ pub(crate) fn writes(endpoint: &Endpoint, marker: &str, checks: &mut Checks) -> 
     checks.run("servicenow.currency", "An amount keeps its currency", || {
         let asset = document(&[(SYS_ID, &digest(id.as_bytes())), ("asset_tag", marker), ("cost", "JPY;1234")]);
         round_trip(store.as_mut(), ASSET, SYS_ID, &asset, |_| {})
+    });
+    checks.run("servicenow.image_field", "The file of an image field is read back as it was written", || {
+        let id = digest(format!("user {marker}").as_bytes());
+        let user = document(&[(SYS_ID, &id), ("user_name", marker), ("active", "false"), ("photo", PHOTO)]);
+        round_trip(store.as_mut(), "sys_user", SYS_ID, &user, |_| {})
     });
     checks.leaves("ServiceNow keeps the deleted test records in its audit tables.");
     Ok(())

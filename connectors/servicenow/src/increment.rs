@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use strongroom_api::document::{field, from_record};
 use strongroom_api::store::DocumentVisitor;
-use strongroom_connector::source::{PreviousClass, SourceError};
+use strongroom_connector::source::{Finding, PreviousClass, SourceError};
 use strongroom_core::record::ClassSchema;
 use strongroom_core::time::WallTime;
 
+use crate::file_fields::{self, with_files};
 use crate::instance::{CLASS_NAME, Instance, Query, SYS_ID, UPDATED, among, and, class_of, timestamp, tolerate};
 
 /// The entry of a snapshot's position that holds the instance's time at its start.
@@ -120,9 +121,23 @@ impl Increment<'_> {
         Ok(counted.is_ok() && (unchanged..=unchanged + updated_meanwhile).contains(&kept))
     }
 
-    pub(crate) fn for_each(&self, instance: &Instance, visit: &mut DocumentVisitor<'_>) -> Result<(), SourceError> {
-        self.for_each_kept(visit)?;
-        instance.scan_among(self.query, SYS_ID, &self.changed, visit)
+    /// Returns findings about the files that could not be read.
+    pub(crate) fn for_each(
+        &self,
+        instance: &Instance,
+        visit: &mut DocumentVisitor<'_>,
+    ) -> Result<Vec<Finding>, SourceError> {
+        let mut ids: Vec<String> = self.changed.iter().map(|id| (*id).to_owned()).collect();
+        let columns: Vec<&str> = file_fields::columns(self.schema).collect();
+        self.for_each_kept(&mut |row| {
+            // A file that was left out is reported again, or captured if the limit has been raised.
+            if columns.iter().filter_map(|name| row.get(*name)).all(|it| file_fields::parse(it).is_some()) {
+                return visit(row);
+            }
+            ids.push(field(&row, SYS_ID).to_owned());
+            Ok(())
+        })?;
+        with_files(instance, self.schema, |it| instance.scan_among(self.query, SYS_ID, &ids, it), visit)
     }
 }
 

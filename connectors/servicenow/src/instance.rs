@@ -11,7 +11,7 @@ use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, FileLimit};
 
 pub(crate) const SYS_ID: &str = "sys_id";
 pub(crate) const CLASS_NAME: &str = "sys_class_name";
@@ -76,6 +76,7 @@ struct PageSize {
 /// A connection.
 pub(crate) struct Instance {
     pub(crate) http: HttpClient,
+    pub(crate) file_limit: FileLimit,
     page_size: usize,
     /// The tables that were paged by offset, because the login lacks `query_range` on their `sys_id`.
     paged_by_offset: Mutex<BTreeSet<String>>,
@@ -84,7 +85,12 @@ pub(crate) struct Instance {
 impl Instance {
     pub(crate) fn connect(endpoint: &Endpoint, side: Side) -> Result<Self, SourceError> {
         let http = HttpClient::new(&endpoint.http, side)?;
-        Ok(Self { http, page_size: endpoint.page_size, paged_by_offset: Mutex::default() })
+        Ok(Self {
+            http,
+            file_limit: endpoint.file_limit,
+            page_size: endpoint.page_size,
+            paged_by_offset: Mutex::default(),
+        })
     }
 
     /// The instance's time.

@@ -14,6 +14,8 @@ mod catalog;
 mod checks;
 mod connector;
 mod endpoint;
+mod file_fields;
+mod files;
 mod increment;
 mod instance;
 mod selection;

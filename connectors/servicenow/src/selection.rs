@@ -7,11 +7,12 @@ use strongroom_connector::source::{CaptureOptions, Finding, SourceClass, SourceE
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use crate::amounts::AmountTables;
+use crate::amounts::{AmountTables, is_amount_table};
 use crate::attached::{Attached, Owners};
 use crate::catalog::{CI, Catalog, OnDelete, RELATIONSHIP};
 use crate::endpoint::Endpoint;
 use crate::instance::{CLASS_NAME, Instance, Query, SYS_ID, UPDATED, among, tolerate};
+use crate::{file_fields, files};
 
 /// The families that are always captured.
 const CMDB: [&str; 2] = [CI, RELATIONSHIP];
@@ -58,13 +59,19 @@ impl Selection {
     ) -> Result<Self, SourceError> {
         let (catalog, classes, families, unreadable, findings) = Default::default();
         let mut selector = Selector { instance, endpoint, options, catalog, classes, families, unreadable, findings };
-        let named = [CMDB.map(str::to_owned).as_slice(), &endpoint.tables, &endpoint.exclude].concat();
+        let mut named = [CMDB.map(str::to_owned).as_slice(), &endpoint.tables, &endpoint.exclude].concat();
+        // The dictionary may hide these, and excluding them is the remedy.
+        named.retain(|name| {
+            !endpoint.exclude.contains(name) || Attached::named(name).is_none() && !is_amount_table(name)
+        });
+        named.extend(endpoint.excluded_fields.iter().map(|(table, _)| table.clone()));
         selector.catalog.load(instance, named.iter().chain(options.earlier.keys()).cloned())?;
         if let Some(unknown) = named.iter().find(|name| !selector.catalog.has_field(name, SYS_ID)) {
             let message = format!("its dictionary shows no table {unknown}");
             return Err(SourceError::engine(Code::NotFound, instance.http.place(), message)
                 .advise("Check the names in the URL, and that the login may read sys_db_object and sys_dictionary."));
         }
+        selector.report_exclusions()?;
         selector.add(CMDB.map(str::to_owned).into())?;
         selector.add_parts()?;
         let mut referenced: BTreeSet<String> =
@@ -78,7 +85,28 @@ impl Selection {
     }
 }
 
+/// What to do about fields that ACLs hide.
+pub(crate) fn hidden_fields_advice(class: &str, fields: &[impl AsRef<str>]) -> String {
+    let fields: Vec<String> = fields.iter().map(|name| format!("{class}.{}", name.as_ref())).collect();
+    format!("Let the login read them, or add exclude={} to the URL", fields.join(","))
+}
+
 impl Selector<'_> {
+    /// Checks the excluded fields, and notes all exclusions for the plans of restores.
+    fn report_exclusions(&mut self) -> Result<(), SourceError> {
+        let mut names = self.endpoint.exclude.clone();
+        for (table, field) in &self.endpoint.excluded_fields {
+            if !self.catalog.has_field(table, field) || [SYS_ID, CLASS_NAME].contains(&field.as_str()) {
+                let message = format!("{table} has no field {field} that can be excluded");
+                return Err(SourceError::engine(Code::NotFound, self.instance.http.place(), message)
+                    .advise("Correct exclude in the URL. It takes the fields in sys_dictionary, except sys_id and sys_class_name."));
+            }
+            names.push(format!("{table}.{field}"));
+        }
+        self.findings.extend(names.into_iter().map(|name| Caveat::NotCaptured.note(name, "the URL excludes it")));
+        Ok(())
+    }
+
     fn is_excluded(&self, table: &str) -> bool {
         self.catalog.ancestry(table).any(|name| self.endpoint.exclude.iter().any(|it| it == name))
     }
@@ -154,7 +182,7 @@ impl Selector<'_> {
         Ok(names.filter(|name| !sample.is_empty() && sample.iter().all(|row| !row.contains_key(name))).collect())
     }
 
-    /// Tries to read a class. Returns where its rows are, and its hidden fields.
+    /// Tries to read a class. Returns where its rows are, and its hidden and excluded fields.
     fn probe(&mut self, class: &str, family: &str) -> Result<(Table, Vec<String>), SourceError> {
         // Rows can outlive their table's definition.
         let (name, filter) = if self.catalog.exists(class) {
@@ -162,18 +190,24 @@ impl Selector<'_> {
         } else {
             (family, format!("{CLASS_NAME}={class}"))
         };
+        let excluded = self.endpoint.excluded_fields.iter().filter(|(table, _)| self.catalog.extends(name, table));
+        let excluded: Vec<String> = excluded.map(|(_, field)| field.clone()).collect();
         let probed = self.hidden_fields(name, &filter).and_then(|hidden| {
-            let has_time = self.catalog.has_field(name, UPDATED) && hidden.iter().all(|it| it != UPDATED);
+            let has_time =
+                self.catalog.has_field(name, UPDATED) && hidden.iter().chain(&excluded).all(|it| it != UPDATED);
             Ok((hidden, has_time && self.instance.applies_ranges(name, UPDATED)?))
         });
-        let (hidden, has_time_ranges) = tolerate(probed)?.unwrap_or_else(|reason| {
+        let (mut hidden, has_time_ranges) = tolerate(probed)?.unwrap_or_else(|reason| {
             self.unreadable.insert(class.to_owned(), reason);
             (Vec::new(), false)
         });
+        hidden.retain(|field| !excluded.contains(field));
         if !hidden.is_empty() {
-            let message = format!("ACLs hide these fields, so they are not captured: {}", hidden.join(", "));
-            self.findings.push(Finding::warning(class, message));
+            let next = hidden_fields_advice(name, &hidden);
+            let message = format!("ACLs hide these fields, so they are not captured: {}. {next}", hidden.join(", "));
+            self.findings.push(Finding::incomplete(class, message));
         }
+        hidden.extend(excluded);
         Ok((Table { name: name.to_owned(), filter, family: family.to_owned(), has_time_ranges }, hidden))
     }
 
@@ -206,11 +240,18 @@ impl Selector<'_> {
         }
         if self.classes.contains_key(name) || !self.catalog.exists(name) {
             let why = if self.catalog.exists(name) {
-                "the URL names it in `tables`, so it is read as a plain table. Remove it there"
+                "the URL names it in `tables`, so it is read as a plain table. Remove it there".to_owned()
             } else {
-                "the dictionary does not show this table"
+                format!(
+                    "the dictionary does not show this table. Let the login see it, or add exclude={name} to the URL"
+                )
             };
-            self.findings.push(Caveat::NotCaptured.finding(name, format!("the {} of CIs: {why}", kind.label())));
+            // As a plain table, the journal has all its entries.
+            self.findings.push(if kind == Attached::Journal && self.catalog.exists(name) {
+                Finding::warning(name, format!("journal entries are not restored with their CIs: {why}"))
+            } else {
+                Finding::incomplete(name, format!("the {} of CIs are not captured: {why}", kind.label()))
+            });
             return Ok(None);
         }
         if let Err(reason) =
@@ -230,7 +271,7 @@ impl Selector<'_> {
         for (class, (family, count)) in self.classes.clone() {
             probed.push((self.probe(&class, &family)?, class, count));
         }
-        let (mut selected, mut amounts) = (Vec::new(), AmountTables::default());
+        let (mut selected, mut amounts) = (Vec::new(), AmountTables::without(&self.endpoint.exclude));
         for ((table, hidden), name, count) in probed {
             let earlier = self.options.earlier.get(&name);
             let schema = self.catalog.schema(&table.name, earlier, &hidden, &|to| self.reference_suffix(to));
@@ -238,6 +279,9 @@ impl Selector<'_> {
             let compared = earlier.filter(|_| self.options.is_comparison);
             schema.references.retain(|it| compared.is_none_or(|earlier| earlier.references.contains(it)));
             amounts.mark(self.instance, &mut schema, compared)?;
+            if !self.is_excluded(files::TABLE) {
+                file_fields::mark(&mut schema, compared);
+            }
             selected.push((self.source_class(schema, count), table));
         }
         self.findings.extend(amounts.findings());
@@ -255,24 +299,15 @@ impl Selector<'_> {
 
     fn report_limits(&mut self, selected: &[(SourceClass, Table)]) {
         let (place, mut secrets, mut untimed) = (self.instance.http.place(), BTreeSet::new(), BTreeSet::new());
-        let mut images = BTreeSet::new();
         for (_, table) in selected.iter().filter(|(class, _)| class.skipped.is_none()) {
             secrets.extend(self.catalog.secret_fields(&table.name).map(|field| format!("{}.{field}", table.family)));
-            images.extend(self.catalog.image_fields(&table.name).map(|field| format!("{}.{field}", table.family)));
             if !table.has_time_ranges && self.catalog.has_field(&table.name, UPDATED) {
                 untimed.insert(table.family.as_str());
             }
         }
         if !secrets.is_empty() {
             let fields = Vec::from_iter(secrets).join(", ");
-            self.findings
-                .push(Finding::note(&place, format!("passwords and encrypted fields are not captured: {fields}")));
-        }
-        if !images.is_empty() {
-            let fields = Vec::from_iter(images).join(", ");
-            self.findings.push(
-                Caveat::NotCaptured.note(&place, format!("the content of these image and file fields: {fields}")),
-            );
+            self.findings.push(Caveat::NotCaptured.note(&place, format!("passwords and encrypted fields: {fields}")));
         }
         if !untimed.is_empty() {
             let tables = Vec::from_iter(untimed).join(", ");

@@ -21,9 +21,10 @@ use crate::ENGINE;
 use crate::amounts::{missing_codes, with_currencies};
 use crate::attached::{Attached, Owners, Reader};
 use crate::endpoint::Endpoint;
+use crate::file_fields::with_files;
 use crate::increment::{Changes, STARTED, changed_since, unchanged_since};
 use crate::instance::{Instance, Query, UPDATED, and, timestamp};
-use crate::selection::{Selection, Table};
+use crate::selection::{Selection, Table, hidden_fields_advice};
 
 impl Source for Endpoint {
     fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
@@ -98,9 +99,10 @@ impl View {
         })?;
         if converted > 0 {
             let message = format!(
-                "the currency of {converted} amounts, for which the login sees no row in fx_currency_instance or fx_price"
+                "the currency of {converted} amounts, for which the login sees no row in fx_currency_instance or fx_price. \
+                 Let it read those rows, or save the amounts again. To accept converted amounts, add these tables to exclude in the URL"
             );
-            self.note(|notes| notes.findings.push(Caveat::NotCaptured.finding(&schema.name, message)));
+            self.note(|notes| notes.findings.push(Caveat::NotConfirmed.finding(&schema.name, message)));
         }
         let counted = if table.has_time_ranges {
             self.instance.count(&table.name, &and(&table.filter, &unchanged_since(&started)))?
@@ -185,15 +187,19 @@ impl ConsistentView for View {
         }
         let mut hidden = BTreeSet::new();
         let read = self.write((class, table), rows, |write| {
-            self.instance.scan(table.query(), &mut |row| {
-                hidden.extend(
-                    class.schema.columns.iter().map(|it| it.name.as_str()).filter(|name| !row.contains_key(*name)),
-                );
-                write(row)
-            })
+            let unread =
+                with_files(&self.instance, &class.schema, |it| self.instance.scan(table.query(), it), &mut |row| {
+                    hidden.extend(
+                        class.schema.columns.iter().map(|it| it.name.as_str()).filter(|name| !row.contains_key(*name)),
+                    );
+                    write(row)
+                });
+            unread.map(|unread| self.note(|notes| notes.findings.extend(unread)))
         })?;
         if !hidden.is_empty() {
-            let message = format!("ACLs hide these fields in some rows: {}", Vec::from_iter(hidden).join(", "));
+            let hidden = Vec::from_iter(hidden);
+            let next = hidden_fields_advice(&class.schema.name, &hidden);
+            let message = format!("ACLs hide these fields in some rows: {}. {next}", hidden.join(", "));
             self.note(|notes| notes.findings.push(Finding::incomplete(&class.schema.name, message)));
         }
         Ok(read)
@@ -222,7 +228,8 @@ impl ConsistentView for View {
             return Ok(None);
         }
         self.note(|notes| notes.increments += 1);
-        self.write((class, table), rows, |write| increment.for_each(&self.instance, write)).map(Some)
+        let report = |unread: Vec<Finding>| self.note(|notes| notes.findings.extend(unread));
+        self.write((class, table), rows, |write| increment.for_each(&self.instance, write).map(report)).map(Some)
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {

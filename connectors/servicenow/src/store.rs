@@ -3,7 +3,7 @@
 mod cascades;
 mod recreated;
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use strongroom_api::document::{Document, Key, field};
 use strongroom_api::store::{
@@ -18,7 +18,8 @@ use crate::amounts::{self, AmountTables};
 use crate::assets::{Leftover, Link};
 use crate::attached::{Attached, Reader};
 use crate::catalog::{ASSET, CI, Catalog, OnDelete};
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, FileLimit};
+use crate::file_fields::{self, with_files};
 use crate::instance::{CLASS_NAME, Instance, Query, SYS_ID, VALUES_AT_ONCE, request, timestamp, tolerate};
 use crate::selection::Selection;
 use crate::{ENGINE, access};
@@ -33,8 +34,8 @@ impl Service for Endpoint {
 
     fn connect(&self) -> Result<Box<dyn Store>, SourceError> {
         let (endpoint, instance) = (self.clone(), Instance::connect(self, Side::Target)?);
-        let (catalog, amounts, written, leftovers, findings) = Default::default();
-        Ok(Box::new(TableStore { endpoint, instance, catalog, amounts, written, leftovers, findings }))
+        let (catalog, amounts, written, written_files, leftovers, findings) = Default::default();
+        Ok(Box::new(TableStore { endpoint, instance, catalog, amounts, written, written_files, leftovers, findings }))
     }
 }
 
@@ -66,6 +67,8 @@ struct TableStore {
     amounts: AmountTables,
     /// The keys of the journal entries and attachments that were written, and whether each was deleted.
     written: HashSet<(Key, bool)>,
+    /// The result of each write of an image or file field, by row and field. A repetition would upload another copy.
+    written_files: HashMap<(String, String), Result<(), String>>,
     /// Rows that the instance has created, and that could not be removed.
     leftovers: Vec<(String, Key)>,
     findings: Vec<Finding>,
@@ -102,7 +105,8 @@ impl TableStore {
     fn write_row(&mut self, schema: &ClassSchema, write: &Write) -> Result<Result<(), String>, SourceError> {
         let row = ["table", &schema.name, field(write.document(), SYS_ID)];
         let values = |wanted: &Document, found: &Document| {
-            let names = differing_columns(schema, wanted, found);
+            let mut names = differing_columns(schema, wanted, found);
+            names.retain(|name| file_fields::columns(schema).all(|it| it != name));
             Json::object(names.iter().map(|name| (name, field(wanted, name).into())))
         };
         let request = match write {
@@ -125,7 +129,31 @@ impl TableStore {
             self.findings.push(Finding::incomplete(format!("{class}:{id}"), message));
             self.leftovers.push((class, vec![id]));
         }
-        Ok(result.map(drop))
+        match (result, write) {
+            (Ok(_), Write::Create(wanted)) => self.write_files(schema, wanted, &Document::new()),
+            (Ok(_), Write::Update { wanted, found }) => self.write_files(schema, wanted, found),
+            (result, _) => Ok(result.map(drop)),
+        }
+    }
+
+    fn write_files(
+        &mut self,
+        schema: &ClassSchema,
+        wanted: &Document,
+        found: &Document,
+    ) -> Result<Result<(), String>, SourceError> {
+        let differs = |name: &&str| wanted.get(*name) != found.get(*name) && !file_fields::is_kept(name, wanted, found);
+        let mut all = Ok(());
+        for name in file_fields::columns(schema).filter(differs) {
+            let key = (field(wanted, SYS_ID).to_owned(), name.to_owned());
+            let result = match self.written_files.get(&key) {
+                Some(earlier) => earlier.clone(),
+                None => file_fields::write(&self.instance, &schema.name, name, wanted, found)?,
+            };
+            self.written_files.insert(key, result.clone());
+            all = all.and(result);
+        }
+        Ok(all)
     }
 
     /// The link that a new CI or asset lacks.
@@ -150,6 +178,8 @@ impl TableStore {
         let owners = keys.iter().filter_map(|key| key.first()).map(String::as_str).collect();
         let mut entries = reader.list_rows(&mut self.catalog, owners)?;
         if kind == Attached::Files {
+            // The snapshot's source may have had a higher limit than the target's URL.
+            reader.limit = FileLimit::MAX;
             entries.retain(|it| keys.iter().any(|key| key.iter().take(2).eq([&it.owner, &it.file_name])));
         }
         reader.read(&entries, &mut |record| {
@@ -171,6 +201,7 @@ impl Store for TableStore {
         }
         let mut schema = self.catalog.schema(class, beside, &[], &|_| None);
         self.amounts.mark(&self.instance, &mut schema, beside)?;
+        file_fields::mark(&mut schema, beside);
         Ok(Some(schema))
     }
 
@@ -198,7 +229,12 @@ impl Store for TableStore {
         let mut rows =
             self.instance.rows_among(Query { filter: &filter, ..Query::all(&schema.name) }, column, values)?;
         amounts::add_currencies(&self.instance, schema, &mut rows)?;
-        Ok(rows.into_iter().map(without_empty_fields).collect())
+        let mut found = Vec::new();
+        with_files(&self.instance, schema, |it| rows.into_iter().try_for_each(it), &mut |row| {
+            found.push(without_empty_fields(row));
+            Ok(())
+        })?;
+        Ok(found)
     }
 
     fn cascading(&mut self, class: &str) -> Result<Vec<(String, String)>, SourceError> {
@@ -241,9 +277,10 @@ impl Store for TableStore {
             return reader.read(&entries, visit);
         }
         let query = Query { table: &schema.name, filter: &self.catalog.own_rows(&schema.name), fields: &[] };
-        amounts::with_currencies(instance, schema, |it| instance.scan(query, it), &mut |row| {
-            visit(without_empty_fields(row))
-        })
+        let rows = |it: &mut DocumentVisitor<'_>| {
+            amounts::with_currencies(instance, schema, |it| instance.scan(query, it), it)
+        };
+        with_files(instance, schema, rows, &mut |row| visit(without_empty_fields(row))).map(drop)
     }
 
     fn write(&mut self, schema: &ClassSchema, writes: &[Write]) -> Result<Rejections, SourceError> {
@@ -264,12 +301,21 @@ impl Store for TableStore {
         wanted: &Document,
         found: &Document,
     ) -> Result<Vec<String>, SourceError> {
+        let kept: Vec<&str> =
+            file_fields::columns(schema).filter(|it| file_fields::is_kept(it, wanted, found)).collect();
+        for name in &kept {
+            let message = "the snapshot lacks some of its files, so the target keeps its own";
+            self.report(Caveat::LeftOut.finding(format!("{}.{name}", schema.name), message));
+        }
         // The instance fills in the class of a row that had none, and the currency of an amount.
         let is_filled_in = |name: &str| {
             (name == CLASS_NAME && !wanted.contains_key(name))
                 || schema.column_named(name).is_some_and(|it| amounts::has_gained_currency(it, wanted, found))
         };
-        Ok(differing_columns(schema, wanted, found).into_iter().filter(|name| !is_filled_in(name)).collect())
+        Ok(differing_columns(schema, wanted, found)
+            .into_iter()
+            .filter(|name| !is_filled_in(name) && !kept.contains(&name.as_str()))
+            .collect())
     }
 
     fn needs_review(&self, _: &str) -> bool {
@@ -304,6 +350,7 @@ impl Store for TableStore {
 
     fn finish(&mut self) -> Result<Vec<Finding>, SourceError> {
         self.written.clear();
+        self.written_files.clear();
         Ok(std::mem::take(&mut self.findings))
     }
 

@@ -42,6 +42,13 @@ impl Download for &File {
     }
 }
 
+impl Download for Vec<u8> {
+    fn restart(&mut self) -> std::io::Result<()> {
+        self.clear();
+        Ok(())
+    }
+}
+
 /// A client of one service.
 pub struct HttpClient {
     endpoint: HttpEndpoint,

@@ -9,6 +9,9 @@ Its behaviour comes from these pages of ServiceNow/ServiceNowDocs, and from the 
 - t_CascadeDeleteRules: a deletion clears references by default; other rules delete, restrict or do nothing.
 - currency-values-scripts, KB0751553: CODE;AMOUNT sets a currency, and fx_currency_instance holds what was entered.
 - c_AttachmentAPI: the instance assigns the sys_id of an upload.
+- The page on antivirus scanning, and PRB1837845 in the release notes: the file of an image or file field is a row of
+  sys_attachment whose table_name starts with ZZ_YY. The community blog "Utilizing Image Fields in UI Pages": an image
+  has its field's name. That the Attachment API takes such a table_name is known only from a client, PSSnow.
 - KB2909484, KB0999333, KB0535686: a new CI gets an asset, a new asset gets a CI, and an asset goes with its CI.
 
 Assumed: the tables' fields and rules; that counts ignore ACLs; that a journal field appends to sys_journal_field and
@@ -47,7 +50,7 @@ TABLES = {
     ),
     "cmdb_ci_server": ("cmdb_ci", "os cpu_count u_root_password:password2"),
     "cmdb_ci_linux_server": ("cmdb_ci_server", "kernel_release"),
-    "cmdb_ci_appl": ("cmdb_ci", "version"),
+    "cmdb_ci_appl": ("cmdb_ci", "version u_licence:file_attachment"),
     "cmdb_ci_network_adapter": ("cmdb_ci", "cmdb_ci>cmdb_ci!delete"),
     "cmdb_serial_number": ("", f"{BASE} cmdb_ci>cmdb_ci!delete serial_number"),
     "cmdb_key_value": ("", f"{BASE} configuration_item>cmdb_ci!delete key value"),
@@ -62,7 +65,7 @@ TABLES = {
     "cmdb_rel_ci": ("", f"{BASE} parent>cmdb_ci!delete child>cmdb_ci!delete type>cmdb_rel_type"),
     "cmdb_rel_type": ("", f"{BASE} name"),
     "cmn_location": ("", f"{BASE} name parent>cmn_location"),
-    "sys_user": ("", f"{BASE} user_name active locked_out manager>sys_user"),
+    "sys_user": ("", f"{BASE} user_name active locked_out manager>sys_user photo:user_image"),
     "task": ("", f"{BASE} sys_class_name number cmdb_ci>cmdb_ci"),
     "change_request": ("task", ""),
     "incident": (
@@ -362,7 +365,7 @@ class Instance(Service):
         match request.method, request.path[3:]:
             case "POST", ["file"]:
                 row = {name: request.get(name) for name in ("table_name", "table_sys_id", "file_name")}
-                table = row["table_name"]
+                table = row["table_name"].removeprefix("ZZ_YY")
                 if table not in TABLES or not self.select(table, f"sys_id={row['table_sys_id']}"):
                     raise failure(400, "The record to attach to does not exist")
                 row |= {"content_type": request.headers.get("Content-Type", ""), "size_bytes": str(len(request.body))}

@@ -1,5 +1,6 @@
 //! ServiceNow, against its stand-in.
 
+mod files;
 mod limits;
 mod parts;
 
@@ -163,7 +164,9 @@ fn a_restore_does_not_erase_fields_that_were_hidden_from_the_backup() {
     control(&server, &json!({"hidden_fields": {&ci: ["version"]}}));
     assert_prints(&room.backup().ended_with(3), &["in some rows: version"]);
     control(&server, &json!({"hidden_fields": {"cmdb_ci_appl": ["version"]}}));
-    assert_prints(&room.backup().done(), &["not captured: version"]);
+    assert_prints(&room.backup().ended_with(3), &["not captured: version", "exclude=cmdb_ci_appl.version"]);
+    room.run(&["source", "set", "app", "--url", &format!("{}?exclude=cmdb_ci_appl.version", server.url())]).done();
+    room.backup().done();
     control(&server, &json!({"hidden_fields": {}}));
     for arguments in [&["--replace"][..], &["--class", "cmdb_ci_appl"]] {
         call(server.http, "PATCH", &format!("/api/now/table/cmdb_ci_appl/{ci}"), &json!({"name": "renamed"}));

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use strongroom_api::Request;
 use strongroom_api::document::{Document, Key, field, from_record};
 use strongroom_api::store::DocumentVisitor;
-use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, PreviousClass, SourceError};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
@@ -16,12 +14,9 @@ use super::{
     ASSIGNED_ID, Attached, CONTENT, CREATED_BY, DIGEST, FILE_NAME, Owners, WRITTEN_BY, WRITTEN_ON, digest, unsigned,
 };
 use crate::catalog::Catalog;
+use crate::endpoint::FileLimit;
+use crate::files::download;
 use crate::instance::{CLASS_NAME, CREATED, Instance, Query, SYS_ID, UPDATED, VALUES_AT_ONCE, class_of};
-
-/// The largest attachment that is captured. A record is held in memory several times.
-const FILE_BYTES_MAX: u64 = 64 << 20;
-
-const DOWNLOAD_ATTEMPTS: usize = 2;
 
 /// A journal entry or an attachment, without its content. The oldest sorts first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +34,7 @@ pub(crate) struct Entry {
 pub(crate) struct Reader<'a> {
     instance: &'a Instance,
     kind: Attached,
+    pub(crate) limit: FileLimit,
     /// How many identical records have been read.
     copies: HashMap<Key, u32>,
     /// The records that could not be read.
@@ -47,7 +43,7 @@ pub(crate) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(instance: &'a Instance, kind: Attached) -> Self {
-        Self { instance, kind, copies: HashMap::new(), findings: Vec::new() }
+        Self { instance, kind, limit: instance.file_limit, copies: HashMap::new(), findings: Vec::new() }
     }
 
     /// The instance's count of what [`Self::list_tables`] lists.
@@ -189,31 +185,9 @@ impl<'a> Reader<'a> {
     /// Downloads an attachment into its row, and returns its digest.
     fn add_content(&mut self, row: &mut Document) -> Result<Option<String>, SourceError> {
         self.require(row, &[FILE_NAME, "size_bytes"])?;
-        let [id, name, owner, size] =
-            [SYS_ID, FILE_NAME, self.kind.owner_field(), "size_bytes"].map(|it| field(row, it));
-        let (table, file, size) = (self.kind.table(), format!("{name} of {owner}"), size.parse::<u64>().ok());
-        if size > Some(FILE_BYTES_MAX) {
-            let message = format!("{file}, which is larger than {} MiB", FILE_BYTES_MAX >> 20);
-            self.findings.push(Caveat::NotCaptured.finding(table, message));
-            return Ok(None);
-        }
-        let request = Request::new("GET", &["api", "now", "attachment", id, "file"]).header("Accept", "*/*");
-        let mut reason = String::new();
-        for _ in 0..DOWNLOAD_ATTEMPTS {
-            let response = self.instance.http.send(&request)?;
-            if !response.is_success() {
-                reason = response.reason();
-            } else if let Some(size) = size.filter(|size| *size != response.body.len() as u64) {
-                reason = format!("expected {size} bytes, received {}", response.body.len());
-            } else {
-                row.insert(CONTENT.to_owned(), STANDARD.encode(&response.body));
-                return Ok(Some(digest(&response.body)));
-            }
-        }
-        // It may have been deleted since it was listed.
-        if !self.instance.rows_among(Query::ids(table, ""), SYS_ID, &[id])?.is_empty() {
-            self.findings.push(Finding::incomplete(table, format!("{file} can't be downloaded: {reason}")));
-        }
-        Ok(None)
+        Ok(download(self.instance, row, self.limit, &mut self.findings)?.map(|content| {
+            row.insert(CONTENT.to_owned(), STANDARD.encode(&content));
+            digest(&content)
+        }))
     }
 }

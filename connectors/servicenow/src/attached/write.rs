@@ -1,7 +1,5 @@
 //! Adds and deletes journal entries and attachments.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use strongroom_api::document::{Document, field};
 use strongroom_api::store::Write;
 use strongroom_api::{Json, Request};
@@ -9,6 +7,7 @@ use strongroom_connector::source::SourceError;
 
 use super::{Attached, CONTENT, FILE_NAME, signed};
 use crate::catalog::Catalog;
+use crate::files::{CONTENT_TYPE, File};
 use crate::instance::{CLASS_NAME, Instance, Query, SYS_ID, class_of, request, set_field};
 
 impl Attached {
@@ -47,7 +46,10 @@ impl Attached {
         let (class, element) = (class_of(&owner, table), field(wanted, "element"));
         catalog.load(instance, [class.to_owned()])?;
         let request = match self {
-            Self::Files => upload(class, id, wanted),
+            Self::Files => {
+                let [name, media_type, base64] = [FILE_NAME, CONTENT_TYPE, CONTENT].map(|name| field(wanted, name));
+                File { name, media_type, base64 }.upload(class, id)
+            }
             Self::Journal if catalog.journal_fields(class).any(|name| name == element) => {
                 Ok(set_field(class, id, element, &signed(wanted)))
             }
@@ -61,18 +63,4 @@ impl Attached {
         };
         Ok(request.map(Request::not_idempotent))
     }
-}
-
-fn upload(class: &str, id: &str, wanted: &Document) -> Result<Request, String> {
-    let content =
-        STANDARD.decode(field(wanted, CONTENT)).map_err(|error| format!("its content is not Base64: {error}"))?;
-    let request = Request::new("POST", &["api", "now", "attachment", "file"])
-        .query("table_name", class)
-        .query("table_sys_id", id)
-        .query(FILE_NAME, field(wanted, FILE_NAME))
-        .body("application/octet-stream", content);
-    Ok(match wanted.get("content_type").filter(|it| it.bytes().all(|byte| matches!(byte, b' '..=b'~'))) {
-        Some(media_type) => request.header("Content-Type", media_type),
-        None => request,
-    })
 }

@@ -53,3 +53,25 @@ fn an_alation_catalog_is_saved_before_it_is_overwritten() {
     let damage = || control(&server, &json!({"wipe": "column", "remove": ["folder", 1]}));
     assert_saves_first(&Room::backed_up(&url(&server), &[]), || contents(&server), damage);
 }
+
+#[test]
+fn what_a_server_does_not_offer_is_unconfirmed_until_it_is_excluded() {
+    let (alation, axon) = (catalog(20), axon::server(3));
+    control(&alation, &json!({"absent": ["business_policies"]}));
+    control(&axon, &json!({"statuses": {"DATAQUALITY": 404}}));
+    for (url, excluded) in [
+        (format!("{}?page_size=100", url(&alation)), &["policy"][..]),
+        (format!("{}?fields=GLOSSARY.Steward", axon.url()), &["DATAQUALITY", "GLOSSARY.Steward"]),
+    ] {
+        let room = Room::new(&url, &[]);
+        let backup = room.backup().done();
+        for name in excluded {
+            assert_prints(&backup, &[&format!("exclude={name}")]);
+        }
+        assert_prints(&room.run(&["status"]), &["unconfirmed"]);
+        room.run(&["source", "set", "app", "--url", &format!("{url}&exclude={}", excluded.join(","))]).done();
+        room.backup().done();
+        assert!(!room.run(&["status"]).out.contains("unconfirmed"));
+    }
+    assert_reports_gap(&alation, &url(&alation), &json!({"forbidden": ["user"]}), ["exclude=user", "column"]);
+}

@@ -98,7 +98,8 @@ fn a_full_restore_keeps_currencies_and_removes_what_business_rules_add() {
     control(&server, &json!({"rates": {"EUR": 2}}));
     room.run(&["drift", "app"]).done();
     control(&server, &json!({"forbidden": ["fx_currency_instance"]}));
-    assert_prints(&room.backup().done(), &["not captured: the currency"]);
+    assert_prints(&room.backup().ended_with(3), &["exclude=fx_currency_instance"]);
+    super::room(&server, "&exclude=fx_currency_instance,fx_price");
 }
 
 #[test]
