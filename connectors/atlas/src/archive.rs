@@ -40,16 +40,22 @@ pub(crate) struct Contents {
 pub(crate) fn read(file: &dyn ReaderAt, size: u64, subject: &str, spool: &mut Spool) -> Result<Contents, SourceError> {
     let archive = Archive::open(file, size, subject)?;
     let (mut contents, mut skipped, mut known) = (Contents::default(), 0_u64, 0_u64);
+    let mut oversized = 0;
     archive.for_each_file(&|name| name != ORDER, &mut |name, content| {
         let mut text = Vec::new();
         if name != ENTITIES {
-            content.read_to_end(&mut text).map_err(|why| archive.invalid(name, why))?;
+            Read::take(&mut *content, VALUE_BYTES_MAX + 1)
+                .read_to_end(&mut text)
+                .map_err(|why| archive.invalid(name, why))?;
         }
         match name {
-            ENTITIES => for_each_item(content, &mut |item| add(spool, item).map(drop))?
-                .map_err(|why| archive.invalid(name, why))?,
+            ENTITIES => {
+                oversized += for_each_item(content, &mut |item| add(spool, item).map(drop))?
+                    .map_err(|why| archive.invalid(name, why))?;
+            }
             TYPES => contents.types = Types::parse(&text).map_err(|why| archive.invalid(name, why))?,
             INFO => contents.info = JsonText::parse(&text).map_err(|why| archive.invalid(name, why))?.to_string(),
+            _ if text.len() as u64 > VALUE_BYTES_MAX => oversized += 1,
             // If such a file was meant to hold an entity, the order list reports that entity as missing.
             _ if !add(spool, JsonText::parse(&text).unwrap_or_default())? => {
                 skipped += 1;
@@ -69,6 +75,11 @@ pub(crate) fn read(file: &dyn ReaderAt, size: u64, subject: &str, spool: &mut Sp
         .findings
         .extend((skipped > 0).then(|| Finding::note(subject, format!("has JSON files without an entity: {skipped}"))));
     contents.findings.extend(archive.missing_entities(spool)?);
+    contents.findings.extend((oversized > 0).then(|| {
+        let limit = VALUE_BYTES_MAX >> 20;
+        let what = format!("entities that exceed {limit} MiB with their parts are left out ({oversized})");
+        Finding::incomplete(subject, format!("{what}. Shorten their attributes, or purge their deleted parts in Atlas"))
+    }));
     Ok(contents)
 }
 
@@ -103,7 +114,7 @@ impl<'a> Archive<'a> {
             total = total.saturating_add(size);
             let problem = if total > limit {
                 format!("it unpacks to more than {RATIO_MAX} times its size")
-            } else if size > VALUE_BYTES_MAX && ![ENTITIES, ORDER].contains(&name.as_str()) {
+            } else if size > VALUE_BYTES_MAX && [TYPES, INFO].contains(&name.as_str()) {
                 format!("{name} in it is larger than {} MiB", VALUE_BYTES_MAX >> 20)
             } else {
                 continue;
@@ -142,7 +153,7 @@ impl<'a> Archive<'a> {
                 }
                 Ok(())
             });
-            listed?.map_err(|why| self.invalid(name, why))
+            listed?.map(drop).map_err(|why| self.invalid(name, why))
         })?;
         let message = |first: String| format!("lacks {count} of the entities that it lists, for example {first}");
         Ok(first.map(|first| Finding::incomplete(self.subject, message(first))))

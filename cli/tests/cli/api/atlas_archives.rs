@@ -126,6 +126,7 @@ fn a_bomb_or_a_damaged_archive_is_refused_and_a_missing_entity_is_reported() {
         ("write({'report.json': {}})", 1, "no file of an Atlas export"),
         ("write(files | {'entities.json': b'[{}, {'})", 1, "entities.json"),
         ("open(sys.argv[2], 'wb').write(open(sys.argv[1], 'rb').read()[:-200])", 1, "not a readable export archive"),
+        ("write(files | {'large.json': b' ' * (65 << 20)})", 3, "exceed 64 MiB"),
         ("files['atlas-export-order.json'].append('gone'); write(files)", 3, "lacks 1 of the entities"),
     ] {
         python(script, &original, &changed);
