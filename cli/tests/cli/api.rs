@@ -6,6 +6,7 @@ mod atlas_archives;
 mod axon;
 mod clocks;
 mod http;
+pub(crate) mod installation;
 mod ldap;
 mod rules;
 mod search_indices;

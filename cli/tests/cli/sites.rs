@@ -1,5 +1,8 @@
 //! A group with depots and agents, all of them processes of the program: snapshots are taken, protected and restored.
 
+mod apis;
+mod binlog;
+mod delta_manifests;
 mod failover;
 mod jobs;
 mod kills;
@@ -7,8 +10,10 @@ mod mishaps;
 mod modes;
 mod moves;
 mod protection;
+mod pruning;
 mod record_restores;
 mod residency;
+mod row_versions;
 mod sets;
 mod site;
 mod standby_access;

@@ -1,6 +1,7 @@
 //! Installations that nobody looks after, as real processes under a wall clock that is stepped through years.
 
 mod absences;
+mod apis;
 mod damage;
 mod faults;
 mod host;

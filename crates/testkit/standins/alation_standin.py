@@ -155,7 +155,8 @@ class Alation(Service):
             raise error(401, "Refresh token provided is invalid.")
         elif request.path[-1] == "validateRefreshToken":
             status = "ACTIVE" if days > 0 else "EXPIRED"
-            return {**request.json(), "token_status": status, "token_expires_at": timestamp(days)}
+            expiry = timestamp(days + self.options.get("clock_ahead", 0) / 86_400)
+            return {**request.json(), "token_status": status, "token_expires_at": expiry}
         elif days <= 0:
             return {"status": "failed"}
         else:
