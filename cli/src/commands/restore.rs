@@ -74,6 +74,7 @@ fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failur
         && let Some(undo) =
             FullUndo::prepare(app, restore, destination(options, options.target()), options.choices.options())?
     {
+        let undo = if options.plan { undo.into_preview() } else { undo };
         return whole::undo(options, app, &undo);
     }
     if options.choices.options() != RestoreOptions::default() || options.choices.ignore_app_version {

@@ -1,9 +1,12 @@
 //! `show`: all that a snapshot's manifest says.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::Serialize;
 use strongroom_backup::anomaly::{self, Anomaly, Comparison};
+use strongroom_backup::scan::{self, Scan};
+use strongroom_connector::server_clock::ServerClock;
 use strongroom_core::id::{ClassRoot, HeadHash};
 use strongroom_core::manifest::{BlobEntry, ClassEntry, Finding, IntegrationState, ManifestBody, Severity};
 use strongroom_model::failure::Failure;
@@ -35,6 +38,8 @@ pub(crate) struct Manifest<'a> {
     environment: &'a BTreeMap<String, String>,
     /// The source's position at the snapshot time, by name.
     position: &'a BTreeMap<String, String>,
+    /// How the source was read. Snapshots of earlier releases do not record it.
+    scan: Option<Scan>,
     host: &'a str,
     tags: &'a [String],
     packs_needed: Option<u64>,
@@ -79,6 +84,8 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
         list::details(app, &options.snapshot)?;
     let anomalies = Comparison::of(&body).unwrap_or_default().anomalies;
     body.source_position.remove(anomaly::MANIFEST_KEY);
+    let scan = Scan::of(&body);
+    body.source_position.remove(scan::MANIFEST_KEY);
     let change = if anomalies.is_empty() { None } else { suspect::changes(app, &[facts.snapshot])?.pop() };
     let document = Manifest {
         facts,
@@ -91,6 +98,7 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
         integrations: &body.integrations,
         environment: &body.environment,
         position: &body.source_position,
+        scan,
         host: &body.host,
         tags: &body.tags,
         packs_needed,
@@ -138,9 +146,11 @@ fn show(output: &Output, manifest: &Manifest<'_>, body: &ManifestBody) {
     if !body.tags.is_empty() {
         lines.push(("tags", body.tags.join(", ")));
     }
-    lines.extend(body.source_position.iter().map(|(name, value)| (name.as_str(), value.clone())));
-    for (name, value) in lines {
-        output.result(format!("  {:<18} {}", text::shown(name), text::shown(&value)));
+    lines.extend(manifest.scan.iter().flat_map(Scan::lines));
+    let mut position = body.source_position.clone();
+    lines.extend(ServerClock::take(&mut position).map(|clock| ("server clock", clock_text(clock))));
+    for (name, value) in lines.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(position) {
+        output.result(format!("  {:<18} {}", text::shown(&name), text::shown(&value)));
     }
     show_state(output, body);
     let mut table = Table::new(&["class", "#records", "captured"]);
@@ -205,4 +215,14 @@ fn show_state(output: &Output, body: &ManifestBody) {
             output.result("    … and more");
         }
     }
+}
+
+fn clock_text(clock: ServerClock) -> String {
+    let span = |micros: u64| text::span(Duration::from_millis(micros.div_ceil(1_000)));
+    let (offset, error) = (clock.ahead_us.unsigned_abs(), clock.error_us);
+    if offset <= error {
+        return format!("within {} of the host's", span(offset.saturating_add(error)));
+    }
+    let direction = if clock.ahead_us > 0 { "ahead of" } else { "behind" };
+    format!("{} {direction} the host's (± {})", span(offset), span(error))
 }

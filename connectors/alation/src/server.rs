@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use strongroom_api::{HttpClient, HttpEndpoint, Parameters, Request, Response, Side, pause, retry};
 use strongroom_connector::ConnectOptions;
+use strongroom_connector::assigned_ids::IdLogSlot;
 use strongroom_connector::source::SourceError;
 use strongroom_platform::clock::{Clock, SystemClock};
 
@@ -24,6 +25,7 @@ pub(crate) struct Endpoint {
     pub(crate) job_timeout: Duration,
     pub(crate) excluded: Vec<Kind>,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) id_log: IdLogSlot,
 }
 
 impl Endpoint {
@@ -42,7 +44,15 @@ impl Endpoint {
         let login = Arc::new(login.ok_or_else(|| Login::missing(http.place()))?);
         http.use_authenticator(Arc::<Login>::clone(&login));
         http.advise_on_login(login.renewal(&http.place()));
-        Ok(Self { http, login, page_size, job_timeout, excluded, clock: Arc::new(SystemClock) })
+        Ok(Self {
+            http,
+            login,
+            page_size,
+            job_timeout,
+            excluded,
+            clock: Arc::new(SystemClock),
+            id_log: IdLogSlot::new(),
+        })
     }
 
     pub(crate) fn with(self, options: &ConnectOptions) -> Self {

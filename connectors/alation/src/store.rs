@@ -7,6 +7,7 @@ use strongroom_api::store::{
     Cascade, DocumentVisitor, Effect, FullRestore, IdMapper, Identity, Rejections, RestoreKind, Service, Store, Write,
 };
 use strongroom_api::{Json, Side};
+use strongroom_connector::assigned_ids::IdLogSlot;
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 use strongroom_core::error::Code;
@@ -22,6 +23,10 @@ use crate::{ENGINE, references};
 impl Service for Endpoint {
     fn place(&self) -> String {
         self.http.place()
+    }
+
+    fn id_log(&self) -> Option<&IdLogSlot> {
+        Some(&self.id_log)
     }
 
     fn connect(&self) -> Result<Box<dyn Store>, SourceError> {

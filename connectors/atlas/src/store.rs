@@ -459,6 +459,10 @@ impl Store for AtlasStore {
         Ok(())
     }
 
+    fn has_derived_values(&self) -> bool {
+        true
+    }
+
     fn finish(&mut self) -> Result<Vec<Finding>, SourceError> {
         Ok(std::mem::take(&mut self.notes)
             .into_findings()

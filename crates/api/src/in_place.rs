@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_connector::assigned_ids::new_ids_note;
+use strongroom_connector::assigned_ids::{IdLogSlot, new_ids_note};
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::journal::{JournalEntry, Journals};
 use strongroom_connector::live::{LiveSession, LiveTarget, StoredRecords};
@@ -16,7 +16,7 @@ use crate::converge::{Wanted, converge, review};
 use crate::document::{from_record, key_of};
 use crate::full_undo::{Deletions, deleted_again};
 use crate::mapped::MappedStore;
-use crate::matching::match_ids;
+use crate::namesakes;
 use crate::session::BufferedSession;
 use crate::store::{FullRestore, RestoreKind, Service, Store};
 
@@ -25,7 +25,11 @@ pub struct InPlace<S>(pub S);
 
 impl<S: Service> LiveTarget for InPlace<S> {
     fn connect(&self) -> Result<Box<dyn LiveSession>, SourceError> {
-        Ok(Box::new(BufferedSession::new(self.0.connect()?, self.0.place())))
+        Ok(Box::new(BufferedSession::new(MappedStore::connect(&self.0)?, self.0.place())))
+    }
+
+    fn id_log(&self) -> Option<&IdLogSlot> {
+        self.0.id_log()
     }
 
     fn place(&self) -> String {
@@ -76,9 +80,16 @@ impl<S: FullRestore> Target for InPlace<S> {
         let found = review(&mut store, &classes, &|schema, visit| read_wanted(records, schema, visit), kind)?;
         let mut findings = [store.inner.finish()?, not_overwritten(&found.kept)].concat();
         findings.extend(store.ids.map().iter().flat_map(|(class, ids)| ids.matched(class)));
+        for ((class, old), new) in &store.namesakes {
+            findings.push(Caveat::LeftOut.finding(format!("{class}:{old}"), namesakes::explanation(class, *old, *new)));
+        }
         let renumbered = store.ids.map().iter().filter(|(_, ids)| !ids.missing.is_empty());
         findings.extend(new_ids_note(&renumbered.map(|(class, _)| class.as_str()).collect::<Vec<_>>()));
         Ok(findings)
+    }
+
+    fn id_log(&self) -> Option<&IdLogSlot> {
+        self.0.id_log()
     }
 
     fn overwrites(&self, plan: &LoadPlan<'_>) -> Result<bool, SourceError> {
@@ -102,7 +113,7 @@ impl<S: FullRestore> InPlace<S> {
         records: &ClassReader<'_>,
         undone: &[JournalEntry],
     ) -> Result<(MappedStore<'j>, Vec<&'p ClassSchema>), SourceError> {
-        let mut store = MappedStore::new(self.0.connect()?);
+        let mut store = MappedStore::connect(&self.0)?;
         let classes = existing(store.inner.as_mut(), plan)?;
         for class in &classes {
             if store.inner.is_create_only(&class.name)? {
@@ -111,7 +122,9 @@ impl<S: FullRestore> InPlace<S> {
         }
         let saved = StoredRecords { classes: &classes, read: records };
         let earlier = deleted_again(saved, undone)?;
-        store.ids = match_ids(store.inner.as_mut(), saved, &earlier)?;
+        store.match_ids(saved, &earlier)?;
+        store.namesakes = namesakes::unpair(&mut store.ids);
+        store.equates_broken_references = !undone.is_empty() && !store.ids.map().is_empty();
         Ok((store, classes))
     }
 

@@ -19,6 +19,7 @@ mod in_place;
 mod json;
 mod mapped;
 mod matching;
+mod namesakes;
 mod parameters;
 mod relink;
 pub mod retry;

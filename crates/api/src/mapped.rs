@@ -1,16 +1,23 @@
 //! A store as a restore uses it: under the snapshot's ids, and with an account of every record that is created.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use strongroom_connector::assigned_ids::list_pairs;
+use strongroom_connector::assigned_ids::{IdLog, IdMap, Recreation, list_pairs};
 use strongroom_connector::journal::{Creation, JournalEntry, JournalWriter};
+use strongroom_connector::live::StoredRecords;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::document::{Document, Key, key_of};
-use crate::store::{DocumentVisitor, Identity, Rejections, RestoreKind, Store, Write};
-use crate::translation::{Resolved, Translation, key_document, key_names, only, own_id, with_ids, with_references};
+use crate::matching::match_ids;
+use crate::namesakes;
+use crate::store::{DocumentVisitor, Identity, Rejections, RestoreKind, Service, Store, Write};
+use crate::translation::{
+    Reference, Resolved, Translation, ids_in, key_document, key_names, name_digest, only, own_id, with_ids,
+    with_references,
+};
 
 pub(crate) struct MappedStore<'j> {
     /// The connection, which uses the target's ids.
@@ -21,6 +28,11 @@ pub(crate) struct MappedStore<'j> {
     pub(crate) create_only: BTreeMap<String, BTreeSet<Key>>,
     /// The records that the server has created by itself, under the target's keys.
     pub(crate) created_by_server: Vec<(String, Key)>,
+    /// The missing records that must not be created, each with the id of its namesake.
+    pub(crate) namesakes: BTreeMap<Reference, i64>,
+    /// Whether a reference to a deleted record is as good as one to another deleted record, as in an undo.
+    pub(crate) equates_broken_references: bool,
+    log: Option<Arc<dyn IdLog>>,
     /// By class and the snapshot's id, the ids that this restore was assigned.
     assigned: BTreeMap<String, BTreeMap<i64, i64>>,
 }
@@ -33,8 +45,23 @@ impl MappedStore<'_> {
             journal: None,
             create_only: BTreeMap::new(),
             created_by_server: Vec::new(),
+            namesakes: BTreeMap::new(),
+            equates_broken_references: false,
+            log: None,
             assigned: BTreeMap::new(),
         }
+    }
+
+    /// Connects, and uses the service's log of re-created records.
+    pub(crate) fn connect(service: &dyn Service) -> Result<Self, SourceError> {
+        Ok(Self { log: service.id_log().and_then(|slot| slot.get().cloned()), ..Self::new(service.connect()?) })
+    }
+
+    /// Switches to the ids of stored records. `earlier` is the map of a restore that is undone.
+    pub(crate) fn match_ids(&mut self, stored: StoredRecords<'_>, earlier: &IdMap) -> Result<(), SourceError> {
+        let log = self.log.as_ref().map(|log| log.entries()).unwrap_or_default();
+        self.ids = match_ids(self.inner.as_mut(), stored, earlier, &log)?;
+        Ok(())
     }
 
     pub(crate) fn assigned_count(&self) -> usize {
@@ -130,11 +157,39 @@ impl MappedStore<'_> {
         wanted: &Document,
         found: &Document,
     ) -> Result<Vec<String>, SourceError> {
-        if self.ids.is_trivial() {
+        if self.ids.is_trivial() && !self.equates_broken_references {
             return self.inner.differing(schema, wanted, found);
         }
         let [wanted, found] = [wanted, found].map(|it| self.to_target(schema, it.clone()));
+        let mut states = [wanted, found];
+        if self.equates_broken_references {
+            states = self.without_broken_references(schema, states)?;
+        }
+        let [wanted, found] = states;
         self.inner.differing(schema, &wanted, &found)
+    }
+
+    /// Replaces by 0 the target's ids that only one of two states has, and that lead to no record.
+    fn without_broken_references(
+        &mut self,
+        schema: &ClassSchema,
+        states: [Document; 2],
+    ) -> Result<[Document; 2], SourceError> {
+        let [one, other] = states.clone().map(|state| ids_in(self.inner.as_ref(), schema, state));
+        let mut broken = BTreeSet::new();
+        for (class, id) in one.symmetric_difference(&other) {
+            let mut exists = false;
+            for class in [Some(class.as_str()), self.inner.shares_ids_with(class)].into_iter().flatten() {
+                let Some(schema) = self.inner.describe(class, None)?.filter(|_| *id > 0) else { continue };
+                exists |= match self.inner.get(&schema, &[vec![id.to_string()]]) {
+                    Err(error) if error.code() == Code::SourcePrivilege => true,
+                    found => found?.iter().any(|it| own_id(&schema, it) == Some(*id)),
+                };
+            }
+            broken.extend((!exists).then(|| (class.clone(), *id)));
+        }
+        let mut replace = |class: &str, id: i64| if broken.contains(&(class.to_owned(), id)) { 0 } else { id };
+        Ok(states.map(|state| with_references(self.inner.as_ref(), &schema.name, state, &mut replace)))
     }
 
     pub(crate) fn review(
@@ -209,6 +264,11 @@ impl MappedStore<'_> {
             (Write::Create(wanted), None) => unresolved(only(wanted, &key_names(schema).collect::<Vec<_>>()), false)
                 .or_else(|| unresolved(wanted.clone(), true)),
             (Write::Create(wanted), Some(identity)) => {
+                if let Some(old) = own_id(schema, wanted)
+                    && let Some(new) = self.namesakes.get(&(schema.name.clone(), old))
+                {
+                    return Some(namesakes::explanation(&schema.name, old, *new));
+                }
                 unresolved(only(wanted, identity.columns), false).or_else(|| {
                     let id = self.assigned.get(&schema.name)?.get(&own_id(schema, wanted)?)?;
                     Some(format!("it was created with the id {id}, but the server does not return it"))
@@ -249,19 +309,41 @@ impl MappedStore<'_> {
         let identities = documents.iter().map(|it| only(it, identity.columns)).collect();
         self.record(class, Creation::Requested { above, identities })?;
         let mut results = self.inner.create(schema, &documents)?.into_iter();
-        let (mut rejections, mut pairs) = (Vec::new(), Vec::new());
+        let (mut rejections, mut created) = (Vec::new(), Vec::new());
         for (at, wanted) in records {
             match (results.next().map(|result| result.map(|id| id.parse::<i64>())), own_id(schema, wanted)) {
                 (Some(Err(reason)), _) => rejections.push((*at, reason)),
                 (Some(Ok(Ok(new))), Some(old)) => {
                     self.ids.pair(class, old, new);
                     self.assigned.entry(class.clone()).or_default().insert(old, new);
-                    pairs.push((old, new));
+                    let name = name_digest(identity, wanted);
+                    created.push(Recreation { class: class.clone(), old, name, new, created: None });
                 }
                 _ => return Err(SourceError::engine(Code::TargetFailed, class, "a created record has no numeric id")),
             }
         }
-        self.record(class, Creation::Assigned(pairs)).map(|()| rejections)
+        self.record(class, Creation::Assigned(created.iter().map(|it| (it.old, it.new)).collect()))?;
+        self.log_created(schema, identity, created).map(|()| rejections)
+    }
+
+    /// Adds records to the log with their creation times, unless their identity can't change.
+    fn log_created(
+        &mut self,
+        schema: &ClassSchema,
+        identity: Identity,
+        mut entries: Vec<Recreation>,
+    ) -> Result<(), SourceError> {
+        let Some(log) = self.log.as_ref().filter(|_| !identity.is_key() && !entries.is_empty()) else { return Ok(()) };
+        if let Some(column) = identity.created() {
+            let keys: Vec<Key> = entries.iter().map(|it| vec![it.new.to_string()]).collect();
+            let found = self.inner.get(schema, &keys)?.into_iter();
+            let mut times: BTreeMap<i64, String> =
+                found.filter_map(|mut it| own_id(schema, &it).zip(it.remove(column))).collect();
+            for entry in &mut entries {
+                entry.created = times.remove(&entry.new);
+            }
+        }
+        log.append(entries)
     }
 
     /// Translates a record, without the columns that refer to missing ones. A later pass writes those, so that records

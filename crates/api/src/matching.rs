@@ -1,12 +1,12 @@
 //! Finds the stored records that a target has under other ids, so that no restore creates them a second time.
 //!
-//! Only records that the target lacks are paired, and only with records that the snapshot lacks. No state is needed, so
-//! this also works after an interruption and on another host.
+//! Only records that the target lacks are paired, and only with records that the snapshot lacks. The host's log of
+//! re-created records comes first. The rest is paired by name, which also works after a lost response and on another host.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
-use strongroom_connector::assigned_ids::{ClassIds, IdMap};
+use strongroom_connector::assigned_ids::{ClassIds, IdMap, Recreation};
 use strongroom_connector::live::StoredRecords;
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::SourceError;
@@ -14,8 +14,9 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::document::{Document, from_record, key_of};
+use crate::namesakes;
 use crate::store::{Identity, Store};
-use crate::translation::{Resolved, Translation, only, own_id, with_ids, with_references};
+use crate::translation::{Reference, Resolved, Translation, name_digest, only, own_id, with_ids, with_references};
 
 /// A record that only one side has under its id.
 struct Unpaired {
@@ -31,6 +32,10 @@ struct Class<'a> {
     missing: Vec<Unpaired>,
     /// By identity, the ids and contents of the target's other records, in ascending order.
     candidates: HashMap<Document, Vec<(i64, u64)>>,
+    /// Whether records with the same identity are the same record.
+    has_key: bool,
+    /// The stored ids of the records whose counterpart may be a namesake.
+    uncertain: Vec<i64>,
 }
 
 /// Pairs the records of all classes whose ids the server assigns. `earlier` is the map of a restore that is undone.
@@ -38,6 +43,7 @@ pub(crate) fn match_ids(
     store: &mut dyn Store,
     stored: StoredRecords<'_>,
     earlier: &IdMap,
+    log: &[Recreation],
 ) -> Result<Translation, SourceError> {
     let mut ordered = Vec::new();
     for schema in stored.classes {
@@ -48,7 +54,7 @@ pub(crate) fn match_ids(
         }
     }
     // Creation times show whether this is the snapshot's server. Other immutable values may contain ids to translate.
-    let has_time = |identity: &Identity| identity.immutable.is_some_and(|it| !identity.columns.contains(&it));
+    let has_time = |identity: &Identity| identity.created().is_some();
     ordered.sort_by_key(|(_, identity)| (!has_time(identity), identity.immutable.is_some()));
     let (mut translation, mut classes, mut is_same_server) = (Translation::new(earlier.clone()), Vec::new(), None);
     let mut pending: HashSet<&str> = ordered.iter().map(|&(schema, _)| schema.name.as_str()).collect();
@@ -61,13 +67,13 @@ pub(crate) fn match_ids(
         ids.shared_with = store.shares_ids_with(&schema.name).map(str::to_owned);
         let expected = expected(store, stored, schema, fixed, &translation)?;
         let mut count = expected.len();
-        match compare(store, stored, &Compared { schema, identity, fixed }, expected, ids) {
+        match compare(store, stored, &Compared { schema, identity, fixed, log }, expected, ids) {
             // A restore that needs the class reports this itself.
             Err(error) if error.code() == Code::SourcePrivilege => count = 0,
             class => classes.push(class?),
         }
         if has_time(&identity) && count > 0 && earlier.is_empty() {
-            is_same_server = is_same_server.max(Some(ids.missing.len() < count));
+            is_same_server = is_same_server.max(Some(ids.missing.len() + ids.pairs.len() < count));
         }
         translation = Translation::new(map);
         // An identity may refer to a record that has to be paired first.
@@ -75,10 +81,12 @@ pub(crate) fn match_ids(
             |is_exact| classes.iter_mut().any(|class| class.pair(store, &mut translation, &pending, is_exact));
         while round(true) || round(false) {}
     }
+    let uncertain = classes.iter().flat_map(|class| class.uncertain.iter().map(|id| (class.name.to_owned(), *id)));
+    let mut map = namesakes::mark(store, stored, &translation, &uncertain.collect::<BTreeSet<Reference>>())?;
     if is_same_server == Some(false) {
-        return Ok(Translation::new(with_broken_references(store, stored, translation.map().clone())?));
+        map = with_broken_references(store, stored, map)?;
     }
-    Ok(translation)
+    Ok(Translation::new(map))
 }
 
 /// Marks an id as taken if the snapshot refers to it without having its record, and another server uses it.
@@ -126,6 +134,7 @@ struct Compared<'a, 'f> {
     identity: Identity,
     /// The columns in which two records with the same id must agree to be the same record.
     fixed: &'f [&'f str],
+    log: &'f [Recreation],
 }
 
 /// By the id that the target should have: the stored id, and a hash of the fixed columns.
@@ -160,7 +169,7 @@ fn compare<'a>(
     mut unseen: Expected,
     ids: &mut ClassIds,
 ) -> Result<Class<'a>, SourceError> {
-    let Compared { schema, identity, fixed } = *compared;
+    let Compared { schema, fixed, .. } = *compared;
     let (mut others, above) = (HashMap::new(), ids.highest);
     let mut seen = HashSet::new();
     let mut visit = |unseen: &mut Expected, document: Document| {
@@ -184,22 +193,48 @@ fn compare<'a>(
         store.get(schema, keys)?.into_iter().for_each(|document| visit(&mut unseen, document));
     }
     ids.missing.extend(unseen.into_values().map(|(id, _)| id));
+    unpaired(store, stored, compared, others, ids)
+}
 
-    let mut class = Class { name: &schema.name, missing: Vec::new(), candidates: HashMap::new() };
+/// Pairs the missing records that the log has with the target's `others`, and returns the rest of both sides.
+fn unpaired<'a>(
+    store: &dyn Store,
+    stored: StoredRecords<'_>,
+    compared: &Compared<'a, '_>,
+    mut others: HashMap<i64, Document>,
+    ids: &mut ClassIds,
+) -> Result<Class<'a>, SourceError> {
+    let Compared { schema, identity, log, .. } = *compared;
+    let (missing, candidates, uncertain) = Default::default();
+    let mut class = Class { name: &schema.name, missing, candidates, has_key: identity.is_key(), uncertain };
     if ids.missing.is_empty() || others.is_empty() {
         return Ok(class);
     }
-    for other in others.into_values().filter_map(|document| Unpaired::of(store, schema, identity, document)) {
-        class.candidates.entry(other.identity).or_default().push((other.id, other.content));
-    }
-    class.candidates.values_mut().for_each(|candidates| candidates.sort_unstable());
+    let still_exists = |entry: &&Recreation| {
+        let found = others.get(&entry.new).filter(|_| entry.class == schema.name);
+        found.is_some_and(|found| identity.created().and_then(|column| found.get(column)) == entry.created.as_ref())
+    };
+    let logged: HashMap<_, _> = log.iter().filter(still_exists).map(|it| ((it.old, it.name.clone()), it)).collect();
     (stored.read)(schema, &mut |record| {
         let document = from_record(schema, record)?;
-        if own_id(schema, &document).is_some_and(|id| ids.missing.contains(&id)) {
+        let Some(old) = own_id(schema, &document).filter(|id| ids.missing.contains(id)) else { return Ok(()) };
+        if let Some(entry) = logged.get(&(old, name_digest(identity, &document)))
+            && let Some(found) = others.remove(&entry.new)
+        {
+            ids.missing.remove(&old);
+            ids.pairs.insert(old, entry.new);
+            // A server that was rebuilt may have given the id to another record.
+            let is_certain = entry.created.is_some() || name_digest(identity, &found) == entry.name;
+            class.uncertain.extend((!is_certain).then_some(old));
+        } else {
             class.missing.extend(Unpaired::of(store, schema, identity, document));
         }
         Ok(())
     })?;
+    for other in others.into_values().filter_map(|document| Unpaired::of(store, schema, identity, document)) {
+        class.candidates.entry(other.identity).or_default().push((other.id, other.content));
+    }
+    class.candidates.values_mut().for_each(|candidates| candidates.sort_unstable());
     Ok(class)
 }
 
@@ -233,6 +268,7 @@ impl Class<'_> {
                 return true;
             };
             translation.pair(self.name, record.id, candidates.remove(at).0);
+            self.uncertain.extend((!self.has_key).then_some(record.id));
             false
         });
         self.missing.len() < before

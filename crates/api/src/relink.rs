@@ -8,10 +8,7 @@ use strongroom_core::record::ClassSchema;
 
 use crate::document::{Document, from_record, key_of};
 use crate::mapped::MappedStore;
-use crate::translation::{Resolved, with_references};
-
-/// A class and an id.
-type Reference = (String, i64);
+use crate::translation::{Reference, Resolved, with_references};
 
 /// Returns each such record of a class as it is, with the old ids negated, and as it should be.
 pub(crate) fn stale_referrers(

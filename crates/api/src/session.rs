@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_connector::assigned_ids::IdMap;
+use strongroom_connector::assigned_ids::{IdMap, Namesake};
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::live::{
     Change, CommitReport, Fate, Intent, LiveClass, LiveSession, Lookup, PlannedWrite, RecordKey, Referrer, Relink,
@@ -19,9 +19,9 @@ use strongroom_core::record::{CellKind, ClassSchema, Encoded};
 use crate::converge::converge;
 use crate::document::{Document, Key, from_record, key_of, write_row};
 use crate::mapped::MappedStore;
-use crate::matching::match_ids;
+use crate::namesakes;
 use crate::relink::stale_referrers;
-use crate::store::{Effect, RestoreKind, Store, Write};
+use crate::store::{Effect, RestoreKind, Write};
 
 /// The buffered state of records; `None` for a deleted one.
 type Buffered = BTreeMap<Key, Option<Document>>;
@@ -38,14 +38,8 @@ pub(crate) struct BufferedSession {
 }
 
 impl BufferedSession {
-    pub(crate) fn new(store: Box<dyn Store>, place: String) -> Self {
-        Self {
-            store: MappedStore::new(store),
-            place,
-            changes: BTreeMap::new(),
-            dependents: BTreeSet::new(),
-            left_out: Vec::new(),
-        }
+    pub(crate) const fn new(store: MappedStore<'static>, place: String) -> Self {
+        Self { store, place, changes: BTreeMap::new(), dependents: BTreeSet::new(), left_out: Vec::new() }
     }
 
     fn live_class(&self, mut schema: ClassSchema) -> LiveClass {
@@ -177,8 +171,24 @@ impl LiveSession for BufferedSession {
     }
 
     fn match_ids(&mut self, stored: StoredRecords<'_>, earlier: &IdMap) -> Result<(), SourceError> {
-        self.store.ids = match_ids(self.store.inner.as_mut(), stored, earlier)?;
-        Ok(())
+        self.store.match_ids(stored, earlier)
+    }
+
+    fn namesake(&self, class: &LiveClass, write: &PlannedWrite<'_>) -> Result<Option<Namesake>, SourceError> {
+        let document = |row: Option<&Row>| row.map(|row| to_document(&class.schema, row)).transpose();
+        let states = [document(write.wanted)?, document(write.live)?];
+        Ok(namesakes::affected(self.store.inner.as_ref(), self.store.ids.map(), &class.schema, states))
+    }
+
+    fn is_equivalent(&mut self, class: &LiveClass, wanted: &Row, live: &Row) -> Result<bool, SourceError> {
+        if !self.store.inner.has_derived_values() {
+            return Ok(false);
+        }
+        let schema = &class.schema;
+        let differing = self.store.differing(schema, &to_document(schema, wanted)?, &to_document(schema, live)?)?;
+        // A difference that the server can't write is still one.
+        let is_left_out = self.store.inner.finish()?.iter().any(|it| Caveat::of(&it.message) == Some(Caveat::LeftOut));
+        Ok(differing.is_empty() && !is_left_out)
     }
 
     fn id_map(&self) -> IdMap {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_connector::assigned_ids::IdLogSlot;
 pub use strongroom_connector::live::Effect;
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
@@ -55,11 +56,24 @@ pub enum RestoreKind {
 /// integer, and the server issues ids in ascending order.
 #[derive(Clone, Copy, Debug)]
 pub struct Identity {
-    /// The columns that a re-created record shares with the original, such as its title and its parent.
+    /// The columns that a re-created record shares with the original, such as its title and its parent. The first is
+    /// its name.
     pub columns: &'static [&'static str],
     /// A column that never changes, such as the creation time. A record with the same id and another value in it is a
     /// different record, as on another server. Unless it is one of `columns`, it must be set by the server.
     pub immutable: Option<&'static str>,
+}
+
+impl Identity {
+    /// Whether the columns are a permanent key, such as a table's, so that a record with the same values is no namesake.
+    pub(crate) fn is_key(self) -> bool {
+        self.immutable.is_some_and(|it| self.columns.contains(&it))
+    }
+
+    /// The column with the creation time.
+    pub(crate) fn created(self) -> Option<&'static str> {
+        self.immutable.filter(|_| !self.is_key())
+    }
 }
 
 /// Takes a class and an id, and returns the id to use instead, if any. That is an integer, and may be negative.
@@ -85,6 +99,11 @@ pub trait Service: Send + Sync {
 
     /// Connects.
     fn connect(&self) -> Result<Box<dyn Store>, SourceError>;
+
+    /// `Some` if the server assigns ids. With a log, re-created records are recognised after they were renamed.
+    fn id_log(&self) -> Option<&IdLogSlot> {
+        None
+    }
 }
 
 /// A connection that reads and writes single records.
@@ -186,6 +205,12 @@ pub trait Store {
         found: &Document,
     ) -> Result<Vec<String>, SourceError> {
         Ok(differing_columns(schema, wanted, found))
+    }
+
+    /// Whether writable columns also hold what the server derives, such as the ids of relationships. A revert then asks
+    /// [`Self::differing`] before it reports a later edit.
+    fn has_derived_values(&self) -> bool {
+        false
     }
 
     /// Whether [`Self::review`] can report anything about a class. If so, the plan of a full restore reads the class.

@@ -1,13 +1,17 @@
 //! Translates documents between the ids of a snapshot and those that a server has assigned. Pure.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use strongroom_connector::assigned_ids::{ClassIds, IdMap};
 use strongroom_connector::row::key_columns;
+use strongroom_core::digest::Profile;
+use strongroom_core::merkle::labelled_hash;
 use strongroom_core::record::ClassSchema;
 
 use crate::document::{Document, Key, field};
-use crate::store::Store;
+use crate::store::{Identity, Store};
 
 /// What the target has for an id of the snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -134,6 +138,25 @@ pub(crate) fn with_ids(
         document.insert(column.to_owned(), replace(&schema.name, id).to_string());
     }
     with_references(store, &schema.name, document, replace)
+}
+
+/// A class and an id.
+pub(crate) type Reference = (String, i64);
+
+/// A document's own id, and those that it refers to.
+pub(crate) fn ids_in(store: &dyn Store, schema: &ClassSchema, document: Document) -> BTreeSet<Reference> {
+    let mut ids = BTreeSet::new();
+    with_ids(store, schema, document, &mut |class, id| {
+        ids.insert((class.to_owned(), id));
+        id
+    });
+    ids
+}
+
+/// A record's name as the log of re-created records stores it.
+pub(crate) fn name_digest(identity: Identity, document: &Document) -> String {
+    let name = identity.columns.first().map_or("", |column| field(document, column));
+    STANDARD.encode(labelled_hash(Profile::Fips, "name", name.as_bytes()).split_at(12).0)
 }
 
 /// The id of a record whose key is an integer.

@@ -4,12 +4,13 @@
 //! one of those ids for something else, such as another record or a deleted original, that id appears negated.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::record::Column;
 
 use crate::caveat::Caveat;
-use crate::source::Finding;
+use crate::source::{Finding, SourceError};
 
 /// Pairs of ids in one finding.
 const PAIRS_PER_FINDING: usize = 20;
@@ -39,6 +40,9 @@ pub struct ClassIds {
     pub highest: i64,
     /// The class that gets its ids from the same sequence.
     pub shared_with: Option<String>,
+    /// The records that are paired only by name, with a record whose content differs.
+    #[serde(skip)]
+    pub namesakes: BTreeSet<i64>,
 }
 
 impl ClassIds {
@@ -49,9 +53,51 @@ impl ClassIds {
 
     /// Lists the records that the target already has under other ids.
     pub fn matched(&self, class: &str) -> Vec<Finding> {
-        list_pairs(class, "found in the target under other ids", self.existing())
+        list_pairs(
+            class,
+            "found in the target under other ids",
+            self.existing().filter(|(old, _)| !self.namesakes.contains(old)),
+        )
     }
 }
+
+/// A record of the target that has the name of a missing one, but may be someone else's work.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Namesake {
+    /// The class of both records.
+    pub class: String,
+    /// The id in the snapshot.
+    pub old: i64,
+    /// The id of the target's record.
+    pub new: i64,
+}
+
+/// A record that a restore has created under a new id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recreation {
+    /// Its class.
+    pub class: String,
+    /// The id in the snapshot.
+    pub old: i64,
+    /// A digest of its name, which distinguishes the records that have this id on different servers.
+    pub name: String,
+    /// The id that the target assigned.
+    pub new: i64,
+    /// Its creation time in the target, if the class has one.
+    pub created: Option<String>,
+}
+
+/// The records that this host's restores have re-created in one target.
+pub trait IdLog: Send + Sync {
+    /// All entries.
+    fn entries(&self) -> Vec<Recreation>;
+
+    /// Adds entries durably. Each replaces an earlier one for the same original.
+    fn append(&self, entries: Vec<Recreation>) -> Result<(), SourceError>;
+}
+
+/// Where a target that assigns ids receives its [`IdLog`].
+pub type IdLogSlot = OnceLock<Arc<dyn IdLog>>;
 
 /// What a plan says about the classes in which it creates records, if there are any.
 pub fn new_ids_note(classes: &[&str]) -> Option<Finding> {

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::{ClassSchema, Column, ColumnId};
 
-use crate::assigned_ids::IdMap;
+use crate::assigned_ids::{IdLogSlot, IdMap, Namesake};
 use crate::row::{Row, Value};
 use crate::source::{Finding, RowConsumer, SourceError};
 use crate::target::ClassReader;
@@ -307,6 +307,11 @@ pub trait LiveTarget: Send + Sync {
 
     /// Where it is, without secrets: the same for the same database.
     fn place(&self) -> String;
+
+    /// `Some` if the server assigns ids. With a log, re-created records are recognised after they were renamed.
+    fn id_log(&self) -> Option<&IdLogSlot> {
+        None
+    }
 }
 
 /// One connection to a live target.
@@ -365,6 +370,16 @@ pub trait LiveSession {
     /// The result of [`Self::match_ids`], with the ids that the commit was assigned.
     fn id_map(&self) -> IdMap {
         IdMap::new()
+    }
+
+    /// The namesake that a write would change, or to which it would add or remove a reference.
+    fn namesake(&self, _class: &LiveClass, _write: &PlannedWrite<'_>) -> Result<Option<Namesake>, SourceError> {
+        Ok(None)
+    }
+
+    /// Whether two different rows differ only in what the server derives, so that a write would change nothing.
+    fn is_equivalent(&mut self, _class: &LiveClass, _wanted: &Row, _live: &Row) -> Result<bool, SourceError> {
+        Ok(false)
     }
 
     /// The stored records whose counterparts in the target still refer to these ids, each given with its class.

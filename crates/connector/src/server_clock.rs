@@ -51,6 +51,11 @@ impl ServerClock {
         Some(Self { ahead_us: position.get(OFFSET)?.parse().ok()?, error_us: position.get(ERROR)?.parse().ok()? })
     }
 
+    /// Removes the measurement from a position, and returns it.
+    pub fn take(position: &mut BTreeMap<String, String>) -> Option<Self> {
+        Self::of(position).inspect(|_| position.retain(|name, _| name != OFFSET && name != ERROR))
+    }
+
     /// The time that the server reported while the snapshot was opened.
     pub fn reported_time(position: &BTreeMap<String, String>) -> Option<WallTime> {
         WallTime::parse(position.get(TIME)?)

@@ -11,6 +11,7 @@ use std::path::Path;
 
 use strongroom_core::record::ClassSchema;
 
+use crate::assigned_ids::IdLogSlot;
 use crate::caveat::Caveat;
 use crate::comparison::Comparison;
 use crate::journal::{JournalEntry, Journals};
@@ -164,6 +165,11 @@ pub trait Target: Send + Sync {
     /// Checks what can be checked before anything is written, in sentences for the plan: what will be created,
     /// replaced, refused. Errors refuse the restore.
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError>;
+
+    /// `Some` if the server assigns ids. With a log, re-created records are recognised after they were renamed.
+    fn id_log(&self) -> Option<&IdLogSlot> {
+        None
+    }
 
     /// What would keep the application from working after the restore, such as an owner that can't be set or an
     /// account that can't log in. The message of a [`Severity::Info`] finding names something that was not checked.

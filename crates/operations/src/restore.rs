@@ -6,6 +6,7 @@ mod environment;
 pub mod freeze;
 pub mod full;
 pub mod full_undo;
+mod id_log;
 mod safety_snapshot;
 pub mod partial;
 pub mod rescue_hint;
@@ -32,7 +33,9 @@ use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector::target::Target;
 use strongroom_connector::{ConnectOptions, Connector};
 use strongroom_core::error::Code;
+use strongroom_core::id::RestoreId;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
 
 use crate::Client;
 use crate::secret::first_line_of_file;
@@ -89,6 +92,12 @@ impl Destination<'_> {
         let url = self.login(client)?.url;
         let resolved = client.connector(&url)?.resolve(&url).attempt(|| "the target's URL is not valid")?;
         Ok(client.redact(&resolved))
+    }
+
+    /// The command that undoes a restore into it.
+    fn undo_command(&self, client: &Client, restore: RestoreId) -> String {
+        let target = if client.is_url(self.url) { client.redact(self.url) } else { self.url.to_owned() };
+        format!("strongroom restore --undo {} --to {}", text::short(restore), text::quoted(&target))
     }
 
     fn open<T>(

@@ -96,7 +96,7 @@ struct Record {
 
 #[derive(Serialize, schemars::JsonSchema)]
 struct ConflictDocument {
-    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped", "edited", "mixed_authors", "moved", "column_unclear", "own_ancestor"]))]
+    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped", "edited", "mixed_authors", "moved", "column_unclear", "own_ancestor", "namesake"]))]
     kind: &'static str,
     message: String,
     /// How to resolve it.
@@ -291,7 +291,8 @@ struct ClassResult<'a> {
 
 /// Prints the result of a partial restore. `to` names the target in the command that undoes it.
 pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook: bool, revert: Option<RevertRange>) {
-    let (about, carried, restore, took) = (&report.subject, &report.carried, report.restore, report.took);
+    let (about, carried, restore, took) =
+        (&report.subject, &report.carried, report.restore, crate::stopwatch::elapsed());
     let plan = &carried.plan;
     let classes: Vec<ClassResult<'_>> =
         (0..).zip(&plan.classes).map(|(number, class)| class_result(plan, number, class)).collect();
@@ -339,7 +340,8 @@ pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook
 }
 
 fn show_result(output: &Output, report: &PartialReport, to: &str, revert: Option<RevertRange>) {
-    let (about, carried, restore, took) = (&report.subject, &report.carried, report.restore, report.took);
+    let (about, carried, restore, took) =
+        (&report.subject, &report.carried, report.restore, crate::stopwatch::elapsed());
     let counts = Counts::of(&carried.plan);
     let (verb, place) = match revert {
         None => ("Restored", "into"),

@@ -52,7 +52,8 @@ pub(super) fn prepare<'a>(
         masking: options.masking.request(),
         ignores_app_version: options.choices.ignore_app_version,
     };
-    FullRestore::prepare(app, selected, request)
+    let restore = FullRestore::prepare(app, selected, request)?;
+    Ok(if options.plan { restore.into_preview() } else { restore })
 }
 
 /// Runs a restore, prints its result, and adds its hook to `due`.

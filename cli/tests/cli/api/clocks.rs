@@ -13,7 +13,9 @@ fn a_servers_clock_is_measured_and_corrects_the_timeline() {
     for product in ["axon", "servicenow"] {
         let server = StandIn::start(product);
         control(&server, &json!({"seed": 9, "clock_ahead": 90}));
-        let timeline = Room::backed_up(&server.url(), &[]).0.json(&["timeline", "app", "--from", "2000-01-01"]);
+        let room = Room::backed_up(&server.url(), &[]);
+        assert_prints(&run(&room, "show app@latest").done(), &["s ahead of the host's"]);
+        let timeline = room.0.json(&["timeline", "app", "--from", "2000-01-01"]);
         let ahead_ms = timeline["sources"][0]["clock_ahead_ms"].as_f64().unwrap();
         assert!((ahead_ms - 90_000.0).abs() < 2_000.0, "{product}: {ahead_ms}");
         assert!(timeline["total"].as_u64().unwrap() >= 9, "{product}");

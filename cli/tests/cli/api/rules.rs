@@ -31,7 +31,10 @@ fn assert_saves_first<S: PartialEq + Debug>(room: &Room, state: impl Fn() -> S, 
     edit();
     let edited = state();
     assert_ne!(original, edited);
-    assert_prints(&room.restore("app", &["--replace", "--plan"]).done(), &["is first saved in a safety copy"]);
+    assert_prints(
+        &room.restore("app", &["--replace", "--plan"]).done(),
+        &["is first saved in a safety copy", "--undo RESTORE_ID --to app"],
+    );
     let mut summary = room.0.json(&["restore", "app@latest", "--to", "app", "--replace", "--yes"]);
     assert_eq!(state(), original);
     for expected in [edited, original] {

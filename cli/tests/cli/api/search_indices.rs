@@ -208,7 +208,7 @@ fn opensearch_restores_one_index_and_copes_with_rollovers_blocks_and_stricter_ma
     call(http, "PUT", "/strict/_mapping", &json!({"dynamic": "strict"}));
     call(http, "PUT", "/frozen/_settings", &json!({"blocks.read_only": true}));
     let room = Room::backed_up(&server.url("log*,frozen*,strict*"), &[]);
-    assert_prints(&room.run(&["show", "app@latest"]).done(), &["server_clock_offset_us"]);
+    assert_prints(&room.run(&["show", "app@latest"]).done(), &["server clock"]);
 
     http.send("POST", "/log/_rollover", "");
     room.restore(&server.url("log*,frozen"), &["--replace"]).done();

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use strongroom_connector::assigned_ids::{IdMap, has_assigned_ids, list_pairs, new_ids_note};
-use strongroom_connector::live::{Relink, StoredRecords};
+use strongroom_connector::assigned_ids::{IdMap, Namesake, has_assigned_ids, new_ids_note};
+use strongroom_connector::live::{PlannedWrite, Relink, StoredRecords};
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::{FeedRecord, FeedVisitor};
 use strongroom_core::record::{ClassSchema, KeyPlan};
@@ -45,8 +45,10 @@ pub(super) fn recreated(map: &IdMap, gathered: &Gathered) -> BTreeSet<(String, i
     let mut recreated = BTreeSet::new();
     for (number, name) in gathered.classes.iter().map(|class| &class.live.schema.name).enumerate() {
         let Some(ids) = map.get(name) else { continue };
-        let created = gathered.triples.iter().filter(|it| it.class == number && it.live.is_none());
-        let all = created.filter_map(|it| it.key_text.parse().ok()).chain(ids.existing().map(|(old, _)| old));
+        let own = gathered.triples.iter().filter(|it| it.class == number);
+        let own = own.filter_map(|it| Some((it.key_text.parse::<i64>().ok()?, it.live.is_none())));
+        let selected = own.filter(|(id, is_missing)| *is_missing || ids.namesakes.contains(id)).map(|(id, _)| id);
+        let all = selected.chain(ids.existing().map(|(old, _)| old).filter(|old| !ids.namesakes.contains(old)));
         recreated.extend(all.filter(|id| !ids.taken.contains(id)).map(|id| (name.clone(), id)));
     }
     recreated
@@ -82,16 +84,32 @@ pub(super) fn add_relinks(
     Ok(())
 }
 
+/// Adds a conflict to each record whose restore would affect a namesake.
+pub(super) fn add_namesakes(
+    session: &CachedSession<'_>,
+    gathered: &mut Gathered,
+    is_undecided: bool,
+) -> Result<(), PartialError> {
+    if session.session.id_map().values().all(|ids| ids.namesakes.is_empty()) {
+        return Ok(());
+    }
+    for (at, triple) in gathered.triples.iter().enumerate() {
+        let Some(planned) = gathered.classes.get(triple.class) else { continue };
+        let write = PlannedWrite { live: triple.live.as_ref(), wanted: triple.wanted.as_ref() };
+        if let Some(Namesake { class, old, new }) = session.session.namesake(&planned.live, &write)? {
+            let [record, holder] = [old, new].map(|id| format!("{class}:{id}"));
+            gathered.seen.push((at, Conflict::Namesake { record, holder, is_undecided }));
+        }
+    }
+    Ok(())
+}
+
 /// What a plan says about the ids of its classes.
 pub(super) fn findings(map: &IdMap, plan: &Plan) -> Vec<Finding> {
     let (mut findings, mut renumbered) = (Vec::new(), Vec::new());
     for (number, name) in plan.classes.iter().map(|class| &class.live.schema.name).enumerate() {
         let Some(ids) = map.get(name) else { continue };
         findings.extend(ids.matched(name));
-        let overwritten = plan.records.iter().filter(|it| it.triple.class == number && it.action == Action::Overwrite);
-        let edited = overwritten.filter(|it| !it.conflicts.is_empty()).filter_map(|it| it.triple.key_text.parse().ok());
-        let what = "overwritten after a match by name, though they may be someone else's newer records";
-        findings.extend(list_pairs(name, what, edited.filter_map(|old: i64| Some((old, *ids.pairs.get(&old)?)))));
         if plan.records.iter().any(|it| it.triple.class == number && it.action == Action::Create) {
             renumbered.push(name.as_str());
         }

@@ -124,6 +124,15 @@ pub enum Conflict {
         /// Whether the fields keep their values while the record's other fields are written.
         are_kept: bool,
     },
+    /// The record, or one that it belongs or refers to, was deleted, and a record with other content has taken its place.
+    Namesake {
+        /// The record of the snapshot.
+        record: String,
+        /// The target's record.
+        holder: String,
+        /// Whether the user has not said what happens to conflicts, so that it stops the restore.
+        is_undecided: bool,
+    },
 }
 
 impl Conflict {
@@ -137,6 +146,7 @@ impl Conflict {
                 | Self::ColumnUnclear { .. }
                 | Self::MixedAuthors { .. }
                 | Self::Dangling { .. }
+                | Self::Namesake { is_undecided: false, .. }
                 | Self::KeyReused { is_certain: false, .. }
         )
     }
@@ -151,6 +161,7 @@ impl Conflict {
         match self {
             Self::Changed => "changed",
             Self::Gone => "gone",
+            Self::Namesake { .. } => "namesake",
             Self::ColumnUnclear { .. } => "column_unclear",
             Self::OwnAncestor { .. } => "own_ancestor",
             Self::Moved { .. } => "moved",
@@ -211,6 +222,9 @@ impl Conflict {
                 let holder = holder.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
                 let belongs = if *is_certain { "now belongs" } else { "may now belong" };
                 format!("the key of {record} {belongs} to another record{holder}")
+            }
+            Self::Namesake { record, holder, .. } => {
+                format!("{record} was deleted, and the target's {holder} has taken its place with other content")
             }
             Self::Rejected { reason } => format!("the target rejects it: {reason}"),
             Self::Orphan { of: Some(record) } => format!("it depends on {record}, which is skipped"),

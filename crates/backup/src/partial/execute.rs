@@ -201,10 +201,7 @@ fn record_result(
     drop(job.vault.replace(&copy, &context));
     committed.map(|()| findings).map_err(|error| {
         drop(job.vault.note(restore, Outcome::Committed));
-        let next = format!(
-            "Correct the cause and run the same command again, or take the changes back: strongroom restore --undo \
-             {restore} --to TARGET"
-        );
+        let next = format!("Correct the cause and repeat the restore, or undo the restore {restore}.");
         PartialError::Partly { changed: copy.records.len(), planned, source: Box::new(error.advise(next)) }
     })
 }

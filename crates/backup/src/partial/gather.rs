@@ -15,7 +15,7 @@ use strongroom_core::graph::rules::ReferenceRules;
 use strongroom_core::profile::{Profile, RecordRule, Role};
 use strongroom_core::record::ClassSchema;
 
-use super::assigned_ids::{add_relinks, recreated, with_snapshot};
+use super::assigned_ids::{add_namesakes, add_relinks, recreated, with_snapshot};
 use super::error::PartialError;
 use super::full_class::compare_class;
 use super::options::{Adaptation, LaterSnapshots};
@@ -52,6 +52,7 @@ where
     findings: Vec<Finding>,
     policy: Policy,
     is_target_empty: bool,
+    has_default_policy: bool,
     /// The first new key of each class. It is chosen once, because a trial may advance the target's counters.
     first_keys: RefCell<HashMap<String, i64>>,
 }
@@ -84,6 +85,7 @@ where
             asked,
             adaptation: Adaptation::default(),
             is_target_empty: false,
+            has_default_policy: false,
             first_keys: RefCell::default(),
             policy,
         })
@@ -133,6 +135,12 @@ where
     pub fn with_finding(mut self, finding: Option<Finding>) -> Self {
         self.findings.extend(finding);
         self
+    }
+
+    /// Says whether the policy is only a default. A namesake then stops the restore instead of being overwritten.
+    #[must_use]
+    pub fn with_default_policy(self, has_default_policy: bool) -> Self {
+        Self { has_default_policy, ..self }
     }
 
     /// Uses later snapshots as evidence of reused keys.
@@ -316,6 +324,7 @@ where
             let relinks = with_snapshot(rows.view, |stored| session.session.relinks(stored, &recreated, session.ids))?;
             add_relinks(session, &mut gathered, self, relinks)?;
         }
+        add_namesakes(session, &mut gathered, self.has_default_policy)?;
         let mut paths = Paths::new(session, rows);
         paths.fill_copied(&mut gathered, &self.context.rules)?;
         let duplicates = duplicates(&mut paths, &gathered, &self.context.rules)?;

@@ -65,6 +65,7 @@ impl Dependencies {
 
 /// Whether the target lacks a skipped record, can't take it back, or keeps it although it was to be deleted.
 fn is_absent(record: &PlannedRecord) -> bool {
-    let is_lost = |it: &Conflict| it.is_blocking() || matches!(it, Conflict::KeyReused { .. });
+    let is_lost =
+        |it: &Conflict| it.is_blocking() || matches!(it, Conflict::KeyReused { .. } | Conflict::Namesake { .. });
     record.triple.live.is_none() || record.triple.wanted.is_none() || record.conflicts.iter().any(is_lost)
 }

@@ -127,7 +127,7 @@ impl<'a> FullRestore<'a> {
             target: request.to.shown(client)?,
             taken: head.started,
             complete: head.complete,
-            classes: head.classes.len() as u64,
+            classes: head.class_count(),
             records: head.totals.records,
             recovery: Recovery::default(),
             findings,
@@ -231,6 +231,13 @@ impl<'a> FullRestore<'a> {
     pub(crate) fn readiness_problems(&self) -> Result<Vec<Finding>, Failure> {
         self.with_job(&Progress::default(), readiness_problems)?
             .attempt(|| format!("can't check the owners and grants at {}", self.plan.target))
+    }
+
+    /// For a plan that is only shown. A later run has another id, so the findings get a placeholder for it.
+    #[must_use]
+    pub fn into_preview(mut self) -> Self {
+        replace_id(self.plan.id, &mut self.plan.findings);
+        self
     }
 
     /// The plan alone. Its snapshot is closed.
@@ -369,6 +376,8 @@ impl<'a> FullRestore<'a> {
         run: impl FnOnce(&RestoreJob<'_, DepotStore>) -> T,
     ) -> Result<T, Failure> {
         let target = self.request.to.target(self.client)?;
+        let log = target.id_log().filter(|_| !self.selected.reader.is_rescue());
+        super::id_log::attach(self.client, &self.request.to, log)?;
         let spool = self.spool.spill_area(self.client)?;
         Ok(run(&RestoreJob {
             view: &self.selected.snapshot.view()?,
@@ -381,6 +390,14 @@ impl<'a> FullRestore<'a> {
             spool: &spool,
             progress,
         }))
+    }
+}
+
+/// Replaces the id of a restore by a placeholder.
+pub(super) fn replace_id(id: RestoreId, findings: &mut [Finding]) {
+    let id = text::short(id);
+    for text in findings.iter_mut().flat_map(|it| [&mut it.subject, &mut it.message]) {
+        *text = text.replace(&id, "RESTORE_ID");
     }
 }
 

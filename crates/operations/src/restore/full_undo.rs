@@ -111,6 +111,13 @@ impl<'a> FullUndo<'a> {
         &self.plan
     }
 
+    /// For a plan that is only shown. A later run has another id, so the findings get a placeholder for it.
+    #[must_use]
+    pub fn into_preview(mut self) -> Self {
+        full::replace_id(self.id, &mut self.plan.findings);
+        self
+    }
+
     /// Fails if it needs an approval that it lacks, and files the request. An approval is not used up.
     pub fn request_approval(&self) -> Result<(), Failure> {
         self.authorize(false)
@@ -169,6 +176,7 @@ impl<'a> FullUndo<'a> {
     ) -> Result<T, Failure> {
         let what = || format!("can't undo the restore {}", text::short(self.plan.undoes));
         let target = self.to.target(self.client)?;
+        super::id_log::attach(self.client, &self.to, target.id_log())?;
         run(&RestoreJob {
             view: &self.copy.view().attempt(what)?,
             target: target.as_ref(),

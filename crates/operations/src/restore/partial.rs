@@ -147,7 +147,7 @@ fn restore_from(
     let selection = classes.chain(options.records.iter().map(|record| ["--record", record.as_str()]));
     UploadRoute::refuse(client, &run.snapshot, "restore", &selection.flatten().collect::<Vec<_>>())?;
     let view = run.snapshot.view()?;
-    let newest = manifests.of_source(head.source).last().filter(|newest| newest.head().snapshot != head.snapshot);
+    let newest = manifests.newest(head.source)?.filter(|newest| newest.head().snapshot != head.snapshot);
     let mut newest = newest.map(|it| reader.decryptor().snapshot(manifests, it)).transpose()?;
     if let Some(newest) = &mut newest {
         newest.heed(Arc::clone(&run.progress));
@@ -167,6 +167,7 @@ fn restore_from(
     resolved.is_same_instance = adaptation.new_keys && targets().iter().any(|it| it.id == head.source);
     let request =
         request.with_adaptation(resolved).with_later(&later).with_filter(filter).with_finding(run.suspicion());
+    let request = request.with_default_policy(options.on_conflict.is_none());
     let mut details = options.details();
     details.extend(adaptation.details().chain(narrowing.request(&[]).details()));
     run.run(&request, details, options.is_plan_only, approve)

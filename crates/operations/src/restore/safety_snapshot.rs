@@ -11,7 +11,6 @@ use strongroom_connector::source::{Finding, Inspection, Severity};
 use strongroom_core::id::RestoreId;
 use strongroom_core::manifest::ManifestBody;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_model::text;
 
 use super::Destination;
 use crate::Client;
@@ -64,9 +63,8 @@ impl SafetyPlan {
         let is_by_record = to.target(client)?.upserts().is_some();
         let message = format!(
             "is first saved in a safety copy on this host. Later writes are not saved, so stop the application. To go back: \
-             strongroom restore --undo {} --to {}",
-            text::short(restore),
-            text::quoted(if client.is_url(to.url) { &target } else { to.url })
+             {}",
+            to.undo_command(client, restore)
         );
         let mut findings = [vec![Finding::note(&target, message)], gaps(&seen.facts.findings)].concat();
         for class in snapshot.classes.iter().filter(|class| class.captured) {

@@ -67,6 +67,7 @@ impl<'a> Vault<'a> {
         ids: &IdFunctions,
     ) -> Result<Box<dyn LiveTarget>, Failure> {
         let target = to.live(client)?;
+        super::id_log::attach(client, &to, target.id_log())?;
         if self.held.is_some() {
             let what = || format!("can't determine the outcome of an earlier restore into {}", client.redact(to.url));
             for settled in settle(&self.copies, target.as_ref(), ids).attempt(what)? {
@@ -108,6 +109,7 @@ pub(super) fn rules(rule: Option<ConflictRule>, changed: OnConflict) -> (OnConfl
 pub(super) struct Run<'a> {
     pub(super) client: &'a Client,
     pub(super) vault: &'a SafetyVault<'a>,
+    pub(super) to: Destination<'a>,
     pub(super) target: &'a dyn LiveTarget,
     pub(super) intention: &'a dyn RestoreRequest,
     pub(super) ids: &'a IdFunctions,
@@ -161,8 +163,10 @@ impl Run<'_> {
         });
         let carried = carry_out(&job, &plan);
         drop((watch, reporter));
+        let undo =
+            matches!(carried, Err(PartialError::Partly { .. })).then(|| self.to.undo_command(self.client, restore));
         let carried = advised(carried, format!("the restore into {} failed", self.about.target));
-        let carried = carried.map_err(|failure| self.explained(failure));
+        let carried = carried.map_err(|failure| self.explained(failure, undo));
         let took = self.client.clock.monotonic().since(began);
         if !carried.as_ref().is_ok_and(|carried| carried.records_written == 0) {
             let failure = carried.as_ref().err().map(Failure::code);
@@ -175,8 +179,13 @@ impl Run<'_> {
         Ok(Some(PartialReport { subject: self.about, restore, carried: carried?, took }))
     }
 
-    /// Names the record that the target rejected, as `--plan` would have.
-    fn explained(&self, failure: Failure) -> Failure {
+    /// Names the record that the target rejected, as `--plan` would have. `undo` is the command that takes back the
+    /// records that were written before the failure, if there are any.
+    fn explained(&self, failure: Failure, undo: Option<String>) -> Failure {
+        if let Some(undo) = undo {
+            return failure
+                .advise(format!("Correct the cause and run the same command again, or take the changes back: {undo}"));
+        }
         if !matches!(failure.code(), Code::TargetFailed | Code::RestoreConflict) {
             return failure;
         }

@@ -83,6 +83,7 @@ impl<'a> SnapshotRun<'a> {
         let run = Run {
             client,
             vault: vault.copies(),
+            to: *to,
             target: target.as_ref(),
             intention: request,
             ids: &snapshot.ids,

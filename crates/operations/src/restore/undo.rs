@@ -58,6 +58,7 @@ pub fn undo(
     let run = Run {
         client,
         vault: vault.copies(),
+        to: options.to,
         target: target.as_ref(),
         intention: &FromSafetyCopy::new(&copy, policy).with_context(&context),
         ids: &ids,

@@ -218,3 +218,17 @@ fn an_ingestion_that_wipes_descriptions_is_noticed_and_reverted() {
     assert_eq!(entity(&server, "newer")["attributes"]["inputs"][0]["guid"], "t1");
     assert_eq!(entity(&server, "report")["classifications"], json!([]));
 }
+
+#[test]
+fn a_repeated_revert_of_a_link_has_nothing_to_do() {
+    let Some(server) = catalog("a_repeated_revert_of_a_link_has_nothing_to_do") else { return };
+    let (room, intact) = (Room::backed_up(&server.url(), &[]), state(&server));
+    put(&server, "hive_process", "load", &json!({"inputs": ["salaries"]}));
+    room.backup().done();
+    let revert = ["revert", "app@latest", "--to", "app", "--yes"];
+    room.run(&revert).done();
+    assert_eq!(room.0.json(&revert)["records_written"], 0);
+    assert_eq!(state(&server), intact);
+    put(&server, "hive_process", "load", &json!({"inputs": ["report"]}));
+    assert_prints(&room.run(&revert).ended_with(3), &["edited since"]);
+}

@@ -31,7 +31,8 @@ fn a_deletion_counts_as_repaired_once_all_records_are_back_under_new_ids() {
     assert!(is_suspect());
     // This one fails after it has written all field values.
     control(&server, &json!({"reject": "Appendix"}));
-    room.run(&["revert", &bad, "--to", "app", "--yes"]).ended_with(1);
+    let failed = room.run(&["revert", &bad, "--to", "app", "--yes"]).ended_with(1).err;
+    assert!(failed.lines().any(|line| line.contains("--undo") && line.ends_with("--to app")), "{failed}");
     control(&server, &json!({"reject": null}));
     revert();
     assert_eq!(contents(&server), intact);
@@ -119,7 +120,7 @@ fn an_edited_record_keeps_its_parts_in_an_undo_and_is_named_before_it_is_overwri
     let edited = contents(&server);
     assert_prints(&undo(&room, &summary, "--json"), &["3 records were skipped"]);
     assert_eq!(contents(&server), edited);
-    assert_prints(&room.restore("app", &["--record", "term:4", "--plan"]), &["newer records: 4 -> 5"]);
+    assert_prints(&room.restore("app", &["--record", "term:4", "--plan"]), &["4 -> 5", "has changed since"]);
 }
 
 #[test]
@@ -141,4 +142,73 @@ fn a_broken_reference_does_not_lead_to_a_record_that_another_server_already_has(
     let restored = Room::backed_up(&url(&source), &[]).restore(&url(&target), &["--replace"]);
     assert_prints(&restored.ended_with(3), &["custom_field_value"]);
     assert_eq!(contents(&target).to_string().matches("Unrelated").count(), 1);
+}
+
+#[test]
+fn a_newer_namesake_is_a_conflict_and_is_overwritten_only_on_request() {
+    let server = catalog(20);
+    let (room, intact) = (Room::backed_up(&url(&server), &[]), contents(&server));
+    let title = api(&server, "GET", "v2/term/?id=4", &json!(null))[0]["title"].take();
+    control(&server, &json!({"remove": ["document", 4]}));
+    room.backup().done();
+    api(&server, "POST", "v2/term/", &json!([{"title": title, "description": "later work"}]));
+    let (later, selection) = (contents(&server), ["--record", "term:4", "--with-owned"]);
+    let named = ["term:5", "--on-conflict overwrite"];
+    assert_prints(&room.restore("app", &selection).ended_with(1), &named);
+    assert_prints(&room.run(&["revert", "app@latest", "--to", "app", "--yes"]).ended_with(3), &named);
+    assert_eq!(contents(&server), later);
+    // A snapshot of the namesake is no consent, and other records are restored.
+    room.backup().done();
+    room.restore("app", &["--class", "term"]).ended_with(1);
+    control(&server, &json!({"wipe": "column"}));
+    assert_prints(&room.restore("app", &["--replace", "--plan"]), &named);
+    assert_prints(&room.restore("app", &["--replace"]).ended_with(3), &named);
+    assert_eq!(contents(&server), later);
+    room.restore("app", &[&selection[..], &["--on-conflict", "overwrite"]].concat()).done();
+    assert_eq!(contents(&server), intact);
+}
+
+#[test]
+fn a_namesake_that_differs_only_in_a_field_value_stays_beside_the_original_once_it_is_renamed() {
+    let server = catalog(20);
+    let set = |oid: u32, value: &str| {
+        let value = json!([{"otype": "glossary_term", "oid": oid, "field_id": 10002, "value": value}]);
+        api(&server, "PUT", "v2/custom_field_value/async/", &value);
+    };
+    api(&server, "POST", "v2/term/", &json!([{"title": "Margin"}]));
+    set(5, "1");
+    let room = Room::backed_up(&url(&server), &[]);
+    control(&server, &json!({"remove": ["document", 5]}));
+    api(&server, "POST", "v2/term/", &json!([{"title": "Margin"}]));
+    set(6, "2");
+    assert_prints(&room.restore("app", &["--class", "custom_field_value"]).ended_with(1), &["rename term:6"]);
+    api(&server, "PUT", "v2/term/", &json!([{"id": 6, "title": "Net margin"}]));
+    assert_prints(&room.restore("app", &["--replace"]).done(), &["new ids: 5 -> 7"]);
+    assert!(contents(&server).to_string().contains("Net margin"));
+}
+
+#[test]
+fn a_recreated_record_is_recognised_after_it_was_renamed() {
+    let selections = [&["--replace"][..], &["--record", "folder:1", "--with-owned"]];
+    for [first, second] in [selections, [selections[1], selections[0]]] {
+        let server = catalog(20);
+        let (room, intact) = (Room::backed_up(&url(&server), &[]), contents(&server));
+        control(&server, &json!({"remove": ["folder", 1]}));
+        room.restore("app", first).done();
+        api(&server, "PUT", "v2/folder/", &json!([{"id": 2, "title": "Renamed", "description": "edited"}]));
+        assert_prints(&room.restore("app", second).done(), &["under other ids: 1 -> 2"]);
+        assert_eq!(contents(&server), intact);
+    }
+}
+
+#[test]
+fn a_second_full_restore_is_undone_like_the_first() {
+    let server = catalog(20);
+    let room = Room::backed_up(&url(&server), &[]);
+    control(&server, &json!({"remove": ["folder", 1]}));
+    let damaged = contents(&server);
+    for _ in 0..2 {
+        undo(&room, &summary_of(room.restore("app", &["--replace", "--json"])), "--json").done();
+        assert_eq!(contents(&server), damaged);
+    }
 }

@@ -208,6 +208,9 @@ impl Selection<'_, '_> {
         if let Some((mut triple, mut conflicts)) = created {
             if let Some((wanted, live)) = triple.wanted.as_ref().zip(node.live()) {
                 let Some(edited) = edits(wanted, live) else { return Ok(None) };
+                if self.session.session.is_equivalent(&table.planned.live, wanted, live)? {
+                    return Ok(None);
+                }
                 conflicts.push(edited);
             }
             conflicts.extend(change.mixed_conflict(Vec::new(), false));
@@ -233,6 +236,12 @@ impl Selection<'_, '_> {
             };
             let states = [&rebased, &with_fields_of(&rolled_back, stored, &replaced), live];
             let (merged, own) = change.apply(rules, table, states, self.inputs.policy.changed == OnConflict::Skip);
+            if !own.is_empty() {
+                let (overwritten, _) = change.apply(rules, table, states, false);
+                if self.session.session.is_equivalent(&table.planned.live, &overwritten, live)? {
+                    return Ok(None);
+                }
+            }
             conflicts.extend(own);
             let merged = with_restored_fields(node, table, &wanted, &merged);
             if merged == *live {
