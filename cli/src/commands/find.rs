@@ -33,7 +33,7 @@ fn show(output: &Output, answer: &Answer) {
             Some(fields) => show_fields(output, fields),
             None => output.result("  is not in this snapshot"),
         }
-        output.say(format!("  ({})", text::plural(record.depot_reads, "depot read", "depot reads"),));
+        output.say(format!("  ({})", text::plural(record.depot_reads, "depot read", "depot reads")));
         let mut before: Option<&Fields> = None;
         for version in record.history.iter().flatten() {
             output.result(format!("  {} {} in {}", version.started, version.change, text::short(version.snapshot)));
