@@ -26,6 +26,7 @@ pub mod enrolment;
 pub mod catalog;
 pub mod schedule;
 pub mod query;
+pub mod host_levels;
 pub mod placement;
 pub mod residency;
 pub mod retention;

@@ -31,6 +31,7 @@ pub(crate) mod daemons;
 pub(crate) mod rebuild;
 pub(crate) mod checkpoints;
 pub(crate) mod keys;
+mod features;
 mod spool;
 pub(crate) mod repository;
 pub(crate) mod runs;

@@ -5,11 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use strongroom_backup::anomaly::{Detection, RestoreWatch};
-use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, NewChain, backup_with, disk_code};
+use strongroom_backup::backup::{
+    BackupError, BackupJob, BackupOutcome, NewChain, allow_delta_manifests, backup_with, disk_code,
+};
 use strongroom_backup::capture::Progress;
 use strongroom_backup::drift::{ClassDrift, SourceDrift, source_drift};
 use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile, is_masking, with_masking};
 use strongroom_backup::repository::Repository;
+use strongroom_backup::scan::ScanMode;
 use strongroom_backup::upload::Encryption;
 use strongroom_connector::source::{Finding, Source, SourceError};
 use strongroom_connector::{ConnectOptions, Registry};
@@ -138,7 +141,7 @@ impl JobContext {
         markers: &Arc<dyn Disk>,
         on_findings: &dyn Fn(&[Finding]),
     ) -> Result<BackupOutcome, JobError> {
-        self.take_with(options, &ComparisonContext::default(), markers, on_findings)
+        self.take_with(options, &ComparisonContext::default(), ScanMode::Auto, markers, on_findings)
     }
 
     /// The same, with what the coordinator knows of the source's findings and restores.
@@ -146,6 +149,7 @@ impl JobContext {
         &self,
         options: &JobOptions<'_>,
         known: &ComparisonContext,
+        scan: ScanMode,
         markers: &Arc<dyn Disk>,
         on_findings: &dyn Fn(&[Finding]),
     ) -> Result<BackupOutcome, JobError> {
@@ -160,7 +164,12 @@ impl JobContext {
             let opened = self.open_source(options.source, options.profile)?;
             let in_step = member.as_ref().map(|member| member.source(&opened));
             let source = FrozenSource::new(in_step.as_ref().map_or(&opened as &dyn Source, |source| source), &around);
-            self.with_backup_job(options, &source, |job| backup_with(job, &detection, on_findings))
+            self.with_backup_job(options, &source, |job| {
+                if let Some(is_allowed) = known.allows_delta_manifests {
+                    allow_delta_manifests(job, is_allowed)?;
+                }
+                backup_with(job, &detection, scan, on_findings)
+            })
         });
         drop(member);
         let taken = taken.map(|(mut outcome, _)| {

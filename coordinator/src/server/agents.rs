@@ -58,7 +58,7 @@ const HELLO_TIME_MAX: Duration = Duration::from_secs(10);
 /// Sources on one page: their contracts make it large.
 const PAGE_SOURCES_MAX: usize = 64;
 /// Sources that one call looks at, to find those of its agent.
-const SEARCHED_MAX: usize = 1_000;
+const SEARCHED_MAX: usize = 256;
 
 /// The service of agents.
 pub struct AgentService {
@@ -171,6 +171,7 @@ impl AgentService {
         })
         .await?;
         let signed = verify(&asked.signed_head, source, &row)?;
+        commit::refuse_pruned(&self.engine, signed.head()).await?;
         let command = commit::command(&asked, &signed)?;
         let (upload, snapshot) = (command.upload, command.snapshot);
         let done = done(ask(&self.engine, in_session(command.into(), peer, within)?).await?);
@@ -181,6 +182,9 @@ impl AgentService {
     async fn sources(&self, peer: &PeerIdentity, request: &GetSourcesRequest) -> Result<Sources, Failure> {
         let (after, level) = (&request.after, FeatureLevel(request.feature_level));
         let after = if after.is_empty() { None } else { Some(SourceId(fixed(after, "a source's id")?)) };
+        if let Some(liveness) = &self.liveness {
+            liveness.set_agent_level(AgentId(peer.id.subject.0), level);
+        }
         let caller = peer.clone();
         look(&self.engine, move |rows| own_sources(rows, &caller, after, level)).await
     }
@@ -238,7 +242,10 @@ impl AgentService {
     async fn comparison_context(&self, peer: &PeerIdentity, source: &[u8]) -> Result<Vec<u8>, Failure> {
         let (source, now) = (SourceId(fixed(source, "a source's id")?), self.clock.wall());
         self.own_source(peer, source).await?;
-        let context = look(&self.engine, move |rows| suspects::context(rows, source, now).map(Ok)).await?;
+        let mut context = look(&self.engine, move |rows| suspects::context(rows, source, now).map(Ok)).await?;
+        let hosts = self.liveness.as_ref().map(|it| it.levels()).unwrap_or_default();
+        context.allows_delta_manifests =
+            Some(super::features::allows_delta_manifests(&self.engine, self.members.clone(), hosts).await?);
         serde_json::to_vec(&context).map_err(|error| rejected("malformed", &error.to_string()))
     }
 

@@ -178,6 +178,10 @@ impl EnrolmentService {
         if let Joins::Member(member) = &joins {
             super::features::admit(self.certifier.forwarder().engine(), FeatureLevel(member.feature_level)).await?;
         }
+        if let Joins::Depot(depot) = &joins {
+            super::features::admit_depot(self.certifier.forwarder().engine(), FeatureLevel(depot.feature_level))
+                .await?;
+        }
         let name = joining::name_of(&joins, &borne, self.certifier.trust_domain())?;
         let enrolment = joining::enrolment_of(joins, &borne, &name)?;
         let checked = CertificateRequest::from_der(&request.request).check(&name);

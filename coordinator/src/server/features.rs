@@ -3,6 +3,7 @@
 //! Until then the log holds nothing that an older member can't apply, so a cluster can be upgraded one member at a time
 //! and rolled back.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_core::features::FeatureLevel;
@@ -16,10 +17,13 @@ use super::failure::{member_row, not_asked, rejected};
 use super::peers::Links;
 use crate::id::MemberId;
 use crate::state::cluster::features::{EnableFeatures, enabled};
+use crate::state::host_levels::HostLevels;
 use crate::state::placement::would_delete_copies;
 
 /// How long one member may take to report its level.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a backup waits for a level to be enabled.
+const ENABLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Makes sure that `level` is enabled. `links` reaches the other members; a room has none.
 pub(super) async fn ensure(engine: &Engine, links: Option<&Links>, level: FeatureLevel) -> Result<(), Failure> {
@@ -57,10 +61,46 @@ pub(super) async fn ensure_implicitly(
     ensure(engine, links, level).await
 }
 
+/// Whether a backup may write a delta manifest. Enables the level for it once all hosts support it.
+pub(super) async fn allows_delta_manifests(
+    engine: &Engine,
+    links: Option<Arc<Links>>,
+    hosts: HostLevels,
+) -> Result<bool, Failure> {
+    let level = FeatureLevel::COMPACT_HISTORY;
+    let (outdated, current) = look(engine, move |rows| Ok(Ok((hosts.outdated_host(rows)?, enabled(rows)?)))).await?;
+    if let Some(host) = outdated {
+        tracing::info!(host, "manifests are stored in full until this host reports feature level {level}");
+        return Ok(false);
+    }
+    if current >= level {
+        return Ok(true);
+    }
+    // A member that does not answer must not delay the backup.
+    let engine = engine.clone();
+    let enabling = tokio::spawn(async move { ensure_implicitly(&engine, links.as_deref(), level).await.is_ok() });
+    Ok(matches!(tokio::time::timeout(ENABLE_TIMEOUT, enabling).await, Ok(Ok(true))))
+}
+
+/// Refuses a new depot that could not read the stored manifests.
+pub(super) async fn admit_depot(engine: &Engine, supported: FeatureLevel) -> Result<(), Failure> {
+    let needed = FeatureLevel::COMPACT_HISTORY;
+    if supported >= needed || local_level(engine).await? < needed {
+        return Ok(());
+    }
+    let message = format!("this depot can't read manifests of feature level {needed}: upgrade it, then join again");
+    Err(rejected("depot-too-old", &message))
+}
+
+/// The enabled level, as far as this member has applied the log.
+async fn local_level(engine: &Engine) -> Result<FeatureLevel, Failure> {
+    let level = engine.inspect(|member| enabled(member.machine().rows())).await.map_err(not_asked)?;
+    level.map_err(|error| super::failure::unreadable(&error))
+}
+
 /// Refuses a new member that could not apply the log.
 pub(super) async fn admit(engine: &Engine, supported: FeatureLevel) -> Result<(), Failure> {
-    let level = engine.inspect(|member| enabled(member.machine().rows())).await.map_err(not_asked)?;
-    let level = level.map_err(|error| super::failure::unreadable(&error))?;
+    let level = local_level(engine).await?;
     if supported >= level {
         return Ok(());
     }

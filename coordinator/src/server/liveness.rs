@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{AgentId, DepotId};
 use strongroom_failover::detector::{Assessment, Detector, Signal, unheard};
 use strongroom_host::problems::{Problem, bounded};
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 
 use super::agents::AgentLinks;
 use crate::raft::{Role, Standing};
+use crate::state::host_levels::HostLevels;
 use crate::state::placement::DepotConditions;
 
 /// The interval at which the agents' streams are read.
@@ -33,6 +35,7 @@ struct Term {
     free_bytes: BTreeMap<DepotId, u64>,
     damaged_files: BTreeMap<DepotId, u64>,
     problems: BTreeMap<DepotId, Vec<Problem>>,
+    levels: HostLevels,
 }
 
 impl Term {
@@ -46,6 +49,7 @@ impl Term {
             free_bytes: BTreeMap::new(),
             damaged_files: BTreeMap::new(),
             problems: BTreeMap::new(),
+            levels: HostLevels::default(),
         }
     }
 }
@@ -111,6 +115,19 @@ impl HostLiveness {
 
     pub(super) fn set_problems(&self, depot: DepotId, problems: &[Problem]) {
         self.term().0.problems.insert(depot, bounded(problems));
+    }
+
+    pub(super) fn set_depot_level(&self, depot: DepotId, level: FeatureLevel) {
+        self.term().0.levels.depots.insert(depot, level);
+    }
+
+    pub(super) fn set_agent_level(&self, agent: AgentId, level: FeatureLevel) {
+        self.term().0.levels.agents.insert(agent, level);
+    }
+
+    /// The feature levels that hosts have reported in this term.
+    pub(super) fn levels(&self) -> HostLevels {
+        self.term().0.levels.clone()
     }
 
     /// The depots' conditions. A member that does not lead knows nothing of them.

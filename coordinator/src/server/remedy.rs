@@ -32,6 +32,7 @@ const REMEDIES: &[(&str, &str)] = &[
         "chain-broken",
         "Fetch the source's newest head and continue from it; `strongroom snapshots` lists the snapshots.",
     ),
+    ("chain-pruned", "The agent's state is older than the source's snapshots: run `strongroom source readopt NAME`."),
     ("changed", "Check the object's current state, then repeat the request if it still applies."),
     ("copy-needed", "No action is needed: the depot keeps its copy."),
     ("country", "Give the jurisdiction a name that is not a country code, or limit it to that country."),
@@ -42,6 +43,7 @@ const REMEDIES: &[(&str, &str)] = &[
         "Revoke the issuer instead of individual certificates, or wait until revoked certificates expire.",
     ),
     ("depot-lost", "Verify the depot's contents, then reactivate it with `strongroom depot activate`."),
+    ("depot-too-old", "Install the cluster's release of Strongroom on this host, and join again with the same token."),
     (
         "disabled",
         "Enable the source to resume its backups. If `strongroom status` shows a move of it, finish or stop that.",

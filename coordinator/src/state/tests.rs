@@ -11,6 +11,7 @@ mod registry;
 mod joining;
 mod returning;
 mod damage;
+mod host_levels;
 mod denying;
 mod running;
 mod retiring;

@@ -5,18 +5,21 @@
 
 mod wire;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use strongroom_connector::source::NativeBlob;
 use strongroom_core::blob::BlobLength;
 use strongroom_core::digest::IdFunctions;
+use strongroom_core::id::ClassId;
 use strongroom_core::manifest::{BlobEntry, ManifestHead};
 use strongroom_core::objects::ObjectStore as _;
 pub use wire::{WireItem, WireTotals};
 
 use crate::backup::{BackupError, BackupJob, compare_with};
 use crate::cache::SnapshotCache;
+use crate::cache::recent::Recent;
 use crate::capture::ClassOutcome;
 use crate::checkpoint::{Checkpoint, CheckpointClass, CheckpointStore};
 use crate::definitions::{CATALOG_ROLES, DefinitionChange, definition_changes};
@@ -106,6 +109,7 @@ pub fn source_drift(job: &BackupJob<'_>, newest: &ManifestHead) -> Result<Option
         Ok(())
     })?;
     let Some(checkpoint) = checkpoint else { return Ok(None) };
+    let Some(newest) = &captured_classes(job, &checkpoint, newest) else { return Ok(None) };
     let mut classes: Vec<ClassDrift> =
         found.iter().filter_map(|(name, outcome)| class_drift(name, outcome.as_ref(), &checkpoint, newest)).collect();
     classes.extend(gone(&checkpoint, newest, &found));
@@ -136,18 +140,29 @@ fn definition_drift(
     changes
 }
 
-/// Whether the newest snapshot has a class that the checkpoint knows.
-fn in_newest(newest: &ManifestHead, class: &CheckpointClass) -> bool {
-    newest.classes.iter().any(|head| head.class == class.id)
+/// The classes that the newest snapshot has; `None` if this host can't tell.
+fn captured_classes(job: &BackupJob<'_>, checkpoint: &Checkpoint, newest: &ManifestHead) -> Option<BTreeSet<ClassId>> {
+    if newest.delta.is_none() {
+        return Some(newest.classes.iter().map(|it| it.class).collect());
+    }
+    let is_present = |name: &str| !checkpoint.gone.contains(name) && !checkpoint.left_out.contains(name);
+    let present = checkpoint.classes.iter().filter(|(name, _)| is_present(name)).map(|(_, class)| class.id).collect();
+    if newest.has_classes(&present) {
+        return Some(present);
+    }
+    // The checkpoint does not record which classes were unreadable.
+    let recent = Recent::new(Arc::clone(job.disk), job.cache_dir, job.host.clone(), job.sealing.source);
+    let cached = recent.read(newest.sequence).ok()?.body.captured_classes();
+    newest.has_classes(&cached).then_some(cached)
 }
 
 fn class_drift(
     name: &str,
     outcome: Option<&ClassOutcome>,
     checkpoint: &Checkpoint,
-    newest: &ManifestHead,
+    newest: &BTreeSet<ClassId>,
 ) -> Option<ClassDrift> {
-    let known = checkpoint.classes.get(name).filter(|class| in_newest(newest, class));
+    let known = checkpoint.classes.get(name).filter(|class| newest.contains(&class.id));
     let Some(outcome) = outcome else {
         // A class that can no longer be read is not known to be equal.
         return known.map(|_| ClassDrift {
@@ -184,11 +199,11 @@ fn class_drift(
 /// Classes of the newest snapshot that the source no longer has. Only the encrypted body knows their size.
 fn gone<'a>(
     checkpoint: &'a Checkpoint,
-    newest: &'a ManifestHead,
+    newest: &'a BTreeSet<ClassId>,
     found: &'a [(String, Option<ClassOutcome>)],
 ) -> impl Iterator<Item = ClassDrift> + 'a {
     let is_gone = |(name, class): &(&String, &CheckpointClass)| {
-        in_newest(newest, class) && !found.iter().any(|(known, _)| known == *name)
+        newest.contains(&class.id) && !found.iter().any(|(known, _)| known == *name)
     };
     checkpoint.classes.iter().filter(is_gone).map(|(name, _)| ClassDrift {
         class: name.clone(),

@@ -6,6 +6,7 @@
 
 use std::path::Path;
 
+use strongroom_core::features::FeatureLevel;
 use strongroom_platform::tls::spiffe::SpiffeError;
 use strongroom_platform::tls::{Identity, JoinToken, Role, SpiffeId, Standing, SubjectId};
 use strongroom_proto::enrolment::v1::enrol_request::Joins;
@@ -61,7 +62,8 @@ impl Newcomer {
         match self {
             Self::Agent { name } => Joins::Agent(JoiningAgent { agent: number, name }),
             Self::Depot { name, address, capacity_bytes, key } => {
-                Joins::Depot(JoiningDepot { depot: number, name, address, capacity_bytes, key })
+                let feature_level = FeatureLevel::SUPPORTED.0;
+                Joins::Depot(JoiningDepot { depot: number, name, address, capacity_bytes, key, feature_level })
             }
             Self::Operator => Joins::Operator(JoiningOperator {}),
         }

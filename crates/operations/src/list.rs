@@ -108,7 +108,7 @@ impl SnapshotFacts {
             root: head.root,
             complete: head.complete,
             unconfirmed: manifests.suspects.get(&head.source).is_some_and(|it| it.unconfirmed.contains(head.sequence)),
-            classes: head.classes.len() as u64,
+            classes: head.class_count(),
             records: head.totals.records,
             bytes_read: run.map(|run| run.bytes_read),
             bytes_stored: run.map_or_else(|| stored_bytes(manifest), |run| run.bytes_stored),

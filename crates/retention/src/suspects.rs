@@ -115,6 +115,9 @@ pub struct ComparisonReport {
     /// When the source's login expires.
     #[serde(default, deserialize_with = "appended")]
     pub login_expires: Option<WallTime>,
+    /// Whether a recent audit found changes that increments had missed.
+    #[serde(default, deserialize_with = "appended")]
+    pub has_missed_changes: bool,
 }
 
 /// Reads a field before which older entries of the coordinator's log end.
@@ -130,6 +133,7 @@ impl ComparisonReport {
             || !self.open.is_empty()
             || !self.repaired.is_empty()
             || self.is_unconfirmed
+            || self.has_missed_changes
             || self.login_expires.is_some()
     }
 }
@@ -170,6 +174,8 @@ pub struct ComparisonContext {
     pub open: Vec<u64>,
     /// Recent restores, the oldest first.
     pub restores: Vec<WatchedRestore>,
+    /// Whether all hosts can read delta manifests. `None` leaves the agent with the last answer that it got.
+    pub allows_delta_manifests: Option<bool>,
 }
 
 /// The findings of one source.
@@ -298,7 +304,12 @@ impl Suspects {
     /// The context of the next comparison.
     pub fn context(&self, restores: Vec<WatchedRestore>) -> ComparisonContext {
         let newest = |set: &Sequences| set.numbers().rev().take(SEQUENCES_MAX).collect();
-        ComparisonContext { accepted: newest(&self.accepted), open: newest(&self.open), restores }
+        ComparisonContext {
+            accepted: newest(&self.accepted),
+            open: newest(&self.open),
+            restores,
+            allows_delta_manifests: None,
+        }
     }
 }
 
@@ -341,6 +352,8 @@ pub struct SuspectSummary {
     pub unconfirmed: Sequences,
     /// When the login of the newest backup expires.
     pub login_expires: Option<WallTime>,
+    /// Whether a recent audit found changes that increments had missed.
+    pub has_missed_changes: bool,
 }
 
 impl SuspectSummary {
@@ -370,6 +383,7 @@ mod tests {
             broken_references: 0,
             is_unconfirmed: false,
             login_expires: None,
+            has_missed_changes: false,
         };
         for new in state.unknown(&report).numbers() {
             state.add(new, Some(new - 1));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_core::entropy::{Entropy, random_array};
+use strongroom_core::features::FeatureLevel;
 use strongroom_host::Home;
 use strongroom_platform::clock::pause;
 use strongroom_platform::threads::beside;
@@ -57,6 +58,7 @@ impl Heartbeats {
         loop {
             beat.free_bytes = Some(self.free_bytes().await);
             beat.damaged_files = self.scrub.borrow().unrecorded;
+            beat.feature_level = FeatureLevel::SUPPORTED.0;
             beat.problems = self.problems.current();
             let answer = self.group.heartbeat(&beat).await;
             let answer = answer.inspect_err(|refusal| tracing::debug!(%refusal, "heartbeat failed")).ok().flatten();

@@ -2,7 +2,7 @@
 //!
 //! | occasion | what is checked |
 //! |---|---|
-//! | before an increment is confirmed | the names and sizes of its chain's files |
+//! | before an increment is confirmed | the names and sizes of its chain's files, and the manifests that it is based on |
 //! | for each source in turn | the names and sizes of all files |
 //! | while damage is recorded, or when the scrub finds some | the same, and every byte of the damaged snapshots |
 //! | on the coordinator's request | every byte |
@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
+use strongroom_core::seal::VerifyingKey;
 use strongroom_platform::clock::{Clock, MonotonicTime, pause};
 use strongroom_retention::Sequences;
 use strongroom_retention::integrity::{Confirmed, CopyState, Extent};
@@ -73,11 +74,16 @@ impl Site {
     }
 
     /// Reports the missing files of the newest chain, and returns whether there are any. It blocks on the storage.
-    pub(super) async fn check_chain(&self, depot: &Depot, source: SourceId) -> Result<bool, Refusal> {
+    pub(super) async fn check_chain(
+        &self,
+        depot: &Depot,
+        source: SourceId,
+        signer: &VerifyingKey,
+    ) -> Result<bool, Refusal> {
         let extent = Extent::NewestChain;
         let confirmed = self.confirmed(source, extent).await?;
-        let checked =
-            Check { source, signers: Vec::new(), extent, confirmed, read: Sequences::default() }.run(Some(depot))?;
+        let checked = Check { source, signers: vec![signer.clone()], extent, confirmed, read: Sequences::default() }
+            .run(Some(depot))?;
         self.record(source, &CopyState::default(), &checked).await.map(|()| !checked.snapshots.is_empty())
     }
 

@@ -109,7 +109,9 @@ fn take(
     let mut coordinator = room.open_coordinator()?;
     let policy = query::contract(coordinator.rows(), &id).attempt(state_unreadable)?;
     let known = suspects::context(coordinator.rows(), id, client.clock.wall()).attempt(state_unreadable)?;
-    let known = context.with_own_restores(source, known);
+    let mut known = context.with_own_restores(source, known);
+    // Without a plan there is a gap in the manifests, which may be a base.
+    known.allows_delta_manifests = Some(coordinator.enable_compact_history()? && plan.is_some());
     coordinator.start_run(run, id, name)?;
     drop(coordinator);
 
@@ -130,7 +132,7 @@ fn take(
             progress: &progress,
             set,
         };
-        context.take_with(&options, &known, &markers, &on_findings)
+        context.take_with(&options, &known, client.scan, &markers, &on_findings)
     };
     let (what, rate_limit) =
         (format!("the backup of {name} failed"), limiter(client, context.settings.bandwidth_bytes_s_max));

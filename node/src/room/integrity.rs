@@ -67,8 +67,9 @@ impl Room {
             return Ok(true);
         }
         let Some(check) = coordinator.plan_check(source, Extent::NewestChain)? else { return Ok(false) };
+        let signers = vec![coordinator.signer_of(source)?];
         drop(coordinator);
-        let damaged = self.run_check(&check)?;
+        let damaged = self.run_check(&Check { signers, ..check })?;
         self.record_damage(source, &CopyState::default(), &damaged).map(|()| !damaged.is_empty())
     }
 

@@ -1,5 +1,6 @@
 //! Records depots' heartbeats, and has a depot that was down verify its data before its copies count again.
 
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{ClientSession, DepotId};
 use strongroom_failover::detector::{HEARTBEAT_INTERVAL, Signal};
 use strongroom_platform::tls::PeerIdentity;
@@ -31,6 +32,7 @@ impl DepotService {
             liveness.set_free_bytes(depot, bytes);
         }
         liveness.set_damaged_files(depot, beat.damaged_files);
+        liveness.set_depot_level(depot, FeatureLevel(beat.feature_level));
         liveness.set_problems(depot, &beat.problems);
         let needs_verification = match beat.verification() {
             Verification::Unspecified => has_returned,

@@ -21,6 +21,7 @@ use super::chain::Chain;
 use super::detection::DetectionStep;
 use super::health::health;
 use super::job::{BackupError, BackupJob, BackupOutcome, body_finding};
+use super::manifest_bases::{self, NextBases};
 use super::snapshot_time::SnapshotTime;
 use crate::anomaly::{Detected, MANIFEST_KEY};
 use crate::cache::recent::RecentSnapshot;
@@ -48,6 +49,7 @@ pub(super) struct Described<'a> {
 /// A manifest that is ready to be committed.
 pub(super) struct Manifested {
     pub recent: RecentSnapshot,
+    pub bases: NextBases,
     pub ledger: Checkpoint,
     pub outcome: BackupOutcome,
     pub detected: Detected,
@@ -74,13 +76,6 @@ pub(super) fn describe(
     let mut detected = add_comparison(&mut body, detection, &what, &pairs)?;
     findings.append(&mut detected.findings);
     let bytes_stored = what.packs.iter().map(|pack| pack.bytes).sum();
-    let mut packs_added = what.packs.clone();
-    packs_added.sort();
-    let outcomes = || pairs.iter().filter_map(|(_, outcome)| *outcome);
-    let totals = SnapshotTotals {
-        records: outcomes().map(|outcome| outcome.tally.records).sum(),
-        plaintext_bytes: outcomes().map(|outcome| outcome.record_bytes).sum(),
-    };
     let chain = Chain::after(before.and_then(|it| it.chain), what.restarts_packs, what.moment.started(), bytes_stored);
     let draft = ManifestDraft {
         scope: job.sealing.scope,
@@ -94,12 +89,13 @@ pub(super) fn describe(
         started: what.moment.started(),
         finished: what.finished,
         interval: what.moment.interval,
-        totals,
+        totals: totals(&pairs),
         classes: heads,
-        packs_added,
+        packs_added: what.packs.clone(),
         packs_dropped: Vec::new(),
     };
-    let sealed = draft.seal(&body, Recipient::Epoch(job.sealing.epoch), job.signer, job.sealing.entropy)?;
+    let (bases, recipient) = (manifest_bases::load(job), Recipient::Epoch(job.sealing.epoch));
+    let (sealed, bases) = draft.seal_after(bases, &body, recipient, job.signer, job.sealing.entropy)?;
     let Known { classes, left_out, gone } = Known::of(before, &pairs);
     let ledger = Checkpoint {
         sequence,
@@ -116,12 +112,13 @@ pub(super) fn describe(
     let named = pairs.iter().filter_map(|(class, outcome)| Some((class.schema.name.clone(), (*outcome)?.clone())));
     let outcome = BackupOutcome {
         set: crate::recovery_set::MemberSnapshot::of(&body),
+        scan: crate::scan::Scan::of(&body),
         snapshot,
         sequence,
         root,
         complete,
         classes: named.collect(),
-        bytes_read: outcomes().map(|outcome| outcome.read.bytes).sum(),
+        bytes_read: pairs.iter().filter_map(|(_, outcome)| *outcome).map(|outcome| outcome.read.bytes).sum(),
         profile: what.profile.as_ref().map(|profile| profile.profile().name.clone()),
         left_out: left_out.into_iter().collect(),
         findings,
@@ -129,7 +126,16 @@ pub(super) fn describe(
         started: what.moment.started(),
         finished: what.finished,
     };
-    Ok(Manifested { recent: RecentSnapshot { manifest: sealed.bytes, body }, ledger, outcome, detected })
+    let recent = RecentSnapshot { manifest: sealed.bytes, body };
+    Ok(Manifested { recent, bases: NextBases(bases), ledger, outcome, detected })
+}
+
+fn totals(pairs: &[Pair<'_>]) -> SnapshotTotals {
+    let outcomes = || pairs.iter().filter_map(|(_, outcome)| *outcome);
+    SnapshotTotals {
+        records: outcomes().map(|outcome| outcome.tally.records).sum(),
+        plaintext_bytes: outcomes().map(|outcome| outcome.record_bytes).sum(),
+    }
 }
 
 fn findings(before: Option<&Checkpoint>, what: &Described<'_>, pairs: &[Pair<'_>]) -> Vec<Finding> {

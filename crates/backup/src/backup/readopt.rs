@@ -67,6 +67,8 @@ pub struct Readoption {
     /// The names of the classes that the source had when the newest snapshot was taken.
     there: BTreeSet<String>,
     known: BTreeSet<ClassId>,
+    /// The classes of each recalled snapshot.
+    recalled: Vec<BTreeSet<ClassId>>,
 }
 
 impl Readoption {
@@ -94,13 +96,16 @@ impl Readoption {
             blobs: body.blobs.clone(),
         };
         let there = body.classes.iter().map(|class| class.name.clone()).collect();
-        let mut this = Self { ledger, there, known: BTreeSet::new() };
+        let mut this = Self { ledger, there, known: BTreeSet::new(), recalled: Vec::new() };
         this.recall(view)?;
         Ok(this)
     }
 
-    /// Whether an earlier snapshot has a class of which nothing is known yet.
+    /// Whether an earlier snapshot may have a class of which nothing is known yet.
     pub fn lacks_any_of(&self, earlier: &ManifestHead) -> bool {
+        if earlier.delta.is_some() {
+            return !self.recalled.iter().any(|classes| earlier.has_classes(classes));
+        }
         earlier.classes.iter().any(|class| !self.known.contains(&class.class))
     }
 
@@ -120,6 +125,7 @@ impl Readoption {
                 self.ledger.gone.insert(class.name().to_owned());
             }
         }
+        self.recalled.push(view.body().captured_classes());
         Ok(())
     }
 

@@ -5,7 +5,7 @@
 //! machine checks that the head continues the chain.
 
 use strongroom_core::id::{SourceId, UploadId};
-use strongroom_core::manifest::{ClassTags, ManifestHead, PackRef};
+use strongroom_core::manifest::{ManifestHead, PackRef};
 
 use super::{CommitSnapshot, SnapshotFacts};
 use crate::state::catalog::packs::{AddedPack, PackDifference};
@@ -41,8 +41,8 @@ pub(super) fn facts(head: &ManifestHead, manifest_bytes: u64) -> SnapshotFacts {
         plaintext_bytes: head.totals.plaintext_bytes,
         records: head.totals.records,
         // A head of so many classes would be longer than any that is read.
-        classes: u32::try_from(head.classes.len()).unwrap_or(u32::MAX),
-        tags: head.classes.iter().fold(ClassTags::default(), |tags, class| tags.with(class.tags)),
+        classes: u32::try_from(head.class_count()).unwrap_or(u32::MAX),
+        tags: head.class_tags(),
         is_complete: head.complete,
         interval: head.interval.map(|interval| (interval.lo, interval.hi)),
     }

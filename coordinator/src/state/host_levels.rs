@@ -1,0 +1,54 @@
+//! Decides whether the depots and agents can read what [`FeatureLevel::COMPACT_HISTORY`] stores.
+
+use std::collections::BTreeMap;
+
+use strongroom_core::features::FeatureLevel;
+use strongroom_core::id::{AgentId, DepotId};
+
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::cluster::features::enabled;
+use crate::state::query::{self, PAGE_ROWS_MAX};
+use crate::state::registry::agents::AgentState;
+use crate::state::registry::depots::DepotState;
+
+const LEVEL: FeatureLevel = FeatureLevel::COMPACT_HISTORY;
+
+/// The feature levels that hosts are known to support. They are not part of the replicated state.
+#[derive(Clone, Debug, Default)]
+pub struct HostLevels {
+    /// Those of depots.
+    pub depots: BTreeMap<DepotId, FeatureLevel>,
+    /// Those of agents.
+    pub agents: BTreeMap<AgentId, FeatureLevel>,
+}
+
+impl HostLevels {
+    /// A host that runs an older release, as `depot NAME` or `agent NAME`. Until the level is enabled, a host whose
+    /// release is unknown counts as older.
+    pub fn outdated_host(&self, rows: &Rows) -> Result<Option<String>, Unreadable> {
+        let assumed = enabled(rows)?;
+        let is_outdated = |level: Option<&FeatureLevel>| level.copied().unwrap_or(assumed) < LEVEL;
+        if assumed >= LEVEL && self.depots.values().chain(self.agents.values()).all(|level| *level >= LEVEL) {
+            return Ok(None);
+        }
+        let mut next = Some(None::<DepotId>);
+        while let Some(after) = next {
+            let page = query::depots(rows, after.as_ref(), PAGE_ROWS_MAX)?;
+            let mut in_use = page.rows.iter().filter(|(_, row)| row.state != DepotState::Lost);
+            if let Some((_, row)) = in_use.find(|(id, _)| is_outdated(self.depots.get(id))) {
+                return Ok(Some(format!("depot {}", row.name)));
+            }
+            next = page.rows.last().filter(|_| page.has_more).map(|(id, _)| Some(*id));
+        }
+        let mut next = Some(None::<AgentId>);
+        while let Some(after) = next {
+            let page = query::agents(rows, after.as_ref(), PAGE_ROWS_MAX)?;
+            let mut in_use = page.rows.iter().filter(|(_, row)| row.state == AgentState::Active);
+            if let Some((_, row)) = in_use.find(|(id, _)| is_outdated(self.agents.get(id))) {
+                return Ok(Some(format!("agent {}", row.name)));
+            }
+            next = page.rows.last().filter(|_| page.has_more).map(|(id, _)| Some(*id));
+        }
+        Ok(None)
+    }
+}
