@@ -100,7 +100,8 @@ impl SnapshotReader {
         let mut last = Failure::new(Code::DepotUnreachable, format!("no depot holds snapshots of {name}"));
         let mut older: Option<(OpenRepository, _)> = None;
         let mut damaged = None;
-        let lacks_base = |it: &OpenRepository| it.manifests().select(&wanted).is_ok_and(|it| it.missing_base().is_some());
+        let lacks_base =
+            |it: &OpenRepository| it.manifests().select(&wanted).is_ok_and(|it| it.missing_base().is_some());
         for copy in copies {
             let opened = copy.decrypt(client).and_then(|repository| match repository.manifests().select(&wanted) {
                 Ok(_) => Ok((repository, true)),

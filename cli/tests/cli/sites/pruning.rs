@@ -16,6 +16,9 @@ fn manifests(site: &Site, depot: &str) -> Vec<u64> {
 fn all_depots_prune_the_same_manifests_and_a_recovered_cluster_continues_after_the_gap() {
     let mut site = installed();
     site.wait_for("cmdb", 1);
+    // The policy would forget it as soon as the trash period is zero.
+    let first = site.snapshots("cmdb").remove(0);
+    site.daemons.ask(&["hold", "add", first["snapshot"].as_str().unwrap(), "--reason", "case 4711"]).done();
     let state = site.place.path("group.state").display().to_string();
     site.daemons.ask(&["coordinator", "backup", "--out", &state]).done();
     for options in [&[][..], &[], &[], &["--full"]] {
