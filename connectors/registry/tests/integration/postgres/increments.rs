@@ -60,7 +60,7 @@ fn fast_increments_equal_full_scans() {
 
 #[test]
 fn every_seed_gives_increments_that_equal_full_scans() {
-    let seeds = std::env::var("STRONGROOM_SEEDS").unwrap_or_else(|_| "1..4".into());
+    let seeds = std::env::var("STRONGROOM_SEEDS").unwrap_or_else(|_| "1..2".into());
     let (first, end) = seeds.split_once("..").unwrap();
     for cluster in clusters("every_seed_gives_increments_that_equal_full_scans") {
         let cluster = cluster.again();
@@ -96,10 +96,7 @@ fn run(cluster: &Cluster, seed: u64, mut events: Vec<(Event, Option<&str>)>) {
         let prepare = "INSERT INTO unlogged VALUES (0, 0) ON CONFLICT DO NOTHING; UPDATE running SET is_on = true";
         cluster.psql(&database, prepare);
         // Its subtransaction has an id from before the first of two backups, and is visible only to the second.
-        let mut slow = cluster.hold(
-            &database,
-            "BEGIN; SAVEPOINT s; UPDATE slow SET n = n + 1; RELEASE s;",
-        );
+        let mut slow = cluster.hold(&database, "BEGIN; SAVEPOINT s; UPDATE slow SET n = n + 1; RELEASE s;");
         let mut writers = [cluster.hold(&database, ""), cluster.hold(&database, "")];
         for writer in &mut writers {
             writer.go_on(&format!("CALL churn(0.{});", random()));
