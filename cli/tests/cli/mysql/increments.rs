@@ -21,7 +21,7 @@ fn an_unlogged_write_is_found_by_the_daily_audit_and_reported() {
         assert!(!is_reported());
 
         place.set_clocks_ahead(1);
-        assert_prints(&place.run(&["backup", "cmdb"]).done(), &["missed changes in device", "number 2 may lack"]);
+        assert_prints(&place.run(&["backup", "cmdb"]).done(), &["missed changes in device", "1 snapshot may lack"]);
         assert!(is_reported());
         assert_eq!(webhook.events("warning").iter().filter(|it| it["kind"] == "changes_missed").count(), 1);
 
@@ -34,5 +34,9 @@ fn an_unlogged_write_is_found_by_the_daily_audit_and_reported() {
         assert_prints(&place.run(&["backup", "cmdb", "--full-scan"]).done(), &["no missed changes"]);
         assert!(!is_reported());
         assert_prints(&place.run(&["backup", "cmdb"]).done(), &["binlog, 0 records read"]);
+        assert_eq!(place.run(&["snapshots"]).done().out.matches("unconfirmed").count(), 1);
+        assert_prints(&place.run(&["show", "cmdb@latest~3"]).done(), &["unconfirmed", "may lack changes"]);
+        let plan = place.run(&["restore", "cmdb@latest~3", "--to", &server.url("other"), "--plan"]);
+        assert_prints(&plan, &["may lack changes"]);
     }
 }
