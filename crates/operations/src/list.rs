@@ -258,7 +258,8 @@ pub fn details(client: &Client, selector: &str) -> Result<SnapshotDetails, Failu
     let (protected, places) = reader.protection(manifest.head().snapshot);
     let body = reader.decryptor().body(manifest)?;
     let comparison = crate::suspect::assess(manifests, manifest.head(), &body);
-    let unconfirmed = !strongroom_backup::caveats::unconfirmed(&body).is_empty();
+    let missed = crate::suspect::missed_changes(manifests, manifest.head()).inspect(|warning| client.warn(warning));
+    let unconfirmed = missed.is_some() || !strongroom_backup::caveats::unconfirmed(&body).is_empty();
     Ok(SnapshotDetails {
         facts: SnapshotFacts { unconfirmed, protected, comparison, ..SnapshotFacts::new(manifests, manifest, places) },
         head_hash: manifest.hash(),

@@ -115,9 +115,9 @@ pub struct ComparisonReport {
     /// When the source's login expires.
     #[serde(default, deserialize_with = "appended")]
     pub login_expires: Option<WallTime>,
-    /// Whether a recent audit found changes that increments had missed.
+    /// While an audit's incident is open: the first and last sequence number of the snapshots that may lack changes.
     #[serde(default, deserialize_with = "appended")]
-    pub has_missed_changes: bool,
+    pub missed_changes: Option<(u64, u64)>,
 }
 
 /// Reads a field before which older entries of the coordinator's log end.
@@ -133,7 +133,7 @@ impl ComparisonReport {
             || !self.open.is_empty()
             || !self.repaired.is_empty()
             || self.is_unconfirmed
-            || self.has_missed_changes
+            || self.missed_changes.is_some()
             || self.login_expires.is_some()
     }
 }
@@ -354,6 +354,8 @@ pub struct SuspectSummary {
     pub login_expires: Option<WallTime>,
     /// Whether a recent audit found changes that increments had missed.
     pub has_missed_changes: bool,
+    /// The snapshots that may lack changes, according to any audit. They are also `unconfirmed`.
+    pub may_lack_changes: Sequences,
 }
 
 impl SuspectSummary {
@@ -383,7 +385,7 @@ mod tests {
             broken_references: 0,
             is_unconfirmed: false,
             login_expires: None,
-            has_missed_changes: false,
+            missed_changes: None,
         };
         for new in state.unknown(&report).numbers() {
             state.add(new, Some(new - 1));
