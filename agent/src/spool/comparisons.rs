@@ -47,7 +47,7 @@ pub(super) fn report(sequence: u64, snapshot: SnapshotId, comparison: &Compariso
         open: limited(&comparison.open),
         repaired: limited(&comparison.repaired),
         broken_references: comparison.broken_references,
-        has_missed_changes: comparison.has_missed_changes,
+        missed_changes: comparison.missed_changes,
         is_unconfirmed: comparison.is_unconfirmed,
         login_expires: comparison.login_expires.as_deref().and_then(WallTime::parse),
     }

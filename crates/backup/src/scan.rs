@@ -66,13 +66,16 @@ pub struct MissedChanges {
 }
 
 impl MissedChanges {
-    /// Which snapshots are affected.
+    /// The first and last sequence number of the snapshots that may lack the changes. The range may be empty.
+    pub const fn affected(&self) -> (u64, u64) {
+        (self.after_sequence.saturating_add(1), self.found_in_sequence.saturating_sub(1))
+    }
+
+    /// How many snapshots are affected, as a clause.
     pub fn consequence(&self) -> String {
-        let (first, last) = (self.after_sequence.saturating_add(1), self.found_in_sequence.saturating_sub(1));
-        match first.cmp(&last) {
-            std::cmp::Ordering::Greater => "no snapshot lacks them".to_owned(),
-            std::cmp::Ordering::Equal => format!("snapshot number {first} may lack them"),
-            std::cmp::Ordering::Less => format!("snapshots number {first} to {last} may lack them"),
+        match self.found_in_sequence.saturating_sub(self.affected().0) {
+            0 => "no snapshot lacks them".to_owned(),
+            count => format!("{} may lack them (listed as unconfirmed)", plural(count, "snapshot", "snapshots")),
         }
     }
 }
@@ -96,9 +99,8 @@ impl Scan {
             |it: &FullScan| ("full scan", format!("{}, because {}", names(&it.classes, it.count), it.reason));
         lines.extend(exceptions.iter().map(exception));
         if let Some(missed) = &self.missed {
-            let (classes, number) = (names(&missed.classes, missed.classes.len()), missed.found_in_sequence);
-            let consequence = missed.consequence();
-            lines.push(("audit", format!("backup number {number} found missed changes in {classes}; {consequence}")));
+            let classes = names(&missed.classes, missed.classes.len());
+            lines.push(("audit", format!("increments missed changes in {classes}; {}", missed.consequence())));
         } else if self.classes_audited > 0 {
             lines.push(("audit", format!("no missed changes in {}", plural(self.classes_audited, "class", "classes"))));
         }

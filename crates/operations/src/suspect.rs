@@ -38,13 +38,27 @@ pub(crate) fn assess_stored(repository: &OpenRepository, manifest: &VerifiedMani
     assess(repository.manifests(), manifest.head(), &body)
 }
 
-/// The warning for the plan of a restore from a snapshot that contains a suspect change.
+/// The warning for the plan of a restore from a snapshot that contains a suspect change, or may lack changes.
 pub fn warning(selected: &SelectedSnapshot) -> Option<String> {
     warning_for(selected.reader.manifests(), &selected.snapshot)
 }
 
 /// The same for any open snapshot.
 pub fn warning_for(manifests: &Manifests, snapshot: &OpenSnapshot) -> Option<String> {
+    let warnings = [suspect_change(manifests, snapshot), missed_changes(manifests, snapshot.manifest.head())];
+    warnings.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"))
+}
+
+/// The warning for an increment after which an audit found missed changes.
+pub(crate) fn missed_changes(manifests: &Manifests, head: &ManifestHead) -> Option<String> {
+    manifests.suspects.get(&head.source)?.may_lack_changes.contains(head.sequence).then(|| {
+        let id = text::short(head.snapshot);
+        format!("snapshot {id} may lack changes: the next full scan found some that increments had missed")
+    })
+}
+
+/// The warning for a snapshot that contains a suspect change.
+pub(crate) fn suspect_change(manifests: &Manifests, snapshot: &OpenSnapshot) -> Option<String> {
     let (head, body) = (snapshot.manifest.head(), &snapshot.body);
     let anomalies = Comparison::of(body).unwrap_or_default().anomalies;
     let changes = details::abridged(&anomalies.iter().map(ToString::to_string).collect::<Vec<_>>());

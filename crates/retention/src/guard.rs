@@ -83,7 +83,8 @@ impl fmt::Display for Pause {
                 write!(f, "the source shrank from {before} to {after} records in snapshot number {sequence}")
             }
             Self::RecordsRewritten { sequence } => {
-                write!(f, "a large share of the source's records was rewritten in snapshot number {sequence}")
+                write!(f, "a large share of the source's records was rewritten in snapshot number {sequence}")?;
+                f.write_str(", or stored again because the agent's cache was lost")
             }
             Self::Recovered => f.write_str("the cluster was recovered, and may have lost recent holds"),
         }

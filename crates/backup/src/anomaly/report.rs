@@ -47,9 +47,9 @@ pub struct Comparison {
     /// When the source's login expires, in RFC 3339.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub login_expires: Option<String>,
-    /// Whether a recent audit found changes that increments had missed. Manifests have the details under `scan`.
+    /// While an audit's incident is open: the first and last sequence number of the snapshots that may lack changes.
     #[serde(skip)]
-    pub has_missed_changes: bool,
+    pub missed_changes: Option<(u64, u64)>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -32,8 +32,8 @@ use crate::anomaly::{Comparison, Detection};
 use crate::cache::recent::Recent;
 use crate::cache::{CompactError, Index, IndexError, SnapshotCache, SnapshotCacheError};
 use crate::capture::{
-    CaptureError, CaptureJob, Captured, ClassBase, ClassOutcome, Mode, NullOutput, Output, OutputError, Progress,
-    Shortcuts, SpillArea, capture, capture_with,
+    BuildError, CaptureError, CaptureJob, Captured, ClassBase, ClassOutcome, Mode, NullOutput, Output, OutputError,
+    Progress, Shortcuts, SpillArea, capture, capture_with,
 };
 use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointStore};
 use crate::profile::FilteredView;
@@ -252,7 +252,7 @@ fn commit(
     scan_state: Option<ScanState>,
 ) -> Result<(BackupOutcome, Comparison), BackupError> {
     let super::manifest::Manifested { recent, ledger, mut outcome, mut detected, bases } = described;
-    detected.comparison.has_missed_changes = outcome.scan.as_ref().is_some_and(|scan| scan.missed.is_some());
+    detected.comparison.missed_changes = outcome.scan.as_ref().and_then(|it| Some(it.missed.as_ref()?.affected()));
     store.write_pending(&ledger, job.sealing.entropy)?;
     job.repository.put_comparison(ledger.sequence, ledger.snapshot, &detected.comparison)?;
     job.repository.put_manifest(job.sealing.source, ledger.sequence, ledger.snapshot, &recent.manifest)?;
@@ -457,6 +457,9 @@ impl BackupError {
     pub fn code(&self) -> Code {
         match self {
             Self::Source(error) | Self::Capture(CaptureError::Source(error)) => error.code(),
+            Self::Capture(CaptureError::Build { source, .. }) if matches!(**source, BuildError::Stopped) => {
+                Code::Interrupted
+            }
             Self::Repository(error) => error.code,
             Self::Output(error) | Self::Capture(CaptureError::Output(error)) => {
                 error.0.downcast_ref::<RepositoryError>().map_or(Code::Internal, |inner| inner.code)

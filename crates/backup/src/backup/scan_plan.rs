@@ -235,6 +235,9 @@ fn baseline<'a>(
     next: &ScanState,
 ) -> Result<&'a ScanState, &'static str> {
     let head = history.checkpoint.ok_or("this is the first backup")?.head_hash;
+    if history.is_cached && previous.is_none() {
+        return Err("the agent's cache has no change tracking data yet");
+    }
     let previous = previous.filter(|it| history.is_cached && it.head == Some(head)).ok_or(CACHE_UNUSABLE)?;
     if previous.masking != next.masking {
         return Err("the masking rules or the masked schemas changed");

@@ -57,7 +57,7 @@ fn missed_changes(source: &SourceSeen) -> Option<Finding> {
     (source.suspects.has_missed_changes && !source.disabled).then(|| {
         let what = "a full scan found changes that increments had missed, so its backups now read every row";
         let next = format!(
-            "See the affected classes and snapshots with `strongroom show {name}@latest`. Remove the cause, such as writes \
+            "See the affected classes with `strongroom show {name}@latest`. Remove the cause, such as writes \
              that bypass the binary log, then run: strongroom backup {name} --full-scan"
         );
         Finding::attention(CHANGES_MISSED, format!("source {name}"), what, next)

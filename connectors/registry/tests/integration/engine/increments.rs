@@ -165,7 +165,7 @@ fn back_up(host: &Host, source: &Tracked, mode: ScanMode, new_chain: NewChain) -
     let run = |job: &BackupJob<'_>| backup_with(&BackupJob { new_chain, ..*job }, &Detection::default(), mode, &|_| {});
     let (outcome, comparison) = host.with_job(source, run).unwrap();
     let scan = outcome.scan.unwrap();
-    assert_eq!(comparison.has_missed_changes, scan.missed.is_some());
+    assert_eq!(comparison.missed_changes.is_some(), scan.missed.is_some());
     scan
 }
 
@@ -246,7 +246,7 @@ fn an_audit_reports_and_stores_what_the_shortcut_missed() {
         assert_eq!(take(&source, ScanMode::Auto).records_read, 0);
         let missed =
             take(&Tracked { audit_interval: Duration::ZERO, ..source.clone() }, ScanMode::Auto).missed.unwrap();
-        assert_eq!((&*missed.classes[0], &*missed.consequence()), (CLASS, "snapshot number 3 may lack them"));
+        assert_eq!((&*missed.classes[0], missed.affected()), (CLASS, (3, 3)));
         assert!(host.contents(4) == source.tables().contents());
         let open = take(&source, ScanMode::Auto);
         assert_eq!((open.missed, open.records_read), (Some(missed), 101));
@@ -281,12 +281,17 @@ fn the_index_of_an_earlier_release_is_converted_without_storing_the_class_again(
     let class = host.backup(&source).unwrap().classes[0].1.class;
     {
         let index = Index::open(host.disk(), "cache", &host.cache()).unwrap();
-        let (mut writer, opened, body) = (index.class(class).write(), Opened::new(&host.depot, &host.epoch), host.body(1));
+        let (mut writer, opened, body) =
+            (index.class(class).write(), Opened::new(&host.depot, &host.epoch), host.body(1));
         let view = SnapshotView::new(&opened, &host.ids, &body).unwrap();
         let written = view.classes().next().unwrap().for_each_leaf(|leaf| {
             let (lineage, mut keys) = (Lineage::full(leaf.id(&host.ids).into()), Packed::default());
             (0..leaf.len()).for_each(|at| keys.push(leaf.key(at)));
-            writer.put(&LeafEntry { lineage, keys, digests: (0..leaf.len()).filter_map(|at| leaf.digest(at)).collect() });
+            writer.put(&LeafEntry {
+                lineage,
+                keys,
+                digests: (0..leaf.len()).filter_map(|at| leaf.digest(at)).collect(),
+            });
             Ok::<_, ViewError>(())
         });
         written.unwrap();

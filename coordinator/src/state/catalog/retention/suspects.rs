@@ -35,8 +35,8 @@ tables! {
     Unconfirmed = UNCONFIRMED_SNAPSHOTS: SourceId => Sequences;
     /// When the login of each source's newest backup expires.
     LoginExpiries = LOGIN_EXPIRIES: SourceId => WallTime;
-    /// The sources whose newest backup reported that increments had missed changes.
-    MissedChanges = MISSED_CHANGES: SourceId => ();
+    /// Whether an audit's incident is open, and the snapshots that audits have shown may lack changes.
+    MissedChanges = MISSED_CHANGES: SourceId => (bool, Sequences);
 }
 
 /// Records how a snapshot compares with the one before it.
@@ -189,10 +189,11 @@ fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> 
         cx.put::<Unconfirmed>(&source, &known.union(&Sequences::range(report.sequence, report.sequence)))?;
     }
     if report.sequence >= findings.reported() {
-        if report.has_missed_changes {
-            cx.put::<MissedChanges>(&source, &())?;
-        } else if cx.change.get::<MissedChanges>(&source)?.is_some() {
-            cx.change.remove::<MissedChanges>(&source);
+        let (was_open, known) = cx.change.get::<MissedChanges>(&source)?.unwrap_or_default();
+        if was_open || report.missed_changes.is_some() {
+            let new = report.missed_changes.filter(|(first, last)| first <= last && *last < report.sequence);
+            let all = known.union(&new.map(|(first, last)| Sequences::range(first, last)).unwrap_or_default());
+            cx.put::<MissedChanges>(&source, &(report.missed_changes.is_some(), all.without(&tombstones.collected)))?;
         }
         if let Some(time) = report.login_expires {
             cx.put::<LoginExpiries>(&source, &time)?;
@@ -265,14 +266,15 @@ pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<Suspec
         None if listed.is_empty() => LastGood::Newest,
         None => selecting(state.last_good())?,
     };
-    let unconfirmed = rows.get::<Unconfirmed>(&source)?.unwrap_or_default();
-    let has_missed_changes = rows.get::<MissedChanges>(&source)?.is_some();
+    let (has_missed_changes, may_lack_changes) = rows.get::<MissedChanges>(&source)?.unwrap_or_default();
+    let unconfirmed = rows.get::<Unconfirmed>(&source)?.unwrap_or_default().union(&may_lack_changes);
     Ok(SuspectSummary {
         state,
         listed,
         last_good,
         unconfirmed,
         has_missed_changes,
+        may_lack_changes,
         login_expires: rows.get::<LoginExpiries>(&source)?,
     })
 }
