@@ -122,8 +122,8 @@ impl<'a> Plan<'a> {
         if !faults.is_empty() {
             return Err(damaged("nothing was imported", &faults));
         }
-        let collected =
-            target.map(|it| it.tombstones(source.id)).transpose().attempt(what)?.unwrap_or_default().collected;
+        let tombstones = target.map(|it| it.tombstones(source.id)).transpose().attempt(what)?.unwrap_or_default();
+        let (prunable, collected) = (tombstones.prunable(), tombstones.collected);
         let needed = needed.into_iter().filter(|(sequence, _)| !collected.contains(*sequence));
         let needed: BTreeMap<PackId, PackRef> = needed.flat_map(|(_, it)| it).map(|it| (it.pack, it)).collect();
         let deleted = source.snapshots.within(&collected).count();
@@ -137,7 +137,7 @@ impl<'a> Plan<'a> {
         // Nothing of an erased source is written.
         for sequence in source.depot.sequences(source.id).attempt(what)? {
             match target.map(|it| it.backend().read_manifest(source.id, sequence)) {
-                _ if deleted == source.snapshots.count() => {}
+                _ if deleted == source.snapshots.count() || prunable.contains(sequence) => {}
                 None | Some(Err(BackendError::NoManifest { .. })) => plan.manifests.push((sequence, false)),
                 Some(found) => {
                     let is_damaged = plan.is_damaged(sequence, &found.attempt(what)?)?;

@@ -140,7 +140,9 @@ pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Re
         if read_data {
             read_all(client, repository, &mut survey)?;
         }
-        findings.extend(survey.findings.iter().filter(|finding| finding.is_fault()).map(ToString::to_string));
+        let faults = survey.findings.iter().filter(|finding| finding.is_fault());
+        let faults = faults.filter(|it| !(options.reads_bundles() && manifests.heads().is_collected_gap(it)));
+        findings.extend(faults.map(ToString::to_string));
         snapshots.extend(survey.snapshots.iter().map(|surveyed| Listed::new(surveyed, repository)));
     }
     snapshots.sort_by_key(|listed| (listed.taken, listed.sequence));

@@ -165,7 +165,7 @@ impl Decryptor {
     pub fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, Failure> {
         self.depot
             .body(manifest)
-            .attempt(|| format!("can't decrypt the manifest of snapshot {}", manifest.head().snapshot))
+            .attempt(|| format!("can't read the manifest of snapshot {}", manifest.head().snapshot))
     }
 
     /// Opens a snapshot.

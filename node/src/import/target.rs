@@ -12,7 +12,7 @@ use strongroom_model::text;
 use strongroom_operations::file_lock::FileLock;
 use strongroom_operations::{Client, keys};
 use strongroom_platform::disk::RealDisk;
-use strongroom_repository::backend::{Backend, DirectoryBackend};
+use strongroom_repository::backend::{Backend, BackendError, DirectoryBackend};
 use strongroom_repository::bundle::backend::BundledSource;
 use strongroom_repository::discover::{self, DiscoverError, Repository};
 use strongroom_repository::trust::Trust;
@@ -206,9 +206,15 @@ fn mark_pruned(source: &BundledSource, depot: &Depot) -> Result<(), Failure> {
         .chain(source.depot.sequences(source.id).attempt(what)?)
         .collect();
     let (missing, mut tombstones) =
-        (source.tombstones().prunable().without(&stored), depot.tombstones(source.id).attempt(what)?);
-    // The manifest before a gap is the first of its collected range.
-    let ranges: Vec<_> = missing.ranges().iter().map(|&(first, last)| (first.saturating_sub(1), last)).collect();
+        (source.tombstones().collected.without(&stored), depot.tombstones(source.id).attempt(what)?);
+    // The manifest before a gap is the first of its collected range, unless that one was lost.
+    let lacks_packs = |sequence: u64| {
+        let is_missing = |pack| matches!(depot.backend().open_pack(pack), Err(BackendError::NoPack { .. }));
+        let manifest = depot.read_manifest(source.id, sequence);
+        manifest.is_ok_and(|it| it.claimed_head().packs_added.iter().any(|added| is_missing(added.pack)))
+    };
+    let extended = |&(first, last): &(u64, u64)| (first - u64::from(lacks_packs(first - 1)), last);
+    let ranges: Vec<_> = missing.ranges().iter().map(extended).collect();
     tombstones.collected = tombstones.collected.union(&ranges.into());
     depot.update_tombstones(source.id, &tombstones).attempt(what)
 }

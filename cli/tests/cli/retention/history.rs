@@ -36,6 +36,15 @@ fn pruned_manifests_are_no_fault_for_verify_rescue_a_rebuild_or_a_bundle_but_a_l
     place.run(&["bundle", "create", "cmdb", "--all-snapshots", "--output", "tape"]).done();
 
     let damaged = place.copy();
+    std::fs::remove_file(&manifests(&damaged)[3]).unwrap();
+    assert!(
+        damaged
+            .run(&["bundle", "create", "cmdb", "--all-snapshots", "--output", "again"])
+            .done()
+            .err
+            .contains("manifest 6 ")
+    );
+    damaged.run(&["bundle", "verify", "again"]).done();
     std::fs::remove_file(&manifests(&damaged)[2]).unwrap();
     for command in [&["verify"][..], &[&RESCUE[..], &["--ls"]].concat()] {
         let ran = damaged.run(command);

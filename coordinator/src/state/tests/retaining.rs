@@ -84,7 +84,7 @@ fn both_sides_of_a_suspect_change_are_kept_until_it_is_accepted() {
             broken_references: 0,
             is_unconfirmed: false,
             login_expires: None,
-            has_missed_changes: false,
+            missed_changes: None,
         };
         ReportComparison { source, report }
     };

@@ -120,7 +120,7 @@ fn damage() -> Vec<Command> {
         broken_references: 7,
         is_unconfirmed: true,
         login_expires: None,
-        has_missed_changes: false,
+        missed_changes: None,
     };
     let mut findings = Suspects::default();
     for sequence in [4, 6, 9] {

@@ -73,15 +73,17 @@ fn choose(
     let present: Sequences = chain.iter().map(|head| head.sequence).filter(|it| *it <= newest.sequence).collect();
     let tombstones = heads.tombstones.get(&newest.source).cloned().unwrap_or_default();
     let repair = "Run `strongroom verify --read-data`, and repair what it reports.";
-    if let Some(gap) =
-        Sequences::range(1, newest.sequence).without(&present).without(&tombstones.prunable()).numbers().next()
-    {
-        let what = format!("manifest {gap} of {name} is missing or damaged in the depot");
-        return Err(Failure::new(Code::ChainGap, what).advise(repair));
-    }
     let fulls: BTreeSet<u64> = chain.iter().filter(|head| head.restarts_packs).map(|head| head.sequence).collect();
     let since_full = |head: &&ManifestHead| (*fulls.range(..=head.sequence).next_back().unwrap_or(&1), head.sequence);
     let snapshots = Sequences::from(chosen.iter().map(since_full).collect::<Vec<_>>()).without(&tombstones.collected);
+    let lost = Sequences::range(1, newest.sequence).without(&present).without(&tombstones.prunable());
+    let describe = |gap: u64| format!("manifest {gap} of {name} is missing or damaged in the depot");
+    if let Some(gap) = lost.without(&tombstones.forgotten.without(&snapshots)).numbers().next() {
+        return Err(Failure::new(Code::ChainGap, describe(gap)).advise(repair));
+    }
+    if let Some(gap) = lost.numbers().next() {
+        client.warn(format!("{}; its snapshot was forgotten, and the bundle does not need it", describe(gap)));
+    }
     let mut packs = BTreeMap::new();
     manifests.follow_packs(newest.source, |manifest, needed| {
         let needed = needed.filter(|_| snapshots.contains(manifest.head().sequence));

@@ -69,7 +69,8 @@ pub fn needed_packs(source: &BundledSource) -> Result<(PacksBySnapshot, Vec<Stri
     let heads = read_heads(&source.depot, &|id| source.keyring.signers(id).to_vec());
     let mut heads = heads.attempt(|| format!("can't read the manifests of {}", text::shown(&source.name)))?;
     heads.set_tombstones(BTreeMap::from([(source.id, source.tombstones())]));
-    let mut faults: Vec<String> = heads.findings.iter().filter(|it| it.is_fault()).map(ToString::to_string).collect();
+    let faults = heads.findings.iter().filter(|it| it.is_fault() && !heads.is_collected_gap(it));
+    let mut faults: Vec<String> = faults.map(ToString::to_string).collect();
     let mut needed = Vec::new();
     heads.follow_packs(source.id, |manifest, packs| {
         let sequence = manifest.head().sequence;

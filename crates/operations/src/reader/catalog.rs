@@ -148,7 +148,7 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
     Err(failure.advise(if sources.contains_key(selector) {
         format!("That is a source. Name one of its snapshots, for example {selector}@latest.")
     } else {
-        "List them with `strongroom snapshots`. To select one by time, write SOURCE@TIME.".to_owned()
+        "List them with `strongroom snapshots`. To select one by time, write SOURCE@TIME. Retention may have deleted this one.".to_owned()
     }))
 }
 

@@ -70,7 +70,7 @@ impl Manifests {
             }
             (None, _) => Err(self.or_unreadable(
                 Failure::new(Code::NotFound, format!("there is no snapshot {selector}"))
-                    .advise("List them with `strongroom snapshots`; the newest is `latest`."),
+                    .advise("List them with `strongroom snapshots`; the newest is `latest`. Retention may have deleted this one."),
             )),
         }
     }

@@ -59,6 +59,12 @@ impl Heads {
         self.tombstones.get(&head.source).is_some_and(|it| it.collected.contains(head.sequence))
     }
 
+    /// Whether a finding is the missing manifest of a collected snapshot. A bundle need not have it.
+    pub fn is_collected_gap(&self, finding: &Finding) -> bool {
+        let Finding::MissingManifest { source, sequence } = finding else { return false };
+        self.tombstones.get(source).is_some_and(|it| it.collected.contains(*sequence))
+    }
+
     /// Every pack that must be there, ascending by id.
     pub fn packs(&self) -> Vec<PackRef> {
         let heads = self.verified.iter().map(VerifiedManifest::head);
