@@ -13,6 +13,7 @@ pub mod actor;
 pub mod configuration;
 pub(crate) mod context;
 pub mod counters;
+pub(crate) mod features;
 pub(crate) mod effect;
 
 pub use strongroom_model::names as text;

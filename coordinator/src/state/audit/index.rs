@@ -12,11 +12,11 @@ use strongroom_core::time::WallTime;
 
 use super::AuditEvents;
 use crate::state::base::context::Context;
+use crate::state::base::features::Features;
 use crate::state::base::outcome::Fault;
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables;
 use crate::state::base::tables::tables;
-use crate::state::registry::settings::Features;
 
 const BLOCK_EVENTS: u64 = 256;
 /// A search returns once it has read this many rows, because it runs on the member's thread.

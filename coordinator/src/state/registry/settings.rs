@@ -1,16 +1,14 @@
 //! Cluster-wide rows on which changes of the registry depend: the feature level, and the version of the depots' orders.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::features::FeatureLevel;
 use strongroom_retention::deletions::TRASH_MS_DEFAULT;
 
 use crate::state::base::context::Context;
+pub use crate::state::base::features::Features;
 use crate::state::base::outcome::Fault;
 use crate::state::base::tables::tables;
 
 tables! {
-    /// The enabled level. The row does not exist at level 0, so older members compute the same digest.
-    Features = FEATURES: () => FeatureLevel;
     /// The retention settings of all sources, once anything has changed.
     RetentionSettings = RETENTION_SETTINGS: () => Settings;
 }

@@ -1,0 +1,10 @@
+//! The row with the enabled feature level, on which commands of every module depend.
+
+use strongroom_core::features::FeatureLevel;
+
+use crate::state::base::tables::tables;
+
+tables! {
+    /// The enabled level. The row does not exist at level 0, so older members compute the same digest.
+    Features = FEATURES: () => FeatureLevel;
+}
