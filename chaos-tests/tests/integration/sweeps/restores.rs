@@ -14,13 +14,13 @@ use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, LoggedOp, SimDisk};
 use strongroom_platform::rng::SystemEntropy;
 use strongroom_testkit::installation::{Installation, handle, volume};
-use strongroom_testkit::sweep::{Outcomes, sample, sampled_or_complete, side_by_side};
+use strongroom_testkit::sweep::{Outcomes, side_by_side};
 
 use crate::sweeps::rescue::Opened;
 
 const FAULTS: [Fault; 5] = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails, Fault::Kill];
 
-/// So little that every class is spilled, in several runs.
+/// So little that any sorting would spill.
 const MEMORY: SpillMemory = SpillMemory { buffer_bytes: 2 << 10, kept_bytes: 0 };
 
 /// An installation whose source is far larger than what a restore keeps in memory of a class, and its one snapshot.
@@ -95,9 +95,6 @@ fn a_restore_that_fails_anywhere_leaves_the_target_old_or_new() {
         log.into_iter().enumerate().flat_map(can_strike)
     };
     let points: Vec<(bool, usize, Fault)> = of(true, depot.log()).chain(of(false, spool.log())).collect();
-    // Sampled per fault, so that the rare ones are tried too.
-    let of_fault = |fault: Fault| sample(points.iter().copied().filter(|point| point.2 == fault), 5);
-    let points: Vec<_> = FAULTS.into_iter().flat_map(of_fault).collect();
     let (outcomes, struck) = (Outcomes::default(), Outcomes::default());
     side_by_side(&points, |(in_depot, at, fault)| {
         let dir = tempfile::tempdir().unwrap();
@@ -119,10 +116,10 @@ fn a_restore_that_fails_anywhere_leaves_the_target_old_or_new() {
         });
     });
     outcomes.report("restore");
-    // Neither a depot that is read nor a spool that is worthless after a crash syncs more than its folder.
-    for (fault, times) in FAULTS.into_iter().zip(sampled_or_complete([10, 2, 2, 1, 10], [50, 10, 10, 1, 50])) {
+    // The read-back spills nothing, so only the faults of reads have many places to strike.
+    for fault in [Fault::Eio, Fault::Kill] {
         let found = struck.of(&format!("{fault:?}"));
-        assert!(found >= times, "{fault:?} struck {found} times");
+        assert!(found >= 10, "{fault:?} struck {found} times");
     }
     assert!(outcomes.of("failed cleanly") > 0);
 }

@@ -287,7 +287,9 @@ impl<'a> FullRestore<'a> {
                 Err(failure) => Some(failure.code()),
             };
             // The next backup must not take restored damage for an expected change.
-            if outcome.as_ref().is_ok_and(|it| it.published) && crate::suspect::suspect_change(self.selected.reader.manifests(), &self.selected.snapshot).is_none() {
+            if outcome.as_ref().is_ok_and(|it| it.published)
+                && crate::suspect::suspect_change(self.selected.reader.manifests(), &self.selected.snapshot).is_none()
+            {
                 let snapshot = &self.selected.snapshot;
                 let watch = Watch { restore: self.plan.id, source: &self.plan.source, ids: &snapshot.ids };
                 watch.full(client, &self.request.to, snapshot);
