@@ -1,7 +1,7 @@
 //! Distinguishes a restore's own copy of a deleted record from someone else's record with the same name.
 //!
 //! A copy has the content of the original. After an interruption it may lack parts, and the columns that had to wait for
-//! the new id of another record. Any other difference is later work, which no restore overwrites unless it is told to.
+//! the new id of another record. Any other difference is later work, which a restore overwrites only on request.
 
 use std::collections::{BTreeMap, BTreeSet};
 

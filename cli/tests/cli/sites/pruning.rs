@@ -37,7 +37,7 @@ fn all_depots_prune_the_same_manifests_and_a_recovered_cluster_continues_after_t
 
     site.daemons.kill("m0");
     std::fs::remove_dir_all(site.daemons.folder("m0")).unwrap();
-    site.recover("m0", "anew", &state);
+    site.recover("m0", "recovered", &state);
     site.daemons.wait_for("the snapshot after the gap", |_| {
         site.snapshots("cmdb").iter().any(|it| it["snapshot"] == all[all.len() - 1]["snapshot"])
     });
