@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use strongroom_connector::checks::{Checks, TABLE_PLAN, table_lifecycle};
 use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
+use strongroom_connector::log::TransactionLog;
 use strongroom_connector::paths::missing_file;
 use strongroom_connector::sandbox::Sandboxes;
 use strongroom_connector::sequence::Sequence;
@@ -16,6 +17,7 @@ use strongroom_connector::{ConnectOptions, Connector, ToolCheck};
 use strongroom_core::error::Code;
 
 use crate::failure::Side;
+use crate::log::PostgresLog;
 use crate::sandbox::PostgresSandboxes;
 use crate::session::Session;
 use crate::{Endpoint, PostgresLive, PostgresOptions, PostgresSource, PostgresTarget, conninfo, export, sequences};
@@ -56,6 +58,10 @@ impl Connector for PostgresConnector {
 
     fn live_target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
         Ok(Box::new(PostgresLive::new(&conninfo::resolve(url)?, &options.into())?))
+    }
+
+    fn transaction_log(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn TransactionLog>, SourceError> {
+        Ok(Box::new(PostgresLog::new(url, &options.into())?))
     }
 
     fn redact(&self, url: &str) -> String {

@@ -10,7 +10,7 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
@@ -37,6 +37,8 @@ pub(crate) struct Driver {
     link: Option<Link>,
     /// The server's warnings that a `GRANT` or `REVOKE` had no effect.
     pub(super) ignored_grants: BTreeSet<String>,
+    /// How long a request may take before the connection is closed.
+    pub(super) timeout: Option<Duration>,
 }
 
 /// What is known of a connection once it stands.
@@ -112,7 +114,7 @@ impl Driver {
         let version = link.parameter("server_version").map_or(0, major_version);
         let is_ascii = link.parameter("server_encoding") == Some("SQL_ASCII");
         let (driver, announced_pid) =
-            (Self { runtime, link: Some(link), ignored_grants: BTreeSet::new() }, tail.announced_pid());
+            (Self { runtime, link: Some(link), ignored_grants: BTreeSet::new(), timeout: None }, tail.announced_pid());
         Ok(Connected { driver, client, route, tail, version, is_ascii, announced_pid })
     }
 
@@ -135,7 +137,13 @@ impl Driver {
 
     /// Runs a request to its end on this thread.
     pub(crate) fn drive<T>(&mut self, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        let Self { runtime, link, ignored_grants } = self;
+        let Self { runtime, link, ignored_grants, timeout } = self;
+        let mut expiry = pin!(async {
+            match *timeout {
+                Some(limit) => _ = tokio::time::timeout(limit, pending::<()>()).await,
+                None => pending().await,
+            }
+        });
         let mut request = pin!(request);
         let mut broken = None;
         let done = runtime.block_on(poll_fn(|cx| {
@@ -153,6 +161,7 @@ impl Driver {
                         *link = None;
                     }
                     Poll::Ready(None) => *link = None,
+                    Poll::Pending if expiry.as_mut().poll(cx).is_ready() => *link = None,
                     Poll::Pending => break,
                 }
             }

@@ -9,6 +9,7 @@
 //!                                             └─ leader: catalogs ─► classes, metadata, blobs
 //!   target ─► staging or marked database ─► rows, definitions ─► verification ─► swap by renames
 //!   live   ─► one transaction: rows locked ─► written ─► read back ─► COMMIT
+//!   log    ─► replication slot ─► test_decoding ─► journal entries
 //! ```
 
 mod binary_copy;
@@ -30,6 +31,7 @@ mod health;
 mod inspect;
 mod large_objects;
 mod live;
+mod log;
 mod marker;
 mod names;
 mod obstacles;
@@ -57,6 +59,7 @@ pub use encoding::{copy_options, raw_encoding};
 pub use endpoint::Endpoint;
 pub use large_objects::LARGE_OBJECT_CLASS;
 pub use live::PostgresLive;
+pub use log::{PostgresLog, parse_test_decoding};
 pub use names::{class_name, parse_class_name};
 pub use options::{Observer, OpenStep, PostgresOptions};
 pub use source::PostgresSource;

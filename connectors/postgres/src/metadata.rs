@@ -55,7 +55,8 @@ pub(crate) fn read(leader: &mut Session, endpoint: &Endpoint) -> Result<SourceMe
     })
 }
 
-fn position(leader: &mut Session) -> Result<BTreeMap<String, String>, SourceError> {
+/// The position of the session's view.
+pub(crate) fn position(leader: &mut Session) -> Result<BTreeMap<String, String>, SourceError> {
     let mut position = BTreeMap::new();
     let row = leader.one(POSITION, &[])?;
     for (at, name) in [(0, "lsn"), (1, "snapshot"), (2, "in_recovery")] {

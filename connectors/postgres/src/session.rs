@@ -56,6 +56,13 @@ pub(crate) fn pause(time: Duration) {
     let _ = never.recv_timeout(time);
 }
 
+/// The statements that pin the settings on a server of this major version.
+pub(crate) fn pinned_settings(version: i32) -> String {
+    let timeouts = LATER_TIMEOUTS.iter().filter(|(since, _)| version >= *since);
+    let timeouts: Vec<String> = timeouts.map(|(_, name)| format!("SET {name} TO 0")).collect();
+    format!("{PINS}; {}", timeouts.join("; "))
+}
+
 /// A connection.
 pub(crate) struct Session {
     driver: Driver,
@@ -81,9 +88,7 @@ impl Session {
     pub(crate) fn try_open(endpoint: &Endpoint, side: Side) -> Result<Self, Refusal> {
         let mut session = Self::connect(endpoint, side)?;
         pooler::refuse_transaction_pooling(&mut session, endpoint)?;
-        let timeouts = LATER_TIMEOUTS.iter().filter(|(since, _)| session.version >= *since);
-        let timeouts: Vec<String> = timeouts.map(|(_, name)| format!("SET {name} TO 0")).collect();
-        session.try_batch(&format!("{PINS}; {}", timeouts.join("; ")))?;
+        session.try_batch(&pinned_settings(session.version))?;
         if session.is_ascii {
             session.pass_bytes(true)?;
         }
@@ -128,6 +133,11 @@ impl Session {
         let row = self.one("SELECT pg_catalog.pg_backend_pid()", &[])?;
         let pid = self.cell(&row, 0)?;
         Ok(std::mem::replace(&mut self.pid, pid) != pid)
+    }
+
+    /// Closes the connection if a later request takes longer than this.
+    pub(crate) const fn set_response_timeout(&mut self, timeout: Duration) {
+        self.driver.timeout = Some(timeout);
     }
 
     /// Switches between text in UTF-8 and the database's own bytes, unconverted.

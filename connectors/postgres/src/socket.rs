@@ -146,6 +146,11 @@ impl Socket {
         &self.address
     }
 
+    /// The hash of the server's certificate, for channel binding.
+    pub(crate) fn certificate_hash(&self) -> Option<&[u8]> {
+        self.end_point.as_deref()
+    }
+
     /// Whether it has TLS.
     pub(crate) const fn is_encrypted(&self) -> bool {
         self.is_encrypted

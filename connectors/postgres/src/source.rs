@@ -15,7 +15,7 @@ use super::names::class_name;
 use super::open::{Opened, join_snapshot, open_snapshot};
 use super::options::{OpenStep, PostgresOptions};
 use super::row_versions::RowVersions;
-use super::{encoding, health, large_objects, metadata, obstacles, table_scan};
+use super::{encoding, health, large_objects, log, metadata, obstacles, table_scan};
 
 /// A PostgreSQL database that is protected.
 #[derive(Clone, Debug)]
@@ -65,6 +65,7 @@ impl Source for PostgresSource {
         if self.restored.is_none() {
             facts.findings.extend(encoding::mark_raw_tables(&mut opened.leader, &mut opened.tables)?);
             table_scan::mark_plannable(&mut opened.leader, &mut opened.tables)?;
+            log::stamp::record(&mut opened.leader, &mut facts.position)?;
         }
         let planned = self.plan(&mut opened, options)?;
         let (classes, readers): (Vec<_>, Vec<_>) = planned.into_iter().map(|it| (it.class, it.reader)).unzip();

@@ -37,11 +37,21 @@ pub struct Cluster {
 
 /// The servers to test on. Without any, the test is noted as not run.
 pub fn clusters(test: &str) -> Vec<Arc<Cluster>> {
+    required_binaries(test).iter().map(|binaries| Cluster::shared(binaries)).collect()
+}
+
+fn required_binaries(test: &str) -> Vec<PathBuf> {
     let binaries = binaries();
     if binaries.is_empty() {
         not_run(test, "a PostgreSQL server: install the package postgresql");
     }
-    binaries.iter().map(|binaries| Cluster::shared(binaries)).collect()
+    binaries
+}
+
+/// Starts a server of each version, one at a time and for one test alone, that is set up for continuous protection.
+pub fn logical_clusters(test: &str) -> impl Iterator<Item = Cluster> + use<> {
+    let settings = ["wal_level = logical", "max_slot_wal_keep_size = 1GB", "wal_writer_delay = 10ms"];
+    required_binaries(test).into_iter().map(move |binaries| Cluster::start(&binaries, &settings))
 }
 
 /// Whether there is any server to test on.

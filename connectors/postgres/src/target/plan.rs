@@ -16,12 +16,14 @@ use super::{locale, predict};
 use crate::blobs::model::Database;
 use crate::endpoint::Endpoint;
 use crate::failure::Side;
+use crate::log::slot;
 use crate::names::quoted;
 use crate::session::Session;
 use crate::{marker, raw_encoding};
 
-/// What belongs to the identity of the database that is replaced, and so stays with it.
-const STAYING: &str = "SELECT 'the replication slot ' || slot_name FROM pg_replication_slots WHERE database = $1
+/// What belongs to the identity of the database that is replaced, and so stays with it. Strongroom's own slots are dropped.
+const STAYING: &str = "SELECT 'the replication slot ' || slot_name FROM pg_replication_slots
+    WHERE database = $1 AND NOT {ours}
     UNION ALL SELECT 'the subscription ' || s.subname FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid
     WHERE d.datname = $1 ORDER BY 1";
 
@@ -152,7 +154,7 @@ impl Plan {
             let message =
                 format!("then terminates all connections to {name}, and keeps the existing database as {kept}");
             self.findings.push(Finding::warning(&subject, message));
-            for row in self.session.rows(STAYING, &[(&name, Type::TEXT)])? {
+            for row in self.session.rows(&STAYING.replace("{ours}", slot::IS_OURS), &[(&name, Type::TEXT)])? {
                 let message =
                     format!("{} stays with {kept}: drop it there, and set it up again", self.session.text(&row, 0)?);
                 self.findings.push(Finding::warning(&subject, message));

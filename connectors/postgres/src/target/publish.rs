@@ -20,6 +20,7 @@ use super::location::{Place, beside, maintenance};
 use super::prepare::session_at;
 use super::roles::RolePlan;
 use crate::endpoint::Endpoint;
+use crate::log::slot;
 use crate::names::quoted;
 use crate::session::Session;
 
@@ -99,15 +100,18 @@ fn complete(load: PostgresLoad) -> Result<Site, SourceError> {
 pub(super) fn publish(load: PostgresLoad) -> Result<Vec<Finding>, SourceError> {
     let Site { target, place, .. } = complete(load)?;
     let Place::Staging { name, kept } = place else { return Ok(Vec::new()) };
-    let swapped = maintenance(&target).and_then(|mut session| swap(&mut session, &target, &name, kept.as_deref()));
-    swapped.map_err(|error| {
+    let swapped = maintenance(&target).and_then(|mut session| {
+        swap(&mut session, &target, &name, kept.as_deref())?;
+        Ok(kept.as_ref().map(|kept| slot::remove_replaced(&mut session, kept)).unwrap_or_default())
+    });
+    let slots = swapped.map_err(|error| {
         let renames = renames(&target, &name, kept.as_deref());
         error.advise(format!(
             "The verified database is kept as {name}. Stop the clients that use the target, then run: {renames}"
         ))
     })?;
     let message = |kept| format!("the previous database is kept as {kept}: drop it when it is no longer needed");
-    Ok(kept.map(|kept| Finding::note(target.to_string(), message(kept))).into_iter().collect())
+    Ok(kept.map(|kept| Finding::note(target.to_string(), message(kept))).into_iter().chain(slots).collect())
 }
 
 /// Completes the place and keeps it under a name that says what it is.

@@ -5,6 +5,7 @@ mod harness;
 mod health;
 mod increments;
 mod integrity;
+mod log;
 mod objects;
 mod refusals;
 mod shortcuts;

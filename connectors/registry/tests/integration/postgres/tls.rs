@@ -18,6 +18,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{self, ServerConfig, ServerConnection, StreamOwned};
 
 use crate::postgres::harness::{capture, options, restore, source, try_capture};
+use crate::postgres::log::follower::Follower;
 
 const DEVICES: &str = "CREATE TABLE device (id int PRIMARY KEY, name text);
     INSERT INTO device SELECT n, 'device ' || n FROM generate_series(1, 1000) n;";
@@ -288,6 +289,31 @@ fn a_password_counts_on_one_connection_whatever_the_version() {
             let options = PostgresOptions { password: Some(password.into()), ..PostgresOptions::default() };
             let bound = PostgresSource::new(&url, options).unwrap();
             assert_eq!(try_capture(&bound, &crate::postgres::harness::options()).unwrap().records(), 1000, "{version}");
+        }
+    }
+}
+
+#[test]
+fn the_log_is_followed_over_tls_with_each_password_method() {
+    for cluster in clusters("the_log_is_followed_over_tls_with_each_password_method") {
+        let (server, authority) = (Server::new(&cluster), Authority::new("acme"));
+        let pair = authority.sign("db", &["localhost"], |_| ());
+        server.shows(&pair, "wal_level = logical\nmax_slot_wal_keep_size = 1GB", TLS_ONLY);
+        server.cluster.restart("fast");
+        let database = server.cluster.database("followed", DEVICES);
+        for (method, stored, binding) in [
+            ("scram-sha-256", "scram-sha-256", "require"),
+            ("scram-sha-256", "scram-sha-256", "disable"),
+            ("md5", "md5", "prefer"),
+            ("password", "md5", "prefer"),
+        ] {
+            server.cluster.configure(&format!("password_encryption = '{stored}'"), &format!("hostssl all all all {method}"));
+            server.cluster.psql(&database, "ALTER ROLE postgres PASSWORD 'word'");
+            let query = format!("{}&channel_binding={binding}", root("verify-full", &authority.file()));
+            let mut follower = Follower::start(&server.url("postgres:word", "localhost", &database, &query));
+            server.cluster.psql(&database, "UPDATE device SET name = name || '!' WHERE id = 1");
+            follower.catch_up().unwrap();
+            assert_eq!(follower.transactions(), 1, "{method}");
         }
     }
 }

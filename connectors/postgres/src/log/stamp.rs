@@ -1,0 +1,121 @@
+//! Detects what logical decoding does not report: DDL, and a replaced server or database.
+//!
+//! The *catalog stamp* is a sum of hashes over the row versions of the system catalogs, without temporary objects.
+
+use std::collections::BTreeMap;
+
+use strongroom_connector::source::SourceError;
+use strongroom_journal::Gap;
+use tokio_postgres::error::SqlState;
+
+use super::slot::IS_OURS;
+use crate::session::Session;
+
+/// The key of the catalog stamp in a snapshot's position.
+pub(super) const CATALOG: &str = "catalog_stamp";
+
+pub(super) const SCHEMA_CHANGED: &str = "the schema changed";
+
+/// The keys of a position that identify the log, and what a difference in each means.
+const IDENTITY: [(&str, &str); 3] = [
+    ("system_identifier", "the server was replaced"),
+    ("wal_timeline", "the server's timeline changed"),
+    ("database_oid", "the database was replaced"),
+];
+
+/// `pg_class` enters by content, because `TRUNCATE`, `REINDEX` and `REFRESH MATERIALIZED VIEW` write new versions of its
+/// rows. A table gets a new TOAST table when `ALTER TABLE` rewrites it. A sequence gets a new file when it is restarted,
+/// after which its next sample would be too low for earlier transactions.
+const RELATIONS: &str = "WITH schemas AS MATERIALIZED (
+        SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'
+    ), relations AS MATERIALIZED (SELECT * FROM pg_class WHERE relnamespace IN (TABLE schemas))
+    SELECT to_hex((sum(hash) % 9223372036854775807)::int8) FROM (
+        SELECT hashtextextended((oid, relname, relnamespace, relowner, relam, reltablespace, relpersistence, reloftype,
+            relrowsecurity, relforcerowsecurity, relispopulated, relreplident, relacl, reloptions,
+            CASE relkind WHEN 'r' THEN reltoastrelid WHEN 'S' THEN relfilenode END)::text, 0) AS hash FROM relations";
+
+/// The other catalogs: name, a column that locates a row's object, and the values for which the object is permanent.
+const CATALOGS: [(&str, &str, &str); 32] = [
+    ("pg_attribute", "attrelid", IN_RELATION),
+    ("pg_attrdef", "adrelid", IN_RELATION),
+    ("pg_foreign_table", "ftrelid", IN_RELATION),
+    ("pg_index", "indexrelid", IN_RELATION),
+    ("pg_inherits", "inhrelid", IN_RELATION),
+    ("pg_policy", "polrelid", IN_RELATION),
+    ("pg_publication_rel", "prrelid", IN_RELATION),
+    ("pg_rewrite", "ev_class", IN_RELATION),
+    ("pg_sequence", "seqrelid", IN_RELATION),
+    ("pg_statistic_ext", "stxrelid", IN_RELATION),
+    ("pg_trigger", "tgrelid", IN_RELATION),
+    ("pg_namespace", "oid", IN_SCHEMA),
+    ("pg_collation", "collnamespace", IN_SCHEMA),
+    ("pg_constraint", "connamespace", IN_SCHEMA),
+    ("pg_conversion", "connamespace", IN_SCHEMA),
+    ("pg_opclass", "opcnamespace", IN_SCHEMA),
+    ("pg_operator", "oprnamespace", IN_SCHEMA),
+    ("pg_opfamily", "opfnamespace", IN_SCHEMA),
+    ("pg_proc", "pronamespace", IN_SCHEMA),
+    ("pg_ts_config", "cfgnamespace", IN_SCHEMA),
+    ("pg_ts_dict", "dictnamespace", IN_SCHEMA),
+    ("pg_type", "typnamespace", IN_SCHEMA),
+    ("pg_cast", "oid", USER_DEFINED),
+    ("pg_default_acl", "oid", USER_DEFINED),
+    ("pg_event_trigger", "oid", USER_DEFINED),
+    ("pg_extension", "oid", USER_DEFINED),
+    ("pg_foreign_data_wrapper", "oid", USER_DEFINED),
+    ("pg_foreign_server", "oid", USER_DEFINED),
+    ("pg_publication", "oid", USER_DEFINED),
+    ("pg_ts_config_map", "mapcfg", USER_DEFINED),
+    ("pg_enum", "enumtypid", "IN (SELECT oid FROM pg_type WHERE typnamespace IN (TABLE schemas))"),
+    ("pg_description", "objoid", IN_RELATION),
+];
+const IN_RELATION: &str = "IN (SELECT oid FROM relations)";
+const IN_SCHEMA: &str = "IN (TABLE schemas)";
+const USER_DEFINED: &str = ">= 16384";
+
+/// Reads the catalog stamp in the session's view. It locks no table.
+pub(super) fn read(session: &mut Session) -> Result<String, SourceError> {
+    let versions = CATALOGS.map(|(catalog, column, permanent)| {
+        format!("SELECT hashtextextended(xmin::text, {column}::int8) FROM {catalog} WHERE {column} {permanent}")
+    });
+    let row = session.one(&format!("{RELATIONS} UNION ALL {}) AS hashes", versions.join(" UNION ALL ")), &[])?;
+    session.text(&row, 0)
+}
+
+/// Adds what a log reader checks to a view's position, if the database has a slot. Must run in the view's transaction.
+pub(crate) fn record(session: &mut Session, position: &mut BTreeMap<String, String>) -> Result<(), SourceError> {
+    session.batch("SAVEPOINT stamp")?;
+    match try_record(session, position) {
+        // A snapshot must not fail for want of a grant that only the journal needs.
+        Err(_) if session.take_last_error() == Some(SqlState::INSUFFICIENT_PRIVILEGE) => {
+            session.batch("ROLLBACK TO stamp")?;
+        }
+        recorded => recorded?,
+    }
+    session.batch("RELEASE stamp")
+}
+
+/// As [`record`], but a missing privilege is an error.
+pub(super) fn try_record(session: &mut Session, position: &mut BTreeMap<String, String>) -> Result<(), SourceError> {
+    // The timeline in the control file lags behind a promotion until the next checkpoint.
+    let sql = format!(
+        "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8), datoid::text FROM pg_replication_slots
+        WHERE {IS_OURS} AND database = current_database() AND NOT pg_is_in_recovery() LIMIT 1"
+    );
+    if let Some(row) = session.rows(&sql, &[])?.first() {
+        position.insert("wal_timeline".into(), session.text(row, 0)?);
+        position.insert("database_oid".into(), session.text(row, 1)?);
+        position.insert(CATALOG.into(), read(session)?);
+    }
+    Ok(())
+}
+
+/// The gap between the positions of a base snapshot and of the present, if there is one.
+pub(super) fn compare(base: &BTreeMap<String, String>, now: &BTreeMap<String, String>) -> Option<Gap> {
+    if !base.contains_key(CATALOG) {
+        return Some(Gap::new("the snapshot was taken from a standby, or before the replication slot existed"));
+    }
+    let differs = |key: &str| base.get(key) != now.get(key);
+    let replaced = IDENTITY.into_iter().find(|(key, _)| differs(key)).map(|(_, reason)| Gap::log_lost(reason));
+    replaced.or_else(|| differs(CATALOG).then(|| Gap::new(SCHEMA_CHANGED)))
+}
