@@ -47,5 +47,5 @@ pub use output::{NullOutput, Output, OutputError};
 pub use run::capture;
 pub(crate) use run::{Captured, capture_with, try_shortcuts};
 pub(crate) use shortcut::{Reading, Shortcut, Shortcuts};
-pub(crate) use spill::{Spill, SpillWriter};
+pub(crate) use spill::{Extent, ScratchFile, Spill, SpillWriter};
 pub use spill::{SpillArea, SpillError, SpillMemory};

@@ -8,6 +8,7 @@
 //!                                         ├─► partial ─► live target    single records, with a plan and undo
 //!                                         ├─► integrity                 checks references
 //!                                         ├─► names                     finds records by name
+//!                                         ├─► replay                    the view at a point of the journal
 //!                                         └─► export
 //! ```
 //!
@@ -25,6 +26,7 @@ pub mod rate_limit;
 pub mod scan;
 pub mod backup;
 pub mod view;
+pub mod replay;
 pub mod names;
 pub mod identity;
 pub mod entity;

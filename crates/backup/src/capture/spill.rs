@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use strongroom_core::codec::Malformed;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::seal::{ScratchKey, ScratchKeyError, SealError};
-use strongroom_platform::disk::{Disk, DiskError, DiskFile, DiskRead};
+use strongroom_platform::disk::{Disk, DiskError, DiskFile, DiskRead, DiskUpdate};
 
 /// Memory that a capture may sort in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl SpillArea {
     }
 
     /// Rows that one lane holds before they become a run.
-    pub(super) const fn buffer_bytes(&self) -> usize {
+    pub(crate) const fn buffer_bytes(&self) -> usize {
         self.memory.buffer_bytes
     }
 
@@ -207,5 +207,47 @@ impl Drop for Spill {
     fn drop(&mut self) {
         // What can't be removed now is unreadable once this process ends, and removed at the next start.
         let _ = self.spool.disk.remove(&self.path);
+    }
+}
+
+/// A spill whose blocks are written and read in any order, from any thread.
+pub(crate) struct ScratchFile {
+    file: Box<dyn DiskUpdate>,
+    spill: Spill,
+    blocks: AtomicU64,
+    end: AtomicU64,
+}
+
+/// The location of a block in a [`ScratchFile`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Extent {
+    nonce: u64,
+    offset: u64,
+    len: usize,
+}
+
+impl ScratchFile {
+    pub(crate) fn new(area: &Arc<SpillArea>) -> Result<Self, SpillError> {
+        let spill = area.create()?.finish()?;
+        let file = area.disk.open_update(&spill.path)?;
+        Ok(Self { file, spill, blocks: AtomicU64::new(0), end: AtomicU64::new(0) })
+    }
+
+    pub(crate) fn append(&self, block: &[u8]) -> Result<Extent, SpillError> {
+        let number = u32::try_from(self.blocks.fetch_add(1, Ordering::Relaxed));
+        let nonce = self.spill.number << 32 | u64::from(number.map_err(|_| Malformed::new("spill: too many blocks"))?);
+        let mut sealed = Vec::with_capacity(block.len() + ScratchKey::overhead());
+        self.spill.spool.key.seal(nonce, block, &mut sealed)?;
+        let offset = self.end.fetch_add(sealed.len() as u64, Ordering::Relaxed);
+        self.file.write_at(offset, &sealed)?;
+        Ok(Extent { nonce, offset, len: sealed.len() })
+    }
+
+    pub(crate) fn read(&self, extent: Extent) -> Result<Vec<u8>, SpillError> {
+        let mut block = vec![0; extent.len];
+        self.file.read_at(extent.offset, &mut block)?;
+        let plain = self.spill.spool.key.open(extent.nonce, &mut block)?;
+        block.truncate(plain);
+        Ok(block)
     }
 }
