@@ -12,9 +12,13 @@ use super::{ConflictRule, Stored};
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 pub(crate) struct Revert {
-    /// The snapshot that first saw the changes, such as SOURCE@latest, or a range: EARLIER..LATER
+    /// The snapshot that first saw the changes, such as SOURCE@latest, or a range: EARLIER..LATER; with --transaction,
+    /// the source
     #[arg(value_name = "SNAPSHOT|RANGE")]
     pub(crate) range: String,
+    /// Take back only this transaction of a continuous source, as `log` lists it
+    #[arg(long, value_name = "ID")]
+    pub(crate) transaction: Option<String>,
     /// URL of the target database, or the name of a source whose agent is on this host
     #[arg(long, value_name = "URL|SOURCE", env = "STRONGROOM_TO", hide_env_values = true)]
     pub(crate) to: String,

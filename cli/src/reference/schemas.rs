@@ -19,7 +19,7 @@ use strongroom_operations::retention::{accept, erase, forget, gc, holds, undo};
 use strongroom_operations::source::{self, remove};
 use strongroom_operations::status::clocks;
 use strongroom_operations::{
-    audit, diff, drift, export, find, guards, list, rescue, runs, search, set, simulate, timeline,
+    audit, diff, drift, export, find, guards, list, rescue, runs, search, set, simulate, timeline, transactions,
 };
 use strongroom_report::period;
 
@@ -219,6 +219,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::SourceRemoval, "The result of `source rm`", &[document::<remove::Removal>]),
     (Schema::StateBackup, "A backup of the coordinator's state", &[document::<state_backup::BackupDocument>]),
     (Schema::Status, "The status of an installation", &[document::<commands::status::StatusDocument<'_>>]),
+    (Schema::Log, "The transactions and gaps in a source's journal", &[document::<transactions::TransactionLog>]),
     (Schema::Timeline, "Change records of several sources in corrected time", &[document::<timeline::Timeline>]),
     (Schema::Token, "A join token", &[document::<commands::agent::token::TokenDocument<'_>>]),
     (

@@ -125,6 +125,7 @@ pub(crate) enum Schema {
     SetChange,
     SetBackup,
     Timeline,
+    Log,
     Bundle,
     BundleImport,
     BundleVerification,
@@ -276,6 +277,7 @@ impl Schema {
             Self::SetChange => "strongroom.set-change",
             Self::SetBackup => "strongroom.set-backup",
             Self::Timeline => "strongroom.timeline",
+            Self::Log => "strongroom.log",
             Self::SourceChange => "strongroom.source-change",
             #[cfg(test)]
             Self::Notification => "strongroom.notification",

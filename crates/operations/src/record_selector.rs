@@ -2,11 +2,13 @@
 //!
 //! A text that is the key of a record always means that record. Any other lookup reads the whole class.
 
+use std::collections::BTreeSet;
+
 use strongroom_backup::names::{NameColumns, Needle, Rank, column_text, is_text};
 use strongroom_backup::profile::current_profile_of;
-use strongroom_backup::view::{ClassView, SnapshotView, key_text, parse_key};
+use strongroom_backup::view::{ClassView, SnapshotView, ViewError, key_text, parse_key};
 use strongroom_core::error::Code;
-use strongroom_core::record::{ClassSchema, Column, KeySpec};
+use strongroom_core::record::{ClassSchema, Column, KeyPlan, KeySpec};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_repository::store::DepotStore;
@@ -23,6 +25,89 @@ enum Condition<'a> {
     Columns(Vec<(&'a Column, String)>),
     /// One of its name columns is this text, in any case. Other searched columns count if no record has that name.
     Name(NameColumns, Needle),
+}
+
+impl<'a> Condition<'a> {
+    /// The condition in the text after a class's name; `None` if the text is a key.
+    fn parse(
+        view: &SnapshotView<'_, DepotStore>,
+        class: &ClassView<'a, DepotStore>,
+        text: &str,
+    ) -> Result<Option<Self>, Failure> {
+        let schema = class.schema();
+        Ok(if schema.key == KeySpec::Keyless {
+            None
+        } else if text.contains('=') {
+            if is_key(class, text) { None } else { Some(Self::Columns(columns(schema, text)?)) }
+        } else if is_name(schema, text) {
+            let profile = current_profile_of(view).attempt(|| "can't read the snapshot's profile")?;
+            Some(Self::Name(NameColumns::new(schema, profile.as_ref()), Needle::new(text)))
+        } else {
+            None
+        })
+    }
+
+    /// If a record satisfies it: whether it does so only in a secondary name column.
+    fn test(&self, record: &[u8]) -> Result<Option<bool>, ViewError> {
+        Ok(match self {
+            Self::Columns(all) => all
+                .iter()
+                .all(|(column, value)| column_text(column, record).unwrap_or_default() == *value)
+                .then_some(false),
+            Self::Name(names, needle) => {
+                let best = names.best_match(record, needle)?;
+                best.filter(|(rank, _)| *rank == Rank::Equal).map(|(_, column)| names.is_secondary(column))
+            }
+        })
+    }
+}
+
+/// A selector that also recognises records which the snapshot does not have yet.
+pub(crate) struct RecordMatcher<'a> {
+    pub(crate) class: ClassView<'a, DepotStore>,
+    condition: Option<Condition<'a>>,
+    /// Without a condition: the encoded keys that the selector may stand for.
+    keys: Vec<Vec<u8>>,
+}
+
+impl<'a> RecordMatcher<'a> {
+    pub(crate) fn new(view: &'a SnapshotView<'_, DepotStore>, selector: &str) -> Result<Self, Failure> {
+        let (class, text) = split(view, selector)?;
+        let condition = Condition::parse(view, &class, text)?;
+        let keys = if condition.is_some() { Ok(Vec::new()) } else { parse_key(class.schema(), text) };
+        let keys = keys.map_err(|error| {
+            Failure::because(Code::Usage, format!("{selector} does not name a record"), error).advise(format!(
+                "Correct the key, or select the whole class with --class {}.",
+                text::quoted(class.name())
+            ))
+        })?;
+        Ok(Self { class, condition, keys })
+    }
+
+    pub(crate) fn matches(&self, record: &[u8]) -> bool {
+        match &self.condition {
+            Some(condition) => condition.test(record).is_ok_and(|found| found.is_some()),
+            None => self.key_of(record).is_some_and(|key| self.keys.contains(&key)),
+        }
+    }
+
+    /// The encoded keys of the snapshot's records that match.
+    pub(crate) fn existing_keys(&self) -> Result<BTreeSet<Vec<u8>>, ViewError> {
+        let mut keys = BTreeSet::new();
+        for key in &self.keys {
+            keys.extend(self.class.find(&mut self.class.reader(), key)?.map(|_| key.clone()));
+        }
+        if self.condition.is_some() {
+            self.class.scan(|record| Ok(self.matches(record).then(|| self.key_of(record))), |key| keys.extend(key))?;
+        }
+        Ok(keys)
+    }
+
+    fn key_of(&self, record: &[u8]) -> Option<Vec<u8>> {
+        let mut key = Vec::new();
+        KeyPlan::new(self.class.schema())?.key_of(record, &mut key).ok()?;
+        Some(key)
+    }
 }
 
 /// The records that a selector names, each as `CLASS:KEY`. A selector that matches none is returned as it is.
@@ -60,30 +145,9 @@ pub(crate) fn resolve(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Re
 pub(crate) fn matching(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Option<Vec<String>>, Failure> {
     let (class, text) = split(view, selector)?;
     let (schema, what) = (class.schema(), || format!("can't look up {selector}"));
-    let condition = if schema.key == KeySpec::Keyless {
-        None
-    } else if text.contains('=') {
-        if is_key(&class, text) { None } else { Some(Condition::Columns(columns(schema, text)?)) }
-    } else if is_name(schema, text) {
-        Some(Condition::Name(
-            NameColumns::new(schema, current_profile_of(view).attempt(what)?.as_ref()),
-            Needle::new(text),
-        ))
-    } else {
-        None
-    };
-    let Some(condition) = condition else { return Ok(None) };
+    let Some(condition) = Condition::parse(view, &class, text)? else { return Ok(None) };
     let select = |record: &[u8]| {
-        let is_secondary = match &condition {
-            Condition::Columns(all) => all
-                .iter()
-                .all(|(column, value)| column_text(column, record).unwrap_or_default() == *value)
-                .then_some(false),
-            Condition::Name(names, needle) => {
-                let best = names.best_match(record, needle)?;
-                best.filter(|(rank, _)| *rank == Rank::Equal).map(|(_, column)| names.is_secondary(column))
-            }
-        };
+        let is_secondary = condition.test(record)?;
         Ok(if is_secondary.is_some() { key_text(schema, record)?.zip(is_secondary) } else { None })
     };
     let (mut primary, mut secondary) = ((Vec::new(), 0), (Vec::new(), 0));

@@ -8,7 +8,6 @@ mod lost;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use entries::EntrySelection;
-use jiff::tz::TimeZone;
 use serde::Serialize;
 use strongroom_backup::changes::{ChangeLog, ClockHistory, LogEntry};
 use strongroom_backup::profile::current_profile_of;
@@ -16,10 +15,9 @@ use strongroom_backup::view::{SnapshotView, ViewError};
 use strongroom_connector::time_zone::{POSITION_KEY, SourceZone};
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
-use strongroom_core::input::{Moment, parse_moment};
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::profile::Profile;
-use strongroom_core::time::{Interval, WallTime, parse_seconds};
+use strongroom_core::time::{Interval, WallTime};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_repository::decryptor::OpenSnapshot;
@@ -192,15 +190,7 @@ pub fn timeline_filtered(
             Failure::new(Code::Usage, "--restored names a snapshot of one source").advise("Give a single source.")
         );
     }
-    let since = request.since.map(|text| moment(client, "--from", text)).transpose()?;
-    let until = request.until.map(|text| moment(client, "--until", text)).transpose()?;
-    let period = Interval {
-        lo: since.map_or(WallTime(i64::MIN), |it| it.first),
-        hi: until.map_or(WallTime(i64::MAX), |it| it.last),
-    };
-    if period.lo > period.hi {
-        return Err(Failure::new(Code::Usage, "--from is later than --until").advise("Swap the two times."));
-    }
+    let period = crate::period::parse(client, request.since, request.until)?;
     let limit = if request.limit == 0 { usize::MAX } else { request.limit };
     let timeline = Timeline { sources: Vec::new(), changes: Vec::new(), total: 0 };
     let mut collector = Collector { period, kept: limit.saturating_add(SURPLUS), timeline, classes: BTreeMap::new() };
@@ -211,18 +201,6 @@ pub fn timeline_filtered(
     mark_concurrent(&mut collector.timeline.changes);
     collector.timeline.changes.truncate(limit);
     Ok(collector.timeline)
-}
-
-fn moment(client: &Client, option: &str, text: &str) -> Result<Moment, Failure> {
-    let now = client.clock.wall();
-    parse_moment(text, &text::zoned(now, TimeZone::system()), jiff::tz::db()).or_else(|error| {
-        let ago = parse_seconds(text).map(std::time::Duration::from_secs).ok_or_else(|| {
-            Failure::because(Code::Usage, format!("{option} {text:?} is not a valid time"), error)
-                .advise("Give a time such as \"2026-03-01 14:00\" or yesterday, or a duration such as 2h.")
-        })?;
-        let time = WallTime(now.0.saturating_sub(i64::try_from(ago.as_micros()).unwrap_or(i64::MAX)));
-        Ok(Moment { first: time, last: time, is_day: false })
-    })
 }
 
 fn read_source(
@@ -241,8 +219,8 @@ fn read_source(
         .lost
         .then(|| lost::snapshots(client, manifests, selected, source.contains('@'), request.restored))
         .transpose()?;
-    let manifest = rollback.map_or(selected, |(_, later)| later);
-    let since = rollback.map_or(collector.period.lo, |(restored, _)| restored.head().started);
+    let manifest = rollback.map_or(selected, |it| it.later);
+    let since = rollback.map_or(collector.period.lo, |it| it.restored.head().started);
     let clock = clock_history(&reader, manifest, since)?;
     let (snapshot, what) =
         (reader.decryptor().snapshot(manifests, manifest)?, || format!("can't read the changes of {name}"));
@@ -262,8 +240,8 @@ fn read_source(
         filter,
         classes,
     };
-    if let Some((restored, _)) = rollback {
-        let earlier = reader.decryptor().snapshot(manifests, restored)?;
+    if let Some(rollback) = rollback {
+        let earlier = rollback.open(client, &reader)?;
         for log in &logs {
             for record in lost::entries(&earlier.view()?, &view, &profile, log).attempt(what)? {
                 selection.select(log, &record).attempt(what)?.into_iter().for_each(|(_, it)| collector.add(it));
@@ -294,7 +272,7 @@ fn read_source(
         source: name,
         snapshot: manifest.head().snapshot,
         taken: manifest.head().started,
-        restored: rollback.map(|(restored, _)| restored.head().snapshot),
+        restored: rollback.map(|it| it.restored.head().snapshot),
         clock_ahead_ms: ahead_us.map(|ahead| ahead as f64 / 1_000.0),
     });
     Ok(())

@@ -18,6 +18,7 @@ use crate::args::revert::Revert;
 use crate::commands::confirm::confirm;
 use crate::exit::Exit;
 use crate::render::table::Table;
+use crate::render::values::show_findings;
 use crate::render::{Output, stdout_sink, text};
 
 /// A plan with at most so many records lists them all.
@@ -34,6 +35,7 @@ pub(in crate::commands) fn run(options: &Revert, app: &App) -> Result<Exit, Fail
     let app = &app.reading(&options.stored).with_agent(&options.keeper);
     let request = RevertRequest {
         range: &options.range,
+        transaction: options.transaction.as_deref(),
         filter: options.filter.request(&options.classes),
         reapply: options.reapply,
         values: &options.values,
@@ -98,7 +100,14 @@ fn approve(
 fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan) {
     let ([before, after], [from, to]) = ([range.before, range.after].map(text::short), range.taken.map(text::time));
     let (verb, Subject { source, target, .. }) = (if range.reapply { "Reapply" } else { "Revert" }, subject);
-    output.say(format!("{verb} the changes of {source} between {before} ({from}) and {after} ({to}), in {target}:"));
+    let [_, committed] = range.taken.map(text::fine_time);
+    output.say(match range.transaction {
+        Some(id) => format!("{verb} transaction {id} of {source}, committed {committed}, in {target}:"),
+        None => format!("{verb} the changes of {source} between {before} ({from}) and {after} ({to}), in {target}:"),
+    });
+    if let Some(point) = &subject.point {
+        show_findings(output, &point.caveats(), true);
+    }
     let mut table = Table::new(&["class", "action", "field", "#records"]);
     let shown = if output.verbose > 0 { usize::MAX } else { FIELDS_SHOWN_MAX };
     for class in by_class(plan) {

@@ -124,6 +124,7 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("coordinator transfer no-such-member", 1, 1, ""),
     ("operator rm bob --yes", 0, 0, "bob"),
     ("timeline cmdb --since 1h +key", 2, 2, ""),
+    ("log cmdb +key", 0, 0, ""),
     ("set add all cmdb no-such-source", 1, 1, ""),
     ("set ls", 0, 0, ""),
     ("set rm no-such-set", 1, 1, ""),

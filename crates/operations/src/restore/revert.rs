@@ -1,4 +1,7 @@
-//! Takes back the changes between two snapshots, or makes them again, in a database that has been edited since.
+//! Takes back one transaction or the changes between two snapshots, or makes them again, in a database that has been
+//! edited since.
+
+use std::sync::Arc;
 
 use serde::Serialize;
 use strongroom_backup::changeset::{ChangeSet, Collector, Purpose};
@@ -9,6 +12,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::time::WallTime;
+use strongroom_journal::TransactionId;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_repository::decryptor::OpenSnapshot;
@@ -20,15 +24,17 @@ use super::later::Later;
 use super::session::{self, ConflictRule, PartialReport, Subject};
 use super::snapshot_run::SnapshotRun;
 use crate::Client;
-use crate::change_filter::{FilterRequest, collect, split_range};
+use crate::change_filter::{FilterRequest, collect_between, split_range};
 use crate::observer::Operation;
 use crate::reader::{SnapshotReader, locate};
 use crate::upload_route::UploadRoute;
 
 /// The changes to revert.
 pub struct RevertRequest<'a> {
-    /// `EARLIER..LATER`, or one snapshot for the changes since the one before it.
+    /// `EARLIER..LATER`, or one snapshot for the changes since the one before it. With a transaction, the source.
     pub range: &'a str,
+    /// The id of a transaction in the source's journal.
+    pub transaction: Option<&'a str>,
     /// Which of the changes.
     pub filter: FilterRequest<'a>,
     /// Whether the changes are made again instead.
@@ -45,7 +51,7 @@ pub struct RevertRequest<'a> {
     pub is_plan_only: bool,
 }
 
-/// The two snapshots of a revert.
+/// The two snapshots of a revert. For a transaction, both are the snapshot over which the journal was replayed.
 #[derive(Clone, Copy, Debug, Serialize, schemars::JsonSchema)]
 #[non_exhaustive]
 pub struct RevertRange {
@@ -55,9 +61,28 @@ pub struct RevertRange {
     pub after: SnapshotId,
     /// Whether the changes are made again instead of taken back.
     pub reapply: bool,
-    /// When the two were taken.
+    /// The transaction, if a single one is taken back or made again.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "transaction_text")]
+    #[schemars(with = "Option<String>")]
+    pub transaction: Option<TransactionId>,
+    /// When the two were taken, or when the transaction was committed.
     #[serde(skip)]
     pub taken: [WallTime; 2],
+}
+
+impl RevertRange {
+    fn new(ends: &[OpenSnapshot; 2], reapply: bool) -> Self {
+        let ends @ [_, last] = ends.each_ref();
+        let [before, after] = ends.map(|it| it.manifest.head().snapshot);
+        let transaction = last.point.as_ref().and_then(|point| point.last);
+        let taken = ends.map(|end| transaction.map_or(end.manifest.head().started, |it| it.time));
+        Self { before, after, reapply, transaction: transaction.map(|it| it.id), taken }
+    }
+}
+
+#[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn transaction_text<S: serde::Serializer>(id: &Option<TransactionId>, serializer: S) -> Result<S::Ok, S::Error> {
+    id.map(|id| id.to_string()).serialize(serializer)
 }
 
 /// Receives the plan, and decides whether it is carried out.
@@ -69,6 +94,12 @@ pub fn revert(
     request: &RevertRequest<'_>,
     approve: ApproveRevert<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
+    if let Some(id) = request.transaction {
+        let [before, after] = points_around(request.range, id)?;
+        let reader = SnapshotReader::open(&after, client)?;
+        let ends = [reader.snapshot(client, &before)?, reader.snapshot(client, &after)?];
+        return run(client, &reader, ends, request, approve);
+    }
     let (earlier, later) = split_range(request.range)?;
     let reader = SnapshotReader::open(&later, client)?;
     let last = reader.manifests().select(&later)?;
@@ -76,8 +107,20 @@ pub fn revert(
         Some(selector) => start(client, &reader, selector, last)?,
         None => predecessor(&reader, last)?,
     };
-    run(client, &reader, [first, last], request, approve)
+    let open = |manifest| reader.decryptor().snapshot(reader.manifests(), manifest);
+    open(first)
+        .and_then(|first| run(client, &reader, [first, open(last)?], request, approve))
         .map_err(|failure| Diagnosis::of(client, &reader, last.head(), &failure).advise(failure))
+}
+
+/// The selectors of the points before and after a transaction.
+fn points_around(source: &str, id: &str) -> Result<[String; 2], Failure> {
+    let source = crate::transactions::source_name(source, "--transaction")?;
+    let id: TransactionId = id.parse().map_err(|error| {
+        Failure::because(Code::Usage, "--transaction is not valid", error)
+            .advise(format!("Take an id from `strongroom log {}`.", text::quoted(source)))
+    })?;
+    Ok(["before", "after"].map(|side| format!("{source}@{side}:{id}")))
 }
 
 fn start<'r>(
@@ -139,26 +182,33 @@ fn predecessor<'r>(reader: &'r SnapshotReader, last: &VerifiedManifest) -> Resul
 fn run(
     client: &Client,
     reader: &SnapshotReader,
-    ends @ [first, last]: [&VerifiedManifest; 2],
+    ends: [OpenSnapshot; 2],
     request: &RevertRequest<'_>,
     approve: ApproveRevert<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
     let began = client.clock.monotonic();
     let RevertRequest { reapply, values, ignored_columns, to, on_conflict, .. } = *request;
-    let (purpose, wanted, other) =
+    let range @ RevertRange { before, after, transaction, .. } = RevertRange::new(&ends, reapply);
+    let [first, last] = ends;
+    // A rollback usually goes to the snapshot before the accident, at which the lost work begins.
+    let baseline = predecessor(reader, &first.manifest).ok().filter(|_| reapply && transaction.is_none());
+    let (purpose, wanted, mut other) =
         if reapply { (Purpose::Reapply, last, first) } else { (Purpose::Revert, first, last) };
-    let run = SnapshotRun::open(client, reader, wanted, to)?;
-    UploadRoute::refuse(client, &run.snapshot, "revert", &["--against", &text::short(other.head().snapshot)])?;
-    let (view, profile) = (run.snapshot.view()?, run.profile.as_ref());
-    let filter = request.filter.resolve(&[&reader.decryptor().snapshot(reader.manifests(), other)?.view()?, &view])?;
+    let run = SnapshotRun::of(client, reader, wanted, to)?;
+    UploadRoute::refuse(client, &run.snapshot, "revert", &["--against", &text::short(other.manifest.head().snapshot)])?;
+    let (view, profile, wanted) = (run.snapshot.view()?, run.profile.as_ref(), &run.snapshot.manifest);
+    let filter = request.filter.resolve(&[&other.view()?, &view])?;
     let adaptation = AdaptationRequest { values, ignored_columns, new_keys: false };
     let resolved = adaptation.resolve(&view)?;
 
-    let progress = std::sync::Arc::default();
+    let progress = Arc::default();
+    other.heed(Arc::clone(&progress));
     let watch = client.track(Operation::Query, "comparing the snapshots".to_owned(), &progress);
-    let mut changes = collect(reader, ends, Collector::new(&view, profile, &filter, purpose), &filter, &progress)?;
-    drop(watch);
-    if !wanted.head().complete && request.filter.kinds.is_empty() {
+    let ends = if reapply { [&other, &run.snapshot] } else { [&run.snapshot, &other] };
+    let mut changes =
+        collect_between(reader, ends, Collector::new(&view, profile, &filter, purpose), &filter, &progress)?;
+    drop((watch, other));
+    if !wanted.head().complete && transaction.is_none() && request.filter.kinds.is_empty() {
         withhold_deletions(&mut changes);
     }
 
@@ -166,8 +216,6 @@ fn run(
     let policy = Policy { changed: edited, blocked, remake: true, overwrite_needed: false };
     let (rules, later) =
         (profile.map(|it| it.references.clone()).unwrap_or_default(), Later { reader, head: wanted.head() });
-    // A rollback usually goes to the snapshot before the accident, at which the lost work begins.
-    let baseline = predecessor(reader, first).ok().filter(|_| reapply);
     let baseline = baseline.map(|it| reader.decryptor().snapshot(reader.manifests(), it)).transpose()?;
     let baseline = baseline.as_ref().map(OpenSnapshot::view).transpose()?;
     let records = FromSnapshot::new(&view, baseline.as_ref(), &rules, Asked::default(), policy)
@@ -179,9 +227,8 @@ fn run(
         .with_later(&later)
         .with_finding(run.suspicion().filter(|_| !reapply));
 
-    let [before, after] = ends.map(|it| it.head().snapshot);
-    let range = RevertRange { before, after, reapply, taken: ends.map(|it| it.head().started) };
-    let mut details = vec![format!("{} {before}..{after}", if reapply { "reapply" } else { "revert" })];
+    let what = transaction.map_or_else(|| format!("{before}..{after}"), |id| format!("transaction {id}"));
+    let mut details = vec![format!("{} {what}", if reapply { "reapply" } else { "revert" })];
     details.extend(request.filter.details().into_iter().chain(adaptation.details()));
     details.extend(on_conflict.map(|rule| format!("--on-conflict {rule:?}").to_lowercase()));
     details.extend(to.role.map(|role| format!("--role {role}")));
