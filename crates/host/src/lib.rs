@@ -27,6 +27,7 @@ pub mod problems;
 pub mod program;
 pub mod renewal;
 pub mod residency;
+pub mod segments;
 pub mod settings;
 pub mod transport;
 pub mod uploads;

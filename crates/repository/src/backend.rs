@@ -1,6 +1,6 @@
 //! Storage backends of a depot: a directory, an object store, another depot over the network, or an agent's local cache.
 //!
-//! A [`Backend`] stores four kinds of opaque files by id. Packs, manifests and coordinator state backups are immutable;
+//! A [`Backend`] stores opaque files by id. Packs, manifests, journal segments and coordinator state backups are immutable;
 //! keyrings are replaced atomically. A successful write is durable. The outcome of a failed write is *unknown*: the
 //! file may exist after a crash. A manifest is named by its sequence number, so one of two concurrent writers gets
 //! [`BackendError::Conflict`].

@@ -21,6 +21,7 @@ use crate::context::ReaderContext;
 use crate::decryptor::Decryptor;
 use crate::index::Index;
 use crate::manifests::Manifests;
+use crate::segments::Segments;
 use crate::trust::Trust;
 
 /// The file of the index in the scratch directory.
@@ -63,6 +64,11 @@ impl OpenRepository {
     /// The snapshots.
     pub fn manifests(&self) -> &Manifests {
         &self.manifests
+    }
+
+    /// The journal segments of a source whose base has at least this sequence number.
+    pub fn segments(&self, source: SourceId, from_base: u64) -> Result<Segments, Failure> {
+        self.manifests.segments(source, from_base)
     }
 
     /// The scratch directory, if the repository was opened with one.

@@ -139,11 +139,31 @@ impl Depot {
         let manifest = UnverifiedManifest::parse(bytes)?;
         let head = manifest.claimed_head();
         self.check_domain(head.scope.domain, head.scope.profile)?;
+        if head.delta.is_some()
+            && let Err(error) = self.require_delta_manifests()
+        {
+            tracing::warn!(%error, "can't update the `format` file: release 0.2.0 would overlook the newest snapshots");
+        }
         Ok(self.backend.put_manifest(head.source, head.sequence, bytes)?)
     }
 
-    /// Reads a manifest; the caller verifies it.
+    /// Makes programs that can't read delta manifests refuse the depot. They would take an older snapshot for the newest.
+    fn require_delta_manifests(&self) -> Result<(), BackendError> {
+        let updated = self.backend.read_format()?.and_then(|json| crate::format::with_delta_manifests(&json));
+        updated.map_or(Ok(()), |json| self.backend.replace_format(&json))
+    }
+
+    /// Reads a manifest with the bases that its body needs; the caller verifies it.
     pub fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<UnverifiedManifest, DepotError> {
+        let manifest = self.read_manifest_alone(source, sequence)?;
+        let bases = manifest.claimed_head().bases().iter();
+        // A base that can't be read is reported when the body is opened.
+        let bases = bases.filter_map(|&base| self.read_manifest_alone(source, base).ok()).collect();
+        Ok(manifest.with_bases(bases))
+    }
+
+    /// Reads one manifest file, for a caller that verifies it and does not open its body.
+    pub fn read_manifest_alone(&self, source: SourceId, sequence: u64) -> Result<UnverifiedManifest, DepotError> {
         Ok(UnverifiedManifest::parse(&self.backend.read_manifest(source, sequence)?)?)
     }
 
@@ -173,7 +193,7 @@ impl Depot {
 
     /// The snapshot with a sequence number, if any.
     pub fn snapshot_at(&self, source: SourceId, sequence: u64) -> Result<Option<SnapshotId>, DepotError> {
-        match self.read_manifest(source, sequence) {
+        match self.read_manifest_alone(source, sequence) {
             Ok(manifest) => Ok(Some(manifest.claimed_head().snapshot)),
             Err(DepotError::Backend(BackendError::NoManifest { .. })) => Ok(None),
             Err(error) => Err(error),

@@ -6,7 +6,7 @@
 //!   reader ──object id──► Index ────┘                                     derived; rebuilt from the packs if it is lost
 //! ```
 //!
-//! A repository holds packs, manifests, keyrings, tombstones and its `format` file. The reader supplies the keys.
+//! A repository holds packs, manifests, journal segments, keyrings, tombstones and its `format` file. The reader supplies the keys.
 
 pub mod backend;
 pub mod depot;
@@ -15,6 +15,7 @@ pub mod format;
 pub mod index;
 pub mod opened;
 pub mod reader;
+pub mod segments;
 pub mod shared;
 pub mod storage;
 pub mod store;

@@ -12,6 +12,7 @@ mod tests;
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use catalog::Catalog;
 use loader::Loader;
@@ -27,6 +28,7 @@ use strongroom_retention::order::Tombstones;
 use strongroom_retention::suspects::{Assessment, SuspectSummary};
 
 use crate::Depot;
+use crate::segments::Segments;
 use crate::verify::{Finding, Heads};
 
 const UNREADABLE: &str = "can't read the depot's manifests";
@@ -179,6 +181,17 @@ impl Manifests {
     /// A source's newest snapshot that is not forgotten.
     pub fn newest(&self, source: SourceId) -> Result<Option<&VerifiedManifest>, Failure> {
         self.before(source, u64::MAX).next().transpose()
+    }
+
+    /// Lists the journal segments of a source whose base has at least this sequence number. They must be signed with the
+    /// same keys as its manifests.
+    pub fn segments(&self, source: SourceId, from_base: u64) -> Result<Segments, Failure> {
+        Segments::list(
+            source,
+            self.loader.signers_of(source),
+            vec![Arc::clone(self.loader.depot().backend())],
+            from_base,
+        )
     }
 
     /// Refuses a source that has snapshots, none of which can be read here.

@@ -14,6 +14,7 @@ use std::thread;
 use strongroom_core::id::{DomainId, PackId, SourceId};
 use strongroom_core::pack::PackHeader;
 use strongroom_core::seal::Keyring;
+use strongroom_host::segments::{SegmentName, StoredSegment};
 use strongroom_platform::disk::{DiskError, DiskOp};
 
 use crate::backend::{
@@ -199,6 +200,7 @@ impl RepositoryReader for SourceView {
     fn prefetch(&self, requests: &[ReadRequest]) -> Vec<Option<Vec<u8>>> {
         let is_own = |request: &ReadRequest| match *request {
             ReadRequest::Manifest(stored) => stored.source == self.source,
+            ReadRequest::Segment(source, _) => source == self.source,
             ReadRequest::PackRange { pack, .. } => self.repository.cached_owner(pack) == Some(self.source),
         };
         if requests.iter().all(is_own) { self.whole().prefetch(requests) } else { vec![None; requests.len()] }
@@ -224,6 +226,14 @@ impl RepositoryReader for SourceView {
 
     fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
         Ok(Listing { items: self.whole().list_manifests_of(self.source)?, foreign: Vec::new() })
+    }
+
+    fn list_segments_after(&self, source: SourceId, after: SegmentName) -> Result<Vec<StoredSegment>, BackendError> {
+        if source == self.source { self.whole().list_segments_after(source, after) } else { Ok(Vec::new()) }
+    }
+
+    fn read_segment(&self, source: SourceId, name: SegmentName) -> Result<Option<Vec<u8>>, BackendError> {
+        if source == self.source { self.whole().read_segment(source, name) } else { Ok(None) }
     }
 
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
@@ -256,8 +266,16 @@ impl RepositoryWriter for SourceView {
         self.whole().put_keyring(domain, bytes)
     }
 
+    fn put_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<bool, BackendError> {
+        self.whole().put_segment(source, name, bytes)
+    }
+
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         self.whole().put_spare(domain, bytes)
+    }
+
+    fn replace_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().replace_format(bytes)
     }
 
     fn put_tombstones(&self, source: SourceId, bytes: &[u8]) -> Result<(), BackendError> {
@@ -299,6 +317,10 @@ impl PackIntake for SourceView {
 }
 
 impl Repair for SourceView {
+    fn repair_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().repair_segment(source, name, bytes)
+    }
+
     fn repair_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
         self.whole().repair_manifest(source, sequence, bytes)
     }
@@ -315,6 +337,10 @@ impl PackRetention for SourceView {
 
     fn renew_locks(&self, files: &[StoredFile], days_min: u32) -> Result<(), BackendError> {
         self.whole().renew_locks(files, days_min)
+    }
+
+    fn delete_segment(&self, source: SourceId, name: SegmentName) -> Result<Deletion, BackendError> {
+        self.whole().delete_segment(source, name)
     }
 
     fn delete(&self, file: StoredFile) -> Result<Deletion, BackendError> {

@@ -13,6 +13,8 @@ use strongroom_core::seal::{
     WrappedKey,
 };
 use strongroom_core::time::WallTime;
+use strongroom_host::segments::SegmentName;
+use strongroom_journal::segment::{SegmentHead, SegmentKeys};
 use strongroom_platform::disk::Disk;
 use strongroom_platform::rng::SimEntropy;
 
@@ -130,6 +132,21 @@ impl Domain {
             packs_added,
             packs_dropped: Vec::new(),
         }
+    }
+
+    /// A chain of journal segments. Each has its number as its part and as its time.
+    pub(crate) fn segments(&self, base: u8, count: u8) -> Vec<(SegmentName, Vec<u8>)> {
+        let recipient = Recipient::Epoch(self.key.public());
+        let keys = SegmentKeys { scope: self.scope(), recipient, signing_key: &self.signing, entropy: &self.entropy };
+        let (base_sequence, base, mut previous) = (base.into(), SnapshotId([base; 16]), None);
+        let seal = |number: u8| {
+            let until = Some(WallTime(number.into()));
+            let head = SegmentHead { source: SOURCE, base, base_sequence, number: number.into(), previous, until };
+            let sealed = head.seal(&[number], &keys).unwrap();
+            previous = Some(sealed.hash);
+            (SegmentName::of(&head), sealed.bytes)
+        };
+        (1..=count).map(seal).collect()
     }
 
     /// Signs a draft with an empty body.

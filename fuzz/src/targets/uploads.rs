@@ -25,6 +25,7 @@ pub(super) fn both_ends(data: &[u8]) {
         if let Ok(frame) = ToAgent::decode(head, content) {
             drop(sender.hear(LANE, frame));
         }
+        drop(strongroom_host::segments::SegmentFrame::decode(head, content));
         drop(sender.next(LANE));
     }
 }

@@ -4,6 +4,7 @@
 //!   format                                     format version, profile and key domain
 //!   packs/<first two digits>/<pack id>.pack
 //!   manifests/<source id>/<sequence, 20 digits>.manifest
+//!   journal/<source id>/<base sequence, 20 digits>-<base snapshot id>-<number, 20 digits>.segment
 //!   incoming/<source id>/<pack id>.part        a partially received pack
 //!   damaged/<pack id>.pack                     a corrupt pack that was replaced by another depot's copy
 //!   tombstones/<source id>.json                which snapshots were forgotten
@@ -19,7 +20,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use strongroom_core::fetch::LISTED_MAX;
 use strongroom_core::id::{DomainId, PackId, SourceId};
+use strongroom_host::segments::{SegmentName, StoredSegment};
 use strongroom_platform::disk::durable::{clear_temporaries, clear_temporaries_among, is_temporary};
 use strongroom_platform::disk::{
     DirEntry, Disk, DiskError, DiskRead, DiskUpdate, DurableFile, RealDisk, durable_replace, durable_write,
@@ -28,9 +31,10 @@ use strongroom_platform::mutant::{Mutant, is_active};
 
 use super::inventory::{Fingerprint, Inventory};
 use super::layout::{
-    self, DAMAGED, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, KEYS, MANIFEST_BYTES_MAX, MANIFESTS, PACKS, STATES,
-    TOMBSTONES, damaged_path, file_path, keyring_path, manifest_dir, manifest_path, pack_dir, pack_path, part_dir,
-    part_path, spare_path, state_dir, state_path, tombstones_path,
+    self, DAMAGED, FORMAT, FORMAT_BYTES_MAX, JOURNAL, KEYRING_BYTES_MAX, KEYS, MANIFEST_BYTES_MAX, MANIFESTS, PACKS,
+    SEGMENT_BYTES_MAX, STATES, TOMBSTONES, damaged_path, file_path, keyring_path, manifest_dir, manifest_path,
+    pack_dir, pack_path, part_dir, part_path, segment_dir, segment_path, spare_path, state_dir, state_path,
+    tombstones_path,
 };
 use super::{
     BackendError, Deletion, Listing, PackIntake, PackRetention, PackSink, PackSource, Put, ReadCounter, Repair,
@@ -159,6 +163,30 @@ impl DirectoryBackend {
         Ok(Box::new(DirectorySink { file: DurableFile::create(&self.disk, path)?, put }))
     }
 
+    /// Creates a file. Returns `false` if it exists with other contents.
+    fn create(&self, dir: &str, path: &str, bytes: &[u8], bytes_max: u64) -> Result<bool, BackendError> {
+        self.disk.create_dir_all(dir)?;
+        match durable_write(&self.disk, path, bytes) {
+            Err(DiskError::AlreadyExists { .. }) => {
+                if self.read_whole(path, bytes_max)?.as_deref() != Some(bytes) {
+                    return Ok(false);
+                }
+                // Its writer may have crashed before the rename was durable.
+                self.disk.sync_dir(dir)?;
+            }
+            written => written?,
+        }
+        Ok(true)
+    }
+
+    fn remove(&self, path: &str) -> Result<Deletion, BackendError> {
+        let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
+        match self.disk.remove(path).and_then(|()| self.disk.sync_dir(dir)) {
+            Ok(()) | Err(DiskError::NotFound { .. }) => Ok(Deletion::Done),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     fn open(&self, path: &str, absent: BackendError) -> Result<Box<dyn PackSource>, BackendError> {
         match self.disk.open_read(path) {
             Ok(file) => Ok(Box::new(DirectorySource { file, reads: Arc::clone(&self.reads) })),
@@ -203,6 +231,25 @@ impl RepositoryReader for DirectoryBackend {
         Ok(found)
     }
 
+    fn list_segments_after(&self, source: SourceId, after: SegmentName) -> Result<Vec<StoredSegment>, BackendError> {
+        let mut files = match self.disk.file_names(&segment_dir(source)) {
+            Err(DiskError::NotFound { .. }) => Vec::new(),
+            files => files?,
+        };
+        let after = after.file_name();
+        files.retain(|file| *file > after);
+        files.sort_unstable();
+        let stored = |name| match self.disk.open_read(&segment_path(source, name)).and_then(|file| file.len()) {
+            Err(DiskError::NotFound { .. }) => None,
+            len => Some(len.map(|bytes| StoredSegment { name, bytes }).map_err(BackendError::from)),
+        };
+        files.iter().filter_map(|file| stored(SegmentName::parse(file)?)).take(LISTED_MAX).collect()
+    }
+
+    fn read_segment(&self, source: SourceId, name: SegmentName) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(&segment_path(source, name), SEGMENT_BYTES_MAX)
+    }
+
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         self.read_whole(&keyring_path(domain), KEYRING_BYTES_MAX)
     }
@@ -231,18 +278,10 @@ impl RepositoryWriter for DirectoryBackend {
     }
 
     fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        let (dir, path) = (manifest_dir(source), manifest_path(source, sequence));
-        self.disk.create_dir_all(&dir)?;
-        match durable_write(&self.disk, &path, bytes) {
-            Err(DiskError::AlreadyExists { .. }) => {
-                if self.read_manifest(source, sequence)? != bytes {
-                    return Err(BackendError::Conflict { source_id: source, sequence });
-                }
-                // Its writer may have crashed before the rename was durable.
-                Ok(self.disk.sync_dir(&dir)?)
-            }
-            written => Ok(written?),
+        if self.create(&manifest_dir(source), &manifest_path(source, sequence), bytes, MANIFEST_BYTES_MAX)? {
+            return Ok(());
         }
+        Err(BackendError::Conflict { source_id: source, sequence })
     }
 
     fn put_keyring(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
@@ -250,9 +289,17 @@ impl RepositoryWriter for DirectoryBackend {
         Ok(durable_replace(&self.disk, &keyring_path(domain), bytes)?)
     }
 
+    fn put_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<bool, BackendError> {
+        self.create(&segment_dir(source), &segment_path(source, name), bytes, SEGMENT_BYTES_MAX)
+    }
+
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         self.disk.create_dir_all(KEYS)?;
         Ok(durable_replace(&self.disk, &spare_path(domain), bytes)?)
+    }
+
+    fn replace_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(durable_replace(&self.disk, FORMAT, bytes)?)
     }
 
     fn put_tombstones(&self, source: SourceId, bytes: &[u8]) -> Result<(), BackendError> {
@@ -267,7 +314,7 @@ impl RepositoryWriter for DirectoryBackend {
     fn recover(&self) -> Result<usize, BackendError> {
         let mut removed = clear_temporaries(self.disk.as_ref(), "")?;
         let mut packs = Vec::new();
-        for top in [PACKS, MANIFESTS, KEYS, STATES, TOMBSTONES] {
+        for top in [PACKS, MANIFESTS, KEYS, STATES, TOMBSTONES, JOURNAL] {
             if !self.disk.exists(top)? {
                 continue;
             }
@@ -334,19 +381,22 @@ impl Repair for DirectoryBackend {
         Ok(move_to_damaged(self.disk.as_ref(), pack)?)
     }
 
+    fn repair_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(durable_replace(&self.disk, &segment_path(source, name), bytes)?)
+    }
+
     fn repair_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
         Ok(durable_replace(&self.disk, &manifest_path(source, sequence), bytes)?)
     }
 }
 
 impl PackRetention for DirectoryBackend {
+    fn delete_segment(&self, source: SourceId, name: SegmentName) -> Result<Deletion, BackendError> {
+        self.remove(&segment_path(source, name))
+    }
+
     fn delete(&self, file: StoredFile) -> Result<Deletion, BackendError> {
-        let path = file_path(file);
-        let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
-        match self.disk.remove(&path).and_then(|()| self.disk.sync_dir(dir)) {
-            Ok(()) | Err(DiskError::NotFound { .. }) => Ok(Deletion::Done),
-            Err(error) => Err(error.into()),
-        }
+        self.remove(&file_path(file))
     }
 }
 

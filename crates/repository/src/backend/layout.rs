@@ -3,6 +3,7 @@
 //! This module does no I/O. Any path that it does not define is reported as foreign.
 
 use strongroom_core::id::{DomainId, PackId, SourceId};
+use strongroom_host::segments::SegmentName;
 
 use super::{StateName, StoredFile, StoredManifest, StoredPack, StoredState};
 
@@ -12,6 +13,8 @@ pub const FORMAT: &str = "format";
 pub(crate) const PACKS: &str = "packs";
 /// The directory of manifests.
 pub(crate) const MANIFESTS: &str = "manifests";
+/// The directory of journal segments.
+pub(super) const JOURNAL: &str = "journal";
 /// The directory of keyrings.
 pub const KEYS: &str = "keys";
 /// The directory of coordinators' states.
@@ -34,6 +37,7 @@ pub(super) const FORMAT_BYTES_MAX: u64 = 64 * 1024;
 pub(super) const KEYRING_BYTES_MAX: u64 = 64 << 20;
 /// A manifest's body is bounded; its head lists packs and classes.
 pub(super) const MANIFEST_BYTES_MAX: u64 = 256 << 20;
+pub(super) const SEGMENT_BYTES_MAX: u64 = strongroom_journal::segment::SEGMENT_BYTES_MAX as u64;
 
 /// The directory of a pack.
 pub(super) fn pack_dir(pack: PackId) -> String {
@@ -72,6 +76,16 @@ pub(super) fn manifest_dir(source: SourceId) -> String {
 /// The path of a manifest.
 pub(super) fn manifest_path(source: SourceId, sequence: u64) -> String {
     format!("{}/{sequence:020}{MANIFEST_SUFFIX}", manifest_dir(source))
+}
+
+/// The directory of a source's journal segments.
+pub(super) fn segment_dir(source: SourceId) -> String {
+    format!("{JOURNAL}/{source}")
+}
+
+/// The path of a journal segment.
+pub(super) fn segment_path(source: SourceId, name: SegmentName) -> String {
+    format!("{}/{}", segment_dir(source), name.file_name())
 }
 
 /// The path of a source's tombstones.

@@ -41,14 +41,17 @@ use object_store::{PutMode, UpdateVersion};
 use remote::{Remote, VersionedObject};
 use s3::S3Bucket;
 use staging::StagedSink;
+use strongroom_core::fetch::LISTED_MAX;
 use strongroom_core::id::{DomainId, PackId, SourceId};
+use strongroom_host::segments::{SegmentName, StoredSegment};
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::Disk;
 use upload::ObjectSink;
 
 use super::layout::{
-    self, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX, MANIFESTS, PACK_SUFFIX, PACKS, STATES,
-    file_path, keyring_path, manifest_path, pack_path, spare_path, state_path, tombstones_path,
+    self, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX, MANIFESTS, PACK_SUFFIX, PACKS,
+    SEGMENT_BYTES_MAX, STATES, file_path, keyring_path, manifest_path, pack_path, segment_path, spare_path, state_path,
+    tombstones_path,
 };
 use super::prefetch::{self, ReadRequest};
 use super::{
@@ -238,6 +241,15 @@ impl RepositoryReader for ObjectBackend {
         Ok(found.map(|found| found.bytes))
     }
 
+    fn list_segments_after(&self, source: SourceId, after: SegmentName) -> Result<Vec<StoredSegment>, BackendError> {
+        let stored = |file: &str, bytes| Some(StoredSegment { name: SegmentName::parse(file)?, bytes });
+        Ok(self.remote.list_page(&layout::segment_dir(source), &after.file_name(), LISTED_MAX, stored)?)
+    }
+
+    fn read_segment(&self, source: SourceId, name: SegmentName) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(self.read_counted(&segment_path(source, name), SEGMENT_BYTES_MAX)?.map(|found| found.bytes))
+    }
+
     fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         Ok(self.read_counted(&spare_path(domain), KEYRING_BYTES_MAX)?.map(|found| found.bytes))
     }
@@ -288,8 +300,16 @@ impl RepositoryWriter for ObjectBackend {
         Ok(put.map(|_| ())?)
     }
 
+    fn put_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<bool, BackendError> {
+        Ok(self.create(&segment_path(source, name), bytes, SEGMENT_BYTES_MAX)?)
+    }
+
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         Ok(self.remote.overwrite(&spare_path(domain), bytes.to_vec())?)
+    }
+
+    fn replace_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(self.remote.overwrite(FORMAT, bytes.to_vec())?)
     }
 
     fn put_tombstones(&self, source: SourceId, bytes: &[u8]) -> Result<(), BackendError> {
@@ -330,6 +350,10 @@ impl PackIntake for ObjectBackend {
 }
 
 impl Repair for ObjectBackend {
+    fn repair_segment(&self, source: SourceId, name: SegmentName, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(self.remote.overwrite(&segment_path(source, name), bytes.to_vec())?)
+    }
+
     fn repair_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
         Ok(self.remote.overwrite(&manifest_path(source, sequence), bytes.to_vec())?)
     }
@@ -346,6 +370,10 @@ impl PackRetention for ObjectBackend {
 
     fn renew_locks(&self, files: &[StoredFile], days_min: u32) -> Result<(), BackendError> {
         Ok(self.extend(files.iter().copied().map(file_path).collect(), days_min)?)
+    }
+
+    fn delete_segment(&self, source: SourceId, name: SegmentName) -> Result<Deletion, BackendError> {
+        Ok(self.delete_object(&segment_path(source, name))?)
     }
 
     fn delete(&self, file: StoredFile) -> Result<Deletion, BackendError> {

@@ -1,8 +1,9 @@
 //! Requests for reading several files at once, where each read would cost a round trip.
 
-use strongroom_core::id::PackId;
+use strongroom_core::id::{PackId, SourceId};
+use strongroom_host::segments::StoredSegment;
 
-use super::{BackendError, RepositoryReader, StoredManifest};
+use super::{RepositoryReader, StoredManifest};
 
 /// The most concurrent requests to an object store.
 const THREADS_MAX: usize = 64;
@@ -13,6 +14,8 @@ const THREADS_MAX: usize = 64;
 pub enum ReadRequest {
     /// A complete manifest.
     Manifest(StoredManifest),
+    /// A complete journal segment, with its listed size.
+    Segment(SourceId, StoredSegment),
     /// A range within a pack.
     PackRange {
         /// The pack.
@@ -25,10 +28,11 @@ pub enum ReadRequest {
 }
 
 impl ReadRequest {
-    fn read_from(self, backend: &dyn RepositoryReader) -> Result<Vec<u8>, BackendError> {
+    fn read_from(self, backend: &dyn RepositoryReader) -> Option<Vec<u8>> {
         match self {
-            Self::Manifest(StoredManifest { source, sequence }) => backend.read_manifest(source, sequence),
-            Self::PackRange { pack, offset, len } => backend.read_pack(pack, offset, len as usize),
+            Self::Manifest(StoredManifest { source, sequence }) => backend.read_manifest(source, sequence).ok(),
+            Self::Segment(source, stored) => backend.read_segment(source, stored.name).ok().flatten(),
+            Self::PackRange { pack, offset, len } => backend.read_pack(pack, offset, len as usize).ok(),
         }
     }
 }
@@ -39,7 +43,7 @@ pub(crate) fn on_threads(backend: &dyn RepositoryReader, requests: &[ReadRequest
     let share = requests.len().div_ceil(THREADS_MAX).max(1);
     std::thread::scope(|scope| {
         for (requests, results) in requests.chunks(share).zip(results.chunks_mut(share)) {
-            let read = requests.iter().map_while(move |request| request.read_from(backend).ok());
+            let read = requests.iter().map_while(move |request| request.read_from(backend));
             scope.spawn(move || results.iter_mut().zip(read).for_each(|(result, bytes)| *result = Some(bytes)));
         }
     });

@@ -16,14 +16,15 @@ use async_trait::async_trait;
 use strongroom_core::error::Code;
 use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question, ReaderPlace};
 use strongroom_core::id::{DepotId, DomainId, PackId, SourceId};
-use strongroom_core::upload::DATA_BYTES_MAX;
+use strongroom_core::upload::{DATA_BYTES_MAX, FrameHead};
 use strongroom_host::DepotDialer;
+use strongroom_host::segments::{SUPPORT_PROBE, SegmentFrame, SegmentName, StoredSegment};
 use strongroom_platform::transport::{Connection, Incoming, Outgoing};
 use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt;
 use tokio::runtime::Handle;
 
-use super::layout::{FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX};
+use super::layout::{FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX, SEGMENT_BYTES_MAX};
 use super::{
     BackendError, Listing, PackSource, ReadCounter, ReadOnly, ReadRequest, RepositoryReader, StoredManifest, StoredPack,
 };
@@ -148,52 +149,89 @@ impl DepotConnection {
     }
 
     async fn request(&mut self, question: Question) -> Result<Answer, RemoteError> {
-        send(&mut self.outgoing, [question]).await?;
+        send(&mut self.outgoing, &encode(question)).await?;
         receive(&mut self.incoming).await
     }
 
     /// Returns a file's length and a range of its bytes, or `None` if it does not exist.
     async fn read(&mut self, part: Part, offset: u64, bytes: u32) -> Result<Option<(u64, Vec<u8>)>, RemoteError> {
-        send(&mut self.outgoing, [Question::Read { part, offset, bytes }]).await?;
+        send(&mut self.outgoing, &encode(Question::Read { part, offset, bytes })).await?;
         receive_range(&mut self.incoming, offset, bytes).await
     }
 
     /// Sends all requests without waiting for the responses, which come in the same order.
     async fn read_pipelined(&mut self, requests: &[ReadRequest]) -> Result<Vec<Option<Vec<u8>>>, RemoteError> {
-        let ranges = requests.iter().map(|request| match *request {
-            ReadRequest::Manifest(stored) => (Part::Manifest(stored.sequence), 0, PREFETCHED_MANIFEST_BYTES_MAX),
-            ReadRequest::PackRange { pack, offset, len } => (Part::Pack(pack), offset, len),
+        let range = |part, offset, bytes| (encode(Question::Read { part, offset, bytes }), (offset, bytes));
+        let encoded = requests.iter().map(|request| match *request {
+            ReadRequest::Manifest(stored) => range(Part::Manifest(stored.sequence), 0, PREFETCHED_MANIFEST_BYTES_MAX),
+            ReadRequest::PackRange { pack, offset, len } => range(Part::Pack(pack), offset, len),
+            ReadRequest::Segment(_, StoredSegment { name, bytes }) => {
+                let bytes = segment_limit(bytes);
+                (SegmentFrame::Get(name, bytes).to_bytes(), (0, bytes))
+            }
         });
-        let questions = ranges.clone().map(|(part, offset, bytes)| Question::Read { part, offset, bytes });
+        let (frames, ranges): (Vec<_>, Vec<_>) = encoded.unzip();
+        let frames = frames.concat();
         let receive_all = async {
             let mut results = Vec::with_capacity(requests.len());
-            for (part, offset, bytes) in ranges {
+            for (request, (offset, bytes)) in requests.iter().zip(ranges) {
                 let found = receive_range(&mut self.incoming, offset, bytes).await?;
                 results.push(found.and_then(|(file_len, read)| {
-                    let expected = if matches!(part, Part::Manifest(_)) { file_len } else { bytes.into() };
+                    let expected =
+                        if matches!(request, ReadRequest::PackRange { .. }) { bytes.into() } else { file_len };
                     (read.len() as u64 == expected).then_some(read)
                 }));
             }
             Ok(results)
         };
         // The depot reads no further requests while its responses are not read.
-        tokio::try_join!(send(&mut self.outgoing, questions), receive_all).map(|((), results)| results)
+        tokio::try_join!(send(&mut self.outgoing, &frames), receive_all).map(|((), results)| results)
+    }
+
+    /// One page of segments. An older depot has none, and would close the connection on this request.
+    async fn list_segments(&mut self, after: SegmentName) -> Result<Vec<StoredSegment>, RemoteError> {
+        if self.request(Question::Manifests { from: SUPPORT_PROBE }).await? != Answer::Ready {
+            return Ok(Vec::new());
+        }
+        send(&mut self.outgoing, &SegmentFrame::List(after).to_bytes()).await?;
+        let (head, content) = receive_frame(&mut self.incoming).await?;
+        let is_sorted = |page: &[StoredSegment]| {
+            [after].into_iter().chain(page.iter().map(|it| it.name)).is_sorted_by(|a, b| a < b)
+        };
+        match SegmentFrame::decode(head, &content) {
+            Ok(SegmentFrame::Listed(page)) if is_sorted(&page) => Ok(page),
+            _ => decode(head, content).and(Err(RemoteError::Senseless("its listing of the journal is invalid"))),
+        }
     }
 }
 
-async fn send(outgoing: &mut Outgoing, questions: impl IntoIterator<Item = Question>) -> Result<(), RemoteError> {
+fn segment_limit(bytes: u64) -> u32 {
+    u32::try_from(bytes.min(SEGMENT_BYTES_MAX)).unwrap_or(u32::MAX)
+}
+
+fn encode(question: Question) -> Vec<u8> {
     let mut bytes = Vec::new();
-    for question in questions {
-        question.encode(&mut bytes);
-    }
-    outgoing.write_all(&bytes).await.map_err(RemoteError::Unreachable)?;
+    question.encode(&mut bytes);
+    bytes
+}
+
+async fn send(outgoing: &mut Outgoing, frames: &[u8]) -> Result<(), RemoteError> {
+    outgoing.write_all(frames).await.map_err(RemoteError::Unreachable)?;
     outgoing.flush().await.map_err(RemoteError::Unreachable)
 }
 
 async fn receive(incoming: &mut Incoming) -> Result<Answer, RemoteError> {
+    let (head, content) = receive_frame(incoming).await?;
+    decode(head, content)
+}
+
+async fn receive_frame(incoming: &mut Incoming) -> Result<(FrameHead, Vec<u8>), RemoteError> {
     let answered = tokio::time::timeout(FRAME_TIMEOUT, read_frame(incoming)).await;
     let frame = answered.unwrap_or_else(|late| Err(late.into())).map_err(RemoteError::Unreachable)?;
-    let (head, content) = frame.ok_or_else(|| RemoteError::Unreachable(io::ErrorKind::UnexpectedEof.into()))?;
+    frame.ok_or_else(|| RemoteError::Unreachable(io::ErrorKind::UnexpectedEof.into()))
+}
+
+fn decode(head: FrameHead, content: Vec<u8>) -> Result<Answer, RemoteError> {
     match Answer::decode(head, content) {
         Ok(Answer::Refused { code, message, .. }) => {
             Err(RemoteError::Refused { code: Code::of_number(code).unwrap_or(Code::DepotRefused), message })
@@ -342,8 +380,7 @@ impl RepositoryReader for RemoteBackend {
     }
 
     fn prefetch(&self, requests: &[ReadRequest]) -> Vec<Option<Vec<u8>>> {
-        let is_foreign =
-            |it: &ReadRequest| matches!(it, ReadRequest::Manifest(stored) if stored.source != self.0.source);
+        let is_foreign = |it: &ReadRequest| matches!(it, ReadRequest::Manifest(StoredManifest { source, .. }) | ReadRequest::Segment(source, _) if *source != self.0.source);
         if !requests.is_empty()
             && !requests.iter().any(is_foreign)
             && let Ok(results) =
@@ -379,6 +416,23 @@ impl RepositoryReader for RemoteBackend {
         )?;
         let items = places.into_iter().map(|sequence| StoredManifest { source: self.0.source, sequence }).collect();
         Ok(Listing { items, foreign: Vec::new() })
+    }
+
+    fn list_segments_after(&self, source: SourceId, after: SegmentName) -> Result<Vec<StoredSegment>, BackendError> {
+        if source != self.0.source {
+            return Ok(Vec::new());
+        }
+        self.0.request(&async |connection: &mut DepotConnection| connection.list_segments(after).await)
+    }
+
+    fn read_segment(&self, source: SourceId, name: SegmentName) -> Result<Option<Vec<u8>>, BackendError> {
+        if source != self.0.source {
+            return Ok(None);
+        }
+        let request = [ReadRequest::Segment(source, StoredSegment { name, bytes: SEGMENT_BYTES_MAX })];
+        let mut read =
+            self.0.request(&async |connection: &mut DepotConnection| connection.read_pipelined(&request).await)?;
+        Ok(read.pop().flatten().inspect(|bytes| self.0.reads.count(bytes.len())))
     }
 
     fn read_keyring(&self, _: DomainId) -> Result<Option<Vec<u8>>, BackendError> {

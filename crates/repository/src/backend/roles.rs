@@ -5,7 +5,9 @@
 
 use std::path::Path;
 
+use strongroom_core::fetch::LISTED_MAX;
 use strongroom_core::id::{DomainId, PackId, SourceId};
+use strongroom_host::segments::{SegmentName, StoredSegment};
 
 use super::{
     BackendError, Deletion, Listing, PackSink, PackSource, ReadCounter, ReadRequest, StateName, StoredFile,
@@ -52,6 +54,29 @@ pub trait RepositoryReader: Send + Sync {
         Ok(self.list_manifests()?.items.into_iter().filter(|found| found.source == source).collect())
     }
 
+    /// Lists up to [`LISTED_MAX`] journal segments after a name, in ascending order. A shorter page is the last one.
+    fn list_segments_after(&self, _source: SourceId, _after: SegmentName) -> Result<Vec<StoredSegment>, BackendError> {
+        Ok(Vec::new())
+    }
+
+    /// Lists all journal segments whose base has at least this sequence number, in ascending order.
+    fn list_segments(&self, source: SourceId, from_base: u64) -> Result<Vec<StoredSegment>, BackendError> {
+        let mut all: Vec<StoredSegment> = Vec::new();
+        loop {
+            let page =
+                self.list_segments_after(source, all.last().map_or(SegmentName::before(from_base), |it| it.name))?;
+            all.extend_from_slice(&page);
+            if page.len() < LISTED_MAX {
+                return Ok(all);
+            }
+        }
+    }
+
+    /// Reads a journal segment, if it exists.
+    fn read_segment(&self, _source: SourceId, _name: SegmentName) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(None)
+    }
+
     /// Reads a domain's keyring, if there is one.
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError>;
 
@@ -85,6 +110,11 @@ pub trait RepositoryWriter: Send + Sync {
         Err(BackendError::OnlyRead)
     }
 
+    /// Stores a journal segment. Returns `false`, and changes nothing, if its file exists with other contents.
+    fn put_segment(&self, _source: SourceId, _name: SegmentName, _bytes: &[u8]) -> Result<bool, BackendError> {
+        Err(BackendError::OnlyRead)
+    }
+
     /// Replaces a domain's keyring.
     fn put_keyring(&self, _domain: DomainId, _bytes: &[u8]) -> Result<(), BackendError> {
         Err(BackendError::OnlyRead)
@@ -102,6 +132,11 @@ pub trait RepositoryWriter: Send + Sync {
 
     /// Creates the `format` file, which must not exist.
     fn put_format(&self, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
+
+    /// Replaces the `format` file.
+    fn replace_format(&self, _bytes: &[u8]) -> Result<(), BackendError> {
         Err(BackendError::OnlyRead)
     }
 
@@ -155,6 +190,11 @@ pub trait Repair: Send + Sync {
         Err(BackendError::OnlyRead)
     }
 
+    /// Overwrites a corrupt journal segment with a verified one.
+    fn repair_segment(&self, _source: SourceId, _name: SegmentName, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
+
     /// Overwrites a corrupt manifest. The caller has verified that `bytes` is the committed one.
     fn repair_manifest(&self, _source: SourceId, _sequence: u64, _bytes: &[u8]) -> Result<(), BackendError> {
         Err(BackendError::OnlyRead)
@@ -176,6 +216,11 @@ pub trait PackRetention: Send + Sync {
     /// Restarts that period for files, and makes it last at least `days_min` days. Does nothing if packs are not locked.
     fn renew_locks(&self, _files: &[StoredFile], _days_min: u32) -> Result<(), BackendError> {
         Ok(())
+    }
+
+    /// Deletes a journal segment, as [`Self::delete`] does other files.
+    fn delete_segment(&self, _source: SourceId, _name: SegmentName) -> Result<Deletion, BackendError> {
+        Err(BackendError::OnlyRead)
     }
 
     /// Deletes a file durably, unless it is locked. It need not exist.

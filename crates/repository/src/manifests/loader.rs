@@ -48,6 +48,10 @@ impl Loader {
         Ok(loader)
     }
 
+    pub(super) const fn depot(&self) -> &Depot {
+        &self.depot
+    }
+
     pub(super) fn has_all(&self) -> bool {
         self.all.get().is_some()
     }
@@ -63,7 +67,7 @@ impl Loader {
         self.tombstones = tombstones;
     }
 
-    fn signers_of(&self, source: SourceId) -> Vec<VerifyingKey> {
+    pub(super) fn signers_of(&self, source: SourceId) -> Vec<VerifyingKey> {
         self.signers.get(&source).cloned().unwrap_or_default()
     }
 

@@ -118,6 +118,30 @@ impl Remote {
         Ok(Entries { directories, files: listed.objects.iter().filter_map(|object| name(&object.location)).collect() })
     }
 
+    /// Lists up to `limit` files of a directory whose names follow `after`. `item` parses the expected names.
+    pub(super) fn list_page<T: Ord + Send + 'static>(
+        &self,
+        directory: &str,
+        after: &str,
+        limit: usize,
+        item: impl Fn(&str, u64) -> Option<T> + Send + Sync + 'static,
+    ) -> Result<Vec<T>, StoreError> {
+        let (store, top, offset) =
+            (Arc::clone(&self.store), self.key(directory), self.key(&format!("{directory}/{after}")));
+        let listed = self.engine.run(async move {
+            let (mut page, mut objects) = (Vec::new(), store.list_with_offset(Some(&top), &offset));
+            while page.len() < limit
+                && let Some(object) = objects.try_next().await?
+            {
+                let name = object.location.as_ref().get(top.as_ref().len() + 1..).filter(|_| object.location > offset);
+                page.extend(name.and_then(|name| item(name, object.size)));
+            }
+            page.sort();
+            Ok(page)
+        })?;
+        listed.map_err(|error| self.error(directory, error))
+    }
+
     /// Lists the objects below a directory, page by page. `item` parses the expected paths.
     pub(super) fn list<T: Ord + Send + 'static>(
         &self,

@@ -1,6 +1,7 @@
 //! The conformance suite for backends.
 
 use strongroom_core::id::{DomainId, PackId, SourceId};
+use strongroom_host::segments::{SegmentName, StoredSegment};
 
 use crate::backend::{Backend, BackendError, Listing, Reads, StateName, StoredPack, StoredState};
 
@@ -22,6 +23,7 @@ pub(crate) fn conforms(backend: &dyn Backend) {
     a_pack_without_commit_leaves_nothing(backend);
     one_writer_of_a_manifest_wins(backend);
     states_are_put_once_and_listed_in_order(backend);
+    segments_are_put_once_listed_and_deleted(backend);
     keyrings_are_replaced(backend);
     reads_are_counted(backend);
     large_packs_are_put_once_and_whole(backend);
@@ -43,6 +45,28 @@ fn packs_are_put_once_and_read_in_parts(backend: &dyn Backend) {
     one.commit().unwrap();
     assert!(matches!(two.commit(), Err(BackendError::PackExists { .. })));
     assert_eq!(backend.read_pack(pack(3), 0, 3).unwrap(), b"one");
+}
+
+fn segments_are_put_once_listed_and_deleted(backend: &dyn Backend) {
+    let source = SourceId([4; 16]);
+    let all = [(9, 2), (9, 10), (10, 1)]
+        .map(|(base, number)| StoredSegment { name: SegmentName { number, ..SegmentName::before(base) }, bytes: 3 });
+    let first = all[0].name;
+    for stored in all.iter().rev().chain(&all) {
+        assert!(backend.put_segment(source, stored.name, b"one").unwrap());
+    }
+    assert!(!backend.put_segment(source, first, b"two").unwrap());
+    assert_eq!(backend.read_segment(source, first).unwrap().unwrap(), b"one");
+    assert_eq!(backend.list_segments(source, 0).unwrap(), all);
+    assert_eq!(backend.list_segments(source, 10).unwrap(), all[2..]);
+    assert_eq!(backend.list_segments_after(source, first).unwrap(), all[1..]);
+    assert_eq!(backend.list_segments(SourceId([3; 16]), 0).unwrap(), []);
+    backend.repair_segment(source, first, b"two").unwrap();
+    assert_eq!(backend.read_segment(source, first).unwrap().unwrap(), b"two");
+    for stored in all.iter().chain(&all) {
+        backend.delete_segment(source, stored.name).unwrap();
+    }
+    assert_eq!(backend.read_segment(source, first).unwrap(), None);
 }
 
 fn states_are_put_once_and_listed_in_order(backend: &dyn Backend) {
