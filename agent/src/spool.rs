@@ -5,7 +5,7 @@
 //!                │ every depot has it                 │ every depot has it, and the group has committed it
 //!                └─► may go when space is needed      └─► its packs go; the newest manifest stays
 //!
-//!   spool/<source>/packs/<pack>.pack · manifests/<place in the chain>.manifest · comparisons/ · delivered
+//!   spool/<source>/packs/<pack>.pack · manifests/<place in the chain>.manifest · comparisons/ · journal/ · delivered
 //! ```
 //!
 //! Owns these files, and the bound on all of them together. Whoever writes waits while the spool is full and depots still
@@ -14,6 +14,7 @@
 
 mod comparisons;
 mod offline;
+mod segments;
 mod shelf;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,8 @@ pub use comparisons::spooled_comparison;
 pub use offline::{
     SpoolPosition, add_manifest, discard, go_on_behind, set_delivered, spooled_snapshot, waiting_snapshots,
 };
+use segments::SpooledJournal;
+pub use segments::{SegmentSpool, ShippingProgress};
 use shelf::{PACKS, Shelf, manifest_path, pack_path};
 pub use shelf::{RunUnderWay, WaitingManifest, WaitingPack};
 use strongroom_backup::anomaly::Comparison;
@@ -121,6 +124,7 @@ struct State {
     /// Nothing will leave any more, so writers don't wait.
     is_stalled: bool,
     shelves: BTreeMap<SourceId, Shelf>,
+    journals: BTreeMap<SourceId, SpooledJournal>,
 }
 
 impl Spool {
@@ -134,6 +138,7 @@ impl Spool {
                 Ok(shelf) => {
                     state.used += shelf.bytes();
                     state.shelves.insert(source, shelf);
+                    state.journal(disk.as_ref(), source)?;
                 }
                 // It is this source's trouble alone, and told again with each of its runs.
                 Err(error @ SpoolError::Manifest(_)) => {
@@ -185,7 +190,8 @@ impl Spool {
     /// Forgets what it knows of a source's files, so that another process may change them. Nothing may be using them.
     pub fn close(&self, source: SourceId) {
         let closed = self.lock().shelves.remove(&source);
-        self.give_back(closed.map_or(0, |shelf| shelf.bytes()));
+        let journal = self.lock().journals.remove(&source);
+        self.give_back(closed.map_or(0, |shelf| shelf.bytes()) + journal.map_or(0, |journal| journal.bytes()));
     }
 
     /// Bytes that it holds.
@@ -241,7 +247,7 @@ impl Spool {
 
     /// Sets bytes aside if there is room, or can be.
     fn take_room(&self, state: &mut State, bytes: u64) -> bool {
-        while !self.has_room(state, bytes) && self.drop_held(state) {}
+        while !self.has_room(state, bytes) && (self.drop_held(state) || self.evict_segment(state)) {}
         let has_room = self.has_room(state, bytes);
         state.used += if has_room { bytes } else { 0 };
         has_room
@@ -369,6 +375,8 @@ impl SourceSpool {
         Shelf::write_delivered(&spool.disk, source, sequence)?;
         let gone = self.with(|shelf| shelf.deliver(sequence)).unwrap_or_default();
         self.clear(gone);
+        let absorbed = spool.lock().journals.get_mut(&source).map(|journal| journal.take_before(source, sequence));
+        self.clear(absorbed.unwrap_or_default());
         for path in comparisons::obsolete(spool.disk.as_ref(), source, sequence) {
             spool.remove(&path);
         }

@@ -8,6 +8,7 @@ use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::manifest::{ManifestHead, Predecessor, UnverifiedManifest};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::time::WallTime;
+use strongroom_host::segments::StoredSegment;
 use strongroom_residency::inventory::Inventory;
 use strongroom_retention::order::{Order, Role};
 use strongroom_retention::{DAY_MS, Sequences, elapsed_ms};
@@ -38,12 +39,22 @@ pub struct Garbage {
 /// The result of deleting files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Swept {
-    /// The size of the deleted packs.
+    /// The size of the deleted packs and journal segments.
     pub bytes: u64,
     /// When the last Object Lock ends that prevented a deletion.
     pub locked_until: Option<WallTime>,
     /// Whether it had to stop before the end.
     pub is_interrupted: bool,
+}
+
+impl Swept {
+    fn and(self, other: Self) -> Self {
+        Self {
+            bytes: self.bytes.saturating_add(other.bytes),
+            locked_until: self.locked_until.max(other.locked_until),
+            is_interrupted: self.is_interrupted || other.is_interrupted,
+        }
+    }
 }
 
 impl Collector<'_> {
@@ -73,14 +84,15 @@ impl Collector<'_> {
         Ok(self.depot.backend().list_manifests_of(self.source)?.iter().map(|it| it.sequence).collect())
     }
 
-    /// Counts what is stored.
+    /// Counts what is stored. Each journal segment contains a pack, and counts as one.
     pub fn inventory(&self) -> Result<Inventory, BackendError> {
         let (packs, stored) = (self.packs()?, self.sequences()?);
+        let segments = self.depot.backend().list_segments(self.source, 0)?;
         Ok(Inventory {
             snapshots: stored.without(&self.depot.tombstones(self.source)?.collected).count(),
             newest: stored.last().unwrap_or_default(),
-            packs: packs.len() as u64,
-            bytes: packs.iter().map(|it| it.bytes).sum(),
+            packs: (packs.len() + segments.len()) as u64,
+            bytes: packs.iter().map(|it| it.bytes).chain(segments.iter().map(|it| it.bytes)).sum(),
             locked_until: None,
         })
     }
@@ -130,15 +142,54 @@ impl Collector<'_> {
         if order.version > 0 { self.depot.update_tombstones(self.source, &order.tombstones) } else { Ok(()) }
     }
 
-    /// Deletes packs, and then the manifests that an order prunes. A manifest stays as long as any of its packs does, because
-    /// nothing else identifies them as garbage.
+    /// The journal segments that an order releases.
+    pub fn expired_segments(&self, order: &Order) -> Result<Vec<StoredSegment>, BackendError> {
+        let Some(first) = order.journal.numbers().next() else { return Ok(Vec::new()) };
+        let mut segments = self.depot.backend().list_segments(self.source, first)?;
+        segments.retain(|it| order.journal.contains(it.name.base_sequence));
+        Ok(segments)
+    }
+
+    /// Deletes each chain from its end, so that what remains of it is still a valid chain.
+    fn delete_segments(
+        &self,
+        segments: &[StoredSegment],
+        may_go_on: &mut dyn FnMut() -> bool,
+    ) -> Result<Swept, BackendError> {
+        let mut swept = Swept::default();
+        for chain in segments.chunk_by(|a, b| a.name.base == b.name.base) {
+            for segment in chain.iter().rev() {
+                if !may_go_on() {
+                    return Ok(Swept { is_interrupted: true, ..swept });
+                }
+                if let Deletion::Locked(until) = self.depot.backend().delete_segment(self.source, segment.name)? {
+                    swept.locked_until = swept.locked_until.max(Some(until));
+                    break;
+                }
+                swept.bytes = swept.bytes.saturating_add(segment.bytes);
+            }
+        }
+        Ok(swept)
+    }
+
+    /// Deletes the expired segments. A lock on an absorbed one is not reported: its transactions are retained anyway.
+    pub fn sweep_journal(&self, order: &Order, may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
+        let is_collected = |it: &StoredSegment| order.tombstones.collected.contains(it.name.base_sequence);
+        let (collected, absorbed): (Vec<_>, Vec<_>) = self.expired_segments(order)?.into_iter().partition(is_collected);
+        let absorbed = Swept { locked_until: None, ..self.delete_segments(&absorbed, may_go_on)? };
+        Ok(absorbed.and(self.delete_segments(&collected, may_go_on)?))
+    }
+
+    /// Deletes packs and expired journal segments, and then the manifests that an order prunes. A manifest stays as long as
+    /// any of its packs does, because nothing else identifies them as garbage.
     pub fn sweep_and_prune(
         &self,
         packs: &[StoredPack],
         order: &Order,
         may_go_on: &mut dyn FnMut() -> bool,
     ) -> Result<Swept, BackendError> {
-        let (swept, due) = (self.sweep(packs, may_go_on)?, self.sequences()?.within(&order.pruned()));
+        let swept = self.sweep(packs, may_go_on)?.and(self.sweep_journal(order, may_go_on)?);
+        let due = self.sequences()?.within(&order.pruned());
         if swept.is_interrupted || due.is_empty() {
             return Ok(swept);
         }
@@ -150,13 +201,17 @@ impl Collector<'_> {
                 files.push((StoredFile::Manifest(self.source, sequence), 0));
             }
         }
-        let pruned = self.delete(files, may_go_on)?;
-        Ok(Swept { bytes: swept.bytes, locked_until: swept.locked_until.max(pruned.locked_until), ..pruned })
+        Ok(swept.and(self.delete(files, may_go_on)?))
     }
 
-    /// Deletes all manifests, the newest first, and then all packs. So a manifest is never there without what it needs.
-    /// Nobody else may write the source meanwhile.
+    /// Deletes the journal, all manifests, the newest first, and then all packs. So a manifest is never there without what
+    /// it needs. Nobody else may write the source meanwhile.
     pub fn remove_all(&self, role: Role, may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
+        let journal = self.delete_segments(&self.depot.backend().list_segments(self.source, 0)?, may_go_on)?;
+        Ok(journal.and(self.remove_snapshots(role, may_go_on)?))
+    }
+
+    fn remove_snapshots(&self, role: Role, may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
         let sequences = self.sequences()?;
         for sequence in sequences.numbers().rev() {
             let swept = self.delete([(StoredFile::Manifest(self.source, sequence), 0)], may_go_on)?;

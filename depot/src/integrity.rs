@@ -83,7 +83,7 @@ impl Check {
         };
         let mut next = Some(newest.sequence);
         while let Some(sequence) = next.take() {
-            let is_intact = depot.read_manifest(self.source, sequence).map(|manifest| {
+            let is_intact = depot.read_manifest_alone(self.source, sequence).map(|manifest| {
                 let head = manifest.claimed_head();
                 let is_in_place = (head.source, head.sequence) == (self.source, sequence);
                 next = head.bases().last().copied();
@@ -99,7 +99,8 @@ impl Check {
     }
 
     fn is_manifest_intact(&self, depot: &Depot, sequence: u64) -> Result<bool, DepotError> {
-        let manifest = depot.read_manifest(self.source, sequence)?.verify(&self.signers, Predecessor::Unchecked)?;
+        let manifest =
+            depot.read_manifest_alone(self.source, sequence)?.verify(&self.signers, Predecessor::Unchecked)?;
         Ok((manifest.head().source, manifest.head().sequence) == (self.source, sequence))
     }
 }

@@ -28,6 +28,7 @@ mod reading;
 mod reminding;
 mod residency;
 mod retention;
+mod segments;
 mod tally;
 #[cfg(test)]
 mod tests;

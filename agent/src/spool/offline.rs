@@ -6,6 +6,7 @@ use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::manifest::UnverifiedManifest;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
+use super::segments::JOURNAL;
 use super::shelf::{self, PACKS, Shelf, manifest_path};
 use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, make_folders};
 
@@ -57,7 +58,10 @@ pub fn go_on_behind(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manif
 /// Empties the spool of a source. Nobody may have the spool open.
 pub fn discard(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), SpoolError> {
     make_folders(disk, source)?;
-    for dir in [shelf::MANIFESTS, PACKS].map(|dir| format!("{SPOOL}/{source}/{dir}")) {
+    for dir in [shelf::MANIFESTS, PACKS, JOURNAL].map(|dir| format!("{SPOOL}/{source}/{dir}")) {
+        if !disk.exists(&dir)? {
+            continue;
+        }
         for entry in disk.list(&dir)? {
             disk.remove(&format!("{dir}/{}", entry.name))?;
         }

@@ -1,5 +1,7 @@
 //! Every fault at every operation: a snapshot that counts has its packs, and what waits for depots is not lost.
 
+mod segments;
+
 use std::collections::BTreeMap;
 use std::thread;
 

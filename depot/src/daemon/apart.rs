@@ -33,6 +33,11 @@ pub(super) fn take_apart(from: &Path, into: &Path) -> Result<(), DepotError> {
         for sequence in depot.sequences(source)? {
             own.put_manifest(&backend.read_manifest(source, sequence)?)?;
         }
+        for stored in backend.list_segments(source, 0)? {
+            if let Some(bytes) = backend.read_segment(source, stored.name)? {
+                own.backend().put_segment(source, stored.name, &bytes)?;
+            }
+        }
         if let Some(part) = keyring.part_of(source) {
             own.put_keyring(&part)?;
         }

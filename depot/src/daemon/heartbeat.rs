@@ -59,6 +59,7 @@ impl Heartbeats {
             beat.free_bytes = Some(self.free_bytes().await);
             beat.damaged_files = self.scrub.borrow().unrecorded;
             beat.feature_level = FeatureLevel::SUPPORTED.0;
+            beat.journals = self.server.journal_tips();
             beat.problems = self.problems.current();
             let answer = self.group.heartbeat(&beat).await;
             let answer = answer.inspect_err(|refusal| tracing::debug!(%refusal, "heartbeat failed")).ok().flatten();

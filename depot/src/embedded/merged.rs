@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use strongroom_core::id::{DomainId, PackId, SourceId};
 use strongroom_core::seal::Keyring;
+use strongroom_host::segments::{SegmentName, StoredSegment};
 use strongroom_platform::disk::DiskError;
 
 use crate::backend::{
@@ -82,6 +83,14 @@ impl RepositoryReader for MergedRepositories {
 
     fn list_manifests_of(&self, source: SourceId) -> Result<Vec<StoredManifest>, BackendError> {
         self.sources.get(&source).map_or_else(|| Ok(Vec::new()), |backend| backend.list_manifests_of(source))
+    }
+
+    fn list_segments_after(&self, source: SourceId, after: SegmentName) -> Result<Vec<StoredSegment>, BackendError> {
+        self.sources.get(&source).map_or_else(|| Ok(Vec::new()), |backend| backend.list_segments_after(source, after))
+    }
+
+    fn read_segment(&self, source: SourceId, name: SegmentName) -> Result<Option<Vec<u8>>, BackendError> {
+        self.sources.get(&source).map_or(Ok(None), |backend| backend.read_segment(source, name))
     }
 
     fn read_keyring(&self, _domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {

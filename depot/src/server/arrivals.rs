@@ -57,16 +57,50 @@ impl From<Unfit> for Refusal {
     }
 }
 
+/// The space that a source may still use in this depot.
+pub(super) struct Budget {
+    limits: Limits,
+    capacity: Arc<Capacity>,
+    /// The bytes that the source has here; counted only if the depot limits them.
+    pub(super) held: u64,
+    /// What the quota of its policy still allows, if it has one.
+    pub(super) quota_left: Option<u64>,
+}
+
+impl Budget {
+    /// The budget of an empty source without a quota.
+    pub(super) fn of(site: &Site) -> Self {
+        Self { limits: site.limits, capacity: Arc::clone(&site.capacity), held: 0, quota_left: None }
+    }
+
+    /// Reserves space for a pack or journal segment, or refuses it.
+    pub(super) fn reserve(&self, depot: &Depot, bytes: u64) -> Result<(), Refusal> {
+        if self.quota_left == Some(0) {
+            return Err(Refusal::new(Code::NoSpace, strongroom_core::contract::QUOTA_REACHED));
+        }
+        let wanted = self.limits.free_bytes_min.saturating_add(bytes);
+        if depot.backend().free_bytes().is_some_and(|free| free < wanted) {
+            self.capacity.set_refused(bytes);
+            return Err(Refusal::new(Code::NoSpace, "this depot's volume has no space for more packs"));
+        }
+        if self.limits.source_bytes_max.is_some_and(|most| self.held.saturating_add(bytes) > most) {
+            return Err(Refusal::new(Code::NoSpace, "the source has reached its quota in this depot"));
+        }
+        if !self.capacity.reserve(bytes) {
+            return Err(Refusal::new(
+                Code::NoSpace,
+                "this depot has reached its capacity (capacity_bytes in its config.toml)",
+            ));
+        }
+        Ok(())
+    }
+}
+
 /// What is arriving of one upload.
 pub(super) struct Arrivals {
     depot: Depot,
     source: SourceId,
-    limits: Limits,
-    capacity: Arc<Capacity>,
-    /// Bytes of packs that the source has here; counted only where that matters.
-    held: u64,
-    /// What the quota of its policy still allows, if it has one.
-    quota_left: Option<u64>,
+    budget: Budget,
     /// Whether there may be parts of packs that did not arrive as a whole.
     has_parts: bool,
     under_way: BTreeMap<Intake, Arrival>,
@@ -91,19 +125,15 @@ pub(super) struct PackArrival {
 impl Arrivals {
     /// None yet. What uploads before have left is looked through.
     pub(super) fn new(depot: Depot, source: SourceId, site: &Site) -> Self {
-        let (limits, capacity) = (site.limits, Arc::clone(&site.capacity));
         let parts = depot.backend().limit_parts(source, PARTS_MAX).unwrap_or_else(|error| {
             tracing::warn!(%source, %error, "failed to remove incomplete packs");
             PARTS_MAX
         });
-        let held = limits.source_bytes_max.map_or(0, |_| bytes_of(&depot));
+        let held = site.limits.source_bytes_max.map_or(0, |_| bytes_of(&depot));
         Self {
             depot,
             source,
-            limits,
-            capacity,
-            held,
-            quota_left: None,
+            budget: Budget { held, ..Budget::of(site) },
             has_parts: parts > 0,
             under_way: BTreeMap::new(),
         }
@@ -111,29 +141,7 @@ impl Arrivals {
 
     /// The same, which accepts only so many bytes, if a number is given.
     pub(super) fn within(self, quota_left: Option<u64>) -> Self {
-        Self { quota_left, ..self }
-    }
-
-    /// Reserves space for a pack, or refuses it.
-    fn reserve(&self, bytes: u64) -> Result<(), Refusal> {
-        if self.quota_left == Some(0) {
-            return Err(Refusal::new(Code::NoSpace, strongroom_core::contract::QUOTA_REACHED));
-        }
-        let wanted = self.limits.free_bytes_min.saturating_add(bytes);
-        if self.depot.backend().free_bytes().is_some_and(|free| free < wanted) {
-            self.capacity.set_refused(bytes);
-            return Err(Refusal::new(Code::NoSpace, "this depot's volume has no space for more packs"));
-        }
-        if self.limits.source_bytes_max.is_some_and(|most| self.held.saturating_add(bytes) > most) {
-            return Err(Refusal::new(Code::NoSpace, "the source has reached its quota in this depot"));
-        }
-        if !self.capacity.reserve(bytes) {
-            return Err(Refusal::new(
-                Code::NoSpace,
-                "this depot has reached its capacity (capacity_bytes in its config.toml)",
-            ));
-        }
-        Ok(())
+        Self { budget: Budget { quota_left, ..self.budget }, ..self }
     }
 
     /// What there is of packs, each of which is to end with a root. One that ends with another has rotted, or is another: it
@@ -149,9 +157,9 @@ impl Arrivals {
             Object::Keyring => Arrival::Keyring(Vec::new()),
             Object::Pack(pack) => {
                 let mut check = PackCheck::new(pack, Some(self.source), bytes)?;
-                self.reserve(bytes - kept)?;
-                self.held = self.held.saturating_add(bytes);
-                self.quota_left = self.quota_left.map(|left| left.saturating_sub(bytes));
+                self.budget.reserve(&self.depot, bytes - kept)?;
+                self.budget.held = self.budget.held.saturating_add(bytes);
+                self.budget.quota_left = self.budget.quota_left.map(|left| left.saturating_sub(bytes));
                 self.has_parts = true;
                 if kept > 0
                     && let Err(refusal) = self.recall(pack, kept, &mut check)
@@ -325,7 +333,7 @@ pub(super) fn check_manifest(
 }
 
 /// Bytes of all packs of a source. One whose packs can't be listed is taken to have none: nothing can be brought then.
-fn bytes_of(depot: &Depot) -> u64 {
+pub(super) fn bytes_of(depot: &Depot) -> u64 {
     depot.backend().list_packs().map(|packs| packs.items.iter().map(|pack| pack.bytes).sum()).unwrap_or_default()
 }
 

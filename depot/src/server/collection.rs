@@ -21,6 +21,7 @@ use strongroom_retention::order::{Order, Report, Role};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 
+use super::segments::JournalWriters;
 use super::{Refusal, Server, Site, Welcome, beside};
 use crate::Depot;
 use crate::backend::{BackendError, StoredPack};
@@ -54,6 +55,7 @@ impl SourceOrder {
 pub(super) struct Collections {
     readers: Mutex<BTreeMap<SourceId, usize>>,
     progress: Mutex<BTreeMap<SourceId, Progress>>,
+    pub(super) journals: JournalWriters,
 }
 
 #[derive(Default)]
@@ -90,6 +92,11 @@ impl Collections {
     /// Whether the manifests of all collected snapshots are to be replicated.
     pub(super) fn keeps_manifests(&self, source: SourceId) -> bool {
         locked(&self.progress).get(&source).is_some_and(|it| it.keeps_manifests)
+    }
+
+    /// Whether a whole copy may be removed: nobody reads it, and no agent is adding to its journal.
+    pub(super) fn is_unused(&self, source: SourceId) -> bool {
+        self.is_unread(source) && self.journals.count(source) == 0
     }
 
     pub(super) fn is_unread(&self, source: SourceId) -> bool {
@@ -152,6 +159,7 @@ impl Server {
             Ok(Some(swept)) => {
                 self.site.capacity.release(swept.bytes);
                 if swept.bytes > 0 {
+                    self.collections.journals.invalidate(source);
                     tracing::info!(%source, bytes = swept.bytes, "packs were deleted");
                 }
                 if swept.is_interrupted {
@@ -259,7 +267,7 @@ impl Pass {
     fn remove(&self, depot: &Depot, mut may_stay: impl FnMut() -> bool) -> Result<Swept, Refusal> {
         let SourceOrder { source, ref welcome, ref order } = self.ordered;
         let collector = Collector { depot, source, signers: &welcome.signers() };
-        let mut may_go_on = || may_stay() && self.collections.is_unread(source);
+        let mut may_go_on = || may_stay() && self.collections.is_unused(source);
         if order.role == Role::Surplus && !(depot.sequences(source)?.is_empty() && collector.packs()?.is_empty()) {
             if !may_go_on() {
                 return Ok(Swept { is_interrupted: true, ..Swept::default() });

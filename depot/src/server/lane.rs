@@ -11,6 +11,7 @@ use strongroom_core::fetch::Question;
 use strongroom_core::id::SourceId;
 use strongroom_core::incident::IncidentKind;
 use strongroom_core::upload::{Event, FrameHead, Opening, ToAgent, ToDepot};
+use strongroom_host::segments::SegmentFrame;
 use strongroom_platform::clock::pause;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_platform::transport::{Connection, Incoming, Outgoing, close_in_order};
@@ -35,7 +36,10 @@ impl Server {
             Ok(Ok(Some((head, content)))) if Question::is_one(head) => {
                 self.serve_reader(connection, head, &content).await;
             }
-            Ok(Ok(Some((head, content)))) => self.serve_agent(connection, head, content).await,
+            Ok(Ok(Some((head, content)))) => match SegmentFrame::decode(head, &content) {
+                Ok(SegmentFrame::Open(source)) => self.serve_journal(connection, source).await,
+                _ => self.serve_agent(connection, head, content).await,
+            },
             _ => {}
         }
     }
@@ -55,7 +59,7 @@ impl Server {
     }
 
     /// Asks the coordinator whether an upload is allowed, and checks its residency here.
-    async fn judge(&self, peer: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
+    pub(super) async fn judge(&self, peer: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
         let welcome = self.site.group.judge(peer, opening).await?;
         self.check_storage(opening.source, Some(&welcome)).map(|()| welcome)
     }
@@ -120,7 +124,12 @@ impl Server {
     }
 
     /// Tells the agent and the group why a lane ends.
-    async fn refuse(&self, connection: Connection, source: Option<SourceId>, Refusal { code, what }: Refusal) {
+    pub(super) async fn refuse(
+        &self,
+        connection: Connection,
+        source: Option<SourceId>,
+        Refusal { code, what }: Refusal,
+    ) {
         let Connection { peer, incoming, mut outgoing, .. } = connection;
         tracing::info!(agent = %peer.id, %code, what, "an upload was refused");
         self.tally.refused(code.number());

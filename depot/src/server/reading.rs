@@ -14,6 +14,7 @@ use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question};
 use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::incident::IncidentKind;
 use strongroom_core::upload::{DATA_BYTES_MAX, FrameHead};
+use strongroom_host::segments::{SUPPORT_PROBE, SegmentFrame, SegmentName, StoredSegment};
 use strongroom_platform::tls::{PeerIdentity, Role};
 use strongroom_platform::transport::{Connection, Incoming, Outgoing, close_in_order};
 use strongroom_proto::uploads::read_frame;
@@ -41,9 +42,43 @@ enum File {
     Pack(Box<dyn PackSource>),
 }
 
+/// A reader's request.
+#[derive(Clone, Copy)]
+enum Request {
+    Snapshots(Question),
+    ListSegments(SegmentName),
+    GetSegment(SegmentName, u32),
+}
+
+impl Request {
+    fn decode(head: FrameHead, content: &[u8]) -> io::Result<Self> {
+        match SegmentFrame::decode(head, content) {
+            Ok(SegmentFrame::List(after)) => Ok(Self::ListSegments(after)),
+            Ok(SegmentFrame::Get(name, bytes)) => Ok(Self::GetSegment(name, bytes)),
+            _ => Question::decode(head, content)
+                .map(Self::Snapshots)
+                .map_err(|it| io::Error::new(io::ErrorKind::InvalidData, it)),
+        }
+    }
+
+    fn prepare(self, depot: &Depot, source: SourceId) -> Result<Response, Refusal> {
+        Ok(match self {
+            Self::Snapshots(question) => prepare(depot, source, question)?,
+            Self::ListSegments(after) => Response::Segments(depot.backend().list_segments_after(source, after)?),
+            Self::GetSegment(name, bytes) => match depot.backend().read_segment(source, name)? {
+                Some(file) => {
+                    Response::Range { len: file.len() as u64, file: File::Buffered(0, file), offset: 0, bytes }
+                }
+                None => Response::Frame(Answer::Found(None)),
+            },
+        })
+    }
+}
+
 /// A response that waits for those before it.
 enum Response {
     Frame(Answer),
+    Segments(Vec<StoredSegment>),
     Range { file: File, len: u64, offset: u64, bytes: u32 },
 }
 
@@ -128,6 +163,10 @@ async fn answer_all(
     while let Some(response) = responses.next().await {
         let sent = match response? {
             Ok(Response::Frame(answer)) => say(outgoing, &answer).await.map(Ok)?,
+            Ok(Response::Segments(page)) => {
+                outgoing.write_all(&SegmentFrame::Listed(page).to_bytes()).await?;
+                outgoing.flush().await.map(Ok)?
+            }
             Ok(Response::Range { file, len, offset, bytes }) => send(file, len, (offset, bytes), outgoing).await?,
             Err(refusal) => Err(refusal),
         };
@@ -147,14 +186,13 @@ fn responses(
 ) -> BoxStream<'_, io::Result<Result<Response, Refusal>>> {
     let frames = stream::try_unfold(incoming, |incoming| async move {
         let Some((head, content)) = read_frame(incoming).await? else { return Ok(None) };
-        let question = Question::decode(head, &content).map_err(|it| io::Error::new(io::ErrorKind::InvalidData, it))?;
-        io::Result::Ok(Some((question, incoming)))
+        io::Result::Ok(Some((Request::decode(head, &content)?, incoming)))
     });
-    let prepared = frames.map(move |question: io::Result<Question>| {
+    let prepared = frames.map(move |request: io::Result<Request>| {
         let depot = depot.clone();
         async move {
-            let question = question?;
-            io::Result::Ok(beside(move || prepare(&depot, source, question)).await.flatten())
+            let request = request?;
+            io::Result::Ok(beside(move || request.prepare(&depot, source)).await.flatten())
         }
     });
     prepared.buffered(CONCURRENT_READS).boxed()
@@ -166,6 +204,7 @@ fn prepare(depot: &Depot, source: SourceId, question: Question) -> Result<Respon
         Question::Open(_) | Question::OpenIn(..) => {
             Err(Refusal::new(Code::Internal, "a stream may be used for only one source"))
         }
+        Question::Manifests { from: SUPPORT_PROBE } => Ok(Response::Frame(Answer::Ready)),
         Question::Manifests { from } => Ok(Response::Frame(manifests(depot.backend().as_ref(), source, from)?)),
         Question::Packs { after } => Ok(Response::Frame(packs(depot.backend().as_ref(), after)?)),
         Question::Read { part, offset, bytes } => {

@@ -159,7 +159,7 @@ impl Reminder {
     /// Signs for those packs of a snapshot that are here.
     fn sign(&self, depot: &Depot, sequence: u64) -> Result<(), Refusal> {
         let Charge { source, epoch, .. } = self.charge;
-        let manifest = depot.read_manifest(source, sequence)?;
+        let manifest = depot.read_manifest_alone(source, sequence)?;
         let mut held = Vec::new();
         for pack in &manifest.claimed_head().packs_added {
             let stored = depot.backend().open_pack(pack.pack).and_then(|stored| identify(stored.as_ref()));

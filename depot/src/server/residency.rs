@@ -181,7 +181,7 @@ impl Server {
                 return Ok((Inventory::default(), Ok(())));
             };
             let collector = Collector { depot, source, signers: &welcome.signers() };
-            let mut may_go_on = || leave.try_recv() == Err(TryRecvError::Empty) && collections.is_unread(source);
+            let mut may_go_on = || leave.try_recv() == Err(TryRecvError::Empty) && collections.is_unused(source);
             let mut remove = || {
                 let is_known = collector.inventory()?.newest <= directive.newest;
                 let swept = if is_known && may_go_on() {
@@ -191,6 +191,7 @@ impl Server {
                     Swept { is_interrupted: true, ..Swept::default() }
                 };
                 site.capacity.release(swept.bytes);
+                collections.journals.invalidate(source);
                 let busy =
                     || Refusal::new(Code::Busy, "the copy is being read, or has snapshots that the cluster lacks");
                 if swept.is_interrupted { Err(busy()) } else { Ok(swept.locked_until) }

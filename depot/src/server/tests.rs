@@ -7,6 +7,7 @@ mod prefetch;
 mod presence;
 mod residency;
 mod rot;
+mod segments;
 mod shared;
 mod stolen;
 

@@ -210,7 +210,7 @@ fn mark_pruned(source: &BundledSource, depot: &Depot) -> Result<(), Failure> {
     // The manifest before a gap is the first of its collected range, unless that one was lost.
     let lacks_packs = |sequence: u64| {
         let is_missing = |pack| matches!(depot.backend().open_pack(pack), Err(BackendError::NoPack { .. }));
-        let manifest = depot.read_manifest(source.id, sequence);
+        let manifest = depot.read_manifest_alone(source.id, sequence);
         manifest.is_ok_and(|it| it.claimed_head().packs_added.iter().any(|added| is_missing(added.pack)))
     };
     let extended = |&(first, last): &(u64, u64)| (first - u64::from(lacks_packs(first - 1)), last);

@@ -115,6 +115,10 @@ impl StoredCopy for RoomCopy {
         None
     }
 
+    fn connect(&self) -> Result<Depot, Failure> {
+        Ok(self.room.depot().clone())
+    }
+
     fn manifests(&self, _: &Client) -> Result<(Depot, Arc<Manifests>), Failure> {
         Ok((self.room.depot().clone(), Arc::clone(&self.manifests)))
     }

@@ -125,8 +125,10 @@ impl Room {
     pub(crate) fn garbage_bytes(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<u64, Failure> {
         let (order, signers) = self.read_coordinator()?.order(source)?;
         let Some(depot) = &self.repository_of(source)? else { return Ok(0) };
-        let garbage = garbage(Collector { depot, source, signers: &signers }, &order, idle);
-        Ok(garbage.attempt(|| "can't examine the depot")?.iter().map(|it| it.bytes).sum())
+        let (collector, what) = (Collector { depot, source, signers: &signers }, || "can't examine the depot");
+        let packs = garbage(collector, &order, idle).attempt(what)?;
+        let segments = collector.expired_segments(&order).attempt(what)?;
+        Ok(packs.iter().map(|it| it.bytes).chain(segments.iter().map(|it| it.bytes)).sum())
     }
 
     /// Carries out the coordinator's order for a source. With `idle`, its orphaned packs are deleted too.
@@ -146,13 +148,18 @@ impl Room {
         self.open_coordinator()?.submit(vec![ReportInventory { depot: id, source, signed }.into()], what).map(drop)
     }
 
+    fn has_expired_segments(&self, source: SourceId, order: &Order) -> Result<bool, Failure> {
+        let expired = Collector { depot: self.depot(), source, signers: &[] }.expired_segments(order);
+        Ok(!expired.attempt(|| "can't list the depot's journal")?.is_empty())
+    }
+
     fn execute_order(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
         let (mut order, signers) = self.read_coordinator()?.order(source)?;
         let reported = order.reported.clone().unwrap_or_default();
         let has_work = idle.is_some() || !reported.completes(order.version);
         let has_locks = order.lock_days_min.is_some() && self.backend().locks_packs();
         self.create_readers_lock()?;
-        if !has_work && !has_locks {
+        if !has_work && !has_locks && !self.has_expired_segments(source, &order)? {
             return Ok(Swept::default());
         }
         let repository = self.repository_of(source)?;
@@ -162,9 +169,11 @@ impl Room {
             collector.accept(&mut order)?;
             collector.renew_locks(&order, self.clock().wall())?;
             match order.role {
-                _ if !has_work => Ok(Swept::default()),
+                _ if !has_work => collector.sweep_journal(&order, &mut is_unread),
                 Role::Erased => collector.remove_all(order.role, &mut is_unread),
-                _ if idle.is_none() && order.tombstones.collected.is_empty() => Ok(Swept::default()),
+                _ if idle.is_none() && order.tombstones.collected.is_empty() => {
+                    collector.sweep_journal(&order, &mut is_unread)
+                }
                 _ => collector.sweep_and_prune(&garbage(collector, &order, idle)?, &order, &mut is_unread),
             }
         };

@@ -98,7 +98,7 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
         if is_due && let Some(local) = local {
             local.forget_manifest(*source, sequence);
         }
-        let read = depot.read_manifest(*source, sequence).and_then(|manifest| {
+        let read = depot.read_manifest_alone(*source, sequence).and_then(|manifest| {
             let packs = manifest.claimed_head().packs_added.iter().filter(|pack| of_pack(pack) == slice);
             let packs: Vec<PackRef> = packs.copied().collect();
             if let Ok(Some(kept)) = &kept

@@ -17,7 +17,7 @@ use crate::server::SourcePolicy;
 use crate::testing::SOURCE;
 
 /// A rule that names Germany, for a depot in the US.
-fn germany_only(kind: RuleKind) -> PolicyUpdate {
+pub(super) fn germany_only(kind: RuleKind) -> PolicyUpdate {
     let rule = Rule { kind, origin: "the source".into(), names: vec!["DE".into()], countries: ["DE".into()].into() };
     let copy = PolicyCopy { policy: Policy { rules: vec![rule] }, lock: None };
     PolicyUpdate { copy, location: Location::country("US"), reported: HostReport::default() }

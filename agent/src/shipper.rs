@@ -1,0 +1,215 @@
+//! Uploads a source's spooled journal segments to all of its depots.
+//!
+//! Each depot has its own task, so a slow one delays no other. Each batch uses a new connection: the depot checks the
+//! source's assignment and residency for every connection, and an idle source occupies no connection slot.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_backup::backup::disk_code;
+use strongroom_backup::rate_limit::RateLimiter;
+use strongroom_core::error::Code;
+use strongroom_core::id::DepotId;
+use strongroom_host::chain_of;
+use strongroom_host::residency::PolicyStore;
+use strongroom_host::segments::{SegmentName, SegmentUpload, StoredSegment, UploadError};
+use strongroom_platform::clock::pause;
+use strongroom_platform::disk::DiskError;
+use strongroom_platform::threads;
+use tokio::task::{AbortHandle, JoinError, JoinSet};
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::courier::residency::check_route;
+use crate::courier::{Office, Reach};
+use crate::group::Destination;
+use crate::spool::SegmentSpool;
+
+/// Interval between requests for the source's depots.
+const ROUTE_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between comparisons of the spool with a depot's listing, which find segments that the depot has lost.
+const LISTING_INTERVAL: Duration = Duration::from_mins(1);
+/// The first and the longest delay after a failure.
+const RETRY_MIN: Duration = Duration::from_millis(500);
+const RETRY_MAX: Duration = Duration::from_secs(10);
+
+/// Uploads the journal of one source.
+pub struct Shipper<O> {
+    /// The segments. It also records the receipts.
+    pub spool: SegmentSpool,
+    /// The coordinator.
+    pub office: O,
+    /// Connects to depots.
+    pub reach: Arc<dyn Reach>,
+    /// The agent's copies of residency policies.
+    pub policies: Arc<PolicyStore>,
+    /// The bandwidth limit, which is shared with packs.
+    pub rate_limit: Option<Arc<RateLimiter>>,
+}
+
+impl<O: Office> Shipper<O> {
+    /// Runs until the future is dropped.
+    pub async fn run(mut self) {
+        let mut tasks = JoinSet::new();
+        let mut running: BTreeMap<(DepotId, String), AbortHandle> = BTreeMap::new();
+        let mut depots = Vec::new();
+        loop {
+            let failure = self.update_route(&mut depots).await.err();
+            self.spool.set_route(depots.iter().map(|it| it.depot), failure);
+            let mut previous = std::mem::take(&mut running);
+            for depot in &depots {
+                let key = (depot.depot, depot.address.clone());
+                let task = previous.remove(&key).filter(|task| !task.is_finished());
+                running.insert(key, task.unwrap_or_else(|| tasks.spawn(self.uploader(depot).run())));
+            }
+            previous.values().for_each(AbortHandle::abort);
+            while tasks.try_join_next().is_some() {}
+            pause(ROUTE_INTERVAL).await;
+        }
+    }
+
+    /// Keeps the known depots while this agent can't reach the coordinator, because they still may.
+    async fn update_route(&mut self, depots: &mut Vec<Destination>) -> Result<(), (Code, String)> {
+        let route = self.office.route(0).await;
+        if route.as_ref().err().is_none_or(|error| error.code() == Code::GroupRefused) {
+            depots.clear();
+        }
+        let mut route = route.map_err(|error| (error.code(), chain_of(&error)))?;
+        let checked = check_route(&self.policies, &mut self.office, self.spool.source(), &mut route).await;
+        checked.map_err(|error| (error.code(), chain_of(&error)))?;
+        *depots = route.depots;
+        if depots.is_empty() {
+            return Err((Code::NotProtected, "no depot that the source's policy allows is up".to_owned()));
+        }
+        Ok(())
+    }
+
+    fn uploader(&self, destination: &Destination) -> Uploader {
+        Uploader {
+            spool: self.spool.clone(),
+            reach: Arc::clone(&self.reach),
+            rate_limit: self.rate_limit.clone(),
+            destination: destination.clone(),
+            needs_listing: true,
+            rejected: BTreeSet::new(),
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ShipError {
+    #[error(transparent)]
+    Upload(#[from] UploadError),
+    #[error("failed to read a journal segment from the spool")]
+    Spool(#[from] DiskError),
+    #[error("a worker thread failed")]
+    Thread(#[from] JoinError),
+}
+
+impl ShipError {
+    fn code(&self) -> Code {
+        match self {
+            Self::Upload(error) => error.code(),
+            Self::Spool(error) => disk_code(error),
+            Self::Thread(_) => Code::Internal,
+        }
+    }
+}
+
+/// Uploads to one depot.
+struct Uploader {
+    spool: SegmentSpool,
+    reach: Arc<dyn Reach>,
+    rate_limit: Option<Arc<RateLimiter>>,
+    destination: Destination,
+    needs_listing: bool,
+    /// Corrupt or conflicting segments. They are skipped, so that they don't block the next interval.
+    rejected: BTreeSet<SegmentName>,
+}
+
+impl Uploader {
+    async fn run(mut self) {
+        let (source, depot) = (self.spool.source(), self.destination.depot);
+        let (mut listings, mut delay) = (interval(LISTING_INTERVAL), RETRY_MIN);
+        listings.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        listings.reset();
+        loop {
+            let mut changes = self.spool.changes();
+            if let Err(error) = self.upload_batch().await {
+                let reason = format!("depot {}: {}", self.destination.name, chain_of(&error));
+                if delay == RETRY_MIN {
+                    tracing::warn!(%source, reason, "journal segments remain in the spool");
+                }
+                self.spool.set_failure(depot, Some((error.code(), reason)));
+                self.needs_listing = true;
+                pause(delay).await;
+                delay = (delay * 2).min(RETRY_MAX);
+                continue;
+            }
+            delay = RETRY_MIN;
+            let lost = self.spool.unsigned(depot).into_iter().find(|it| !self.can_send(it));
+            let name = &self.destination.name;
+            let reason = lost.map(|it| format!("depot {name} lacks {}, and the spool has no valid copy", it.name));
+            self.spool.set_failure(depot, reason.map(|reason| (Code::Damaged, reason)));
+            tokio::select! {
+                biased;
+                _ = listings.tick() => self.needs_listing = true,
+                woken = changes.changed() => if woken.is_err() {
+                    // The spool was closed, which discards its receipts.
+                    self.needs_listing = true;
+                    pause(RETRY_MIN).await;
+                },
+            }
+        }
+    }
+
+    fn can_send(&self, segment: &StoredSegment) -> bool {
+        segment.bytes > 0 && !self.rejected.contains(&segment.name)
+    }
+
+    fn pending(&self) -> Vec<StoredSegment> {
+        self.spool.unsigned(self.destination.depot).into_iter().filter(|it| self.can_send(it)).collect()
+    }
+
+    async fn upload_batch(&mut self) -> Result<(), ShipError> {
+        let has_work = self.needs_listing || !self.pending().is_empty();
+        let Some((first, last)) = self.spool.bounds().filter(|_| has_work) else { return Ok(()) };
+        let (depot, key) = (self.destination.depot, self.destination.key.clone());
+        let connection = self.reach.dial(&self.destination).await.map_err(UploadError::from)?;
+        let mut upload = SegmentUpload::open(connection, self.spool.source(), depot, key).await?;
+        if std::mem::take(&mut self.needs_listing) {
+            let mut listed = upload.list(first.base_sequence, last).await?;
+            listed.retain(|it| !self.rejected.contains(&it.name));
+            self.spool.note_listed(depot, &listed);
+        }
+        for segment in self.pending() {
+            match self.send(&mut upload, segment).await {
+                Ok(()) => self.spool.note_signed(depot, segment.name),
+                // Usually a snapshot has absorbed it meanwhile. Otherwise it stays unsigned, and is reported.
+                Err(ShipError::Spool(DiskError::NotFound { .. })) => self.rejected.extend([segment.name]),
+                Err(error) => {
+                    self.rejected.extend((error.code() == Code::Damaged).then_some(segment.name));
+                    return Err(error);
+                }
+            }
+        }
+        self.rejected.retain(|name| *name >= first);
+        upload.close().await;
+        Ok(())
+    }
+
+    async fn send(&self, upload: &mut SegmentUpload, segment: StoredSegment) -> Result<(), ShipError> {
+        let spool = self.spool.clone();
+        let bytes = threads::beside(move || spool.read(segment.name)).await??;
+        let step = self.rate_limit.as_ref().and_then(|limit| usize::try_from(limit.step()).ok());
+        upload.begin(bytes.len()).await?;
+        for piece in bytes.chunks(step.unwrap_or(usize::MAX)) {
+            if let Some(limit) = self.rate_limit.clone() {
+                let len = piece.len() as u64;
+                threads::beside(move || limit.wait_for(len)).await?;
+            }
+            upload.write(piece).await?;
+        }
+        Ok(upload.receipt(&[segment]).await?)
+    }
+}

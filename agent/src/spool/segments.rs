@@ -1,0 +1,276 @@
+//! The journal segments in the spool, and which depots have signed for each.
+//!
+//! A segment stays in `spool/<source>/journal/` until a later snapshot is delivered, so that a new or emptied depot gets
+//! the whole open interval. If space is needed earlier, one that all depots store is *evicted*: its file is emptied. The
+//! empty file records that a depot without this segment can't recover the interval.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use strongroom_backup::repository::RepositoryError;
+use strongroom_core::error::Code;
+use strongroom_core::id::{DepotId, SnapshotId, SourceId};
+use strongroom_host::segments::{SegmentName, StoredSegment};
+use strongroom_journal::segment::{SEGMENT_BYTES_MAX, SegmentHead};
+use strongroom_platform::clock::MonotonicTime;
+use strongroom_platform::disk::durable::clear_temporaries;
+use strongroom_platform::disk::{Disk, DiskError, durable_replace};
+use tokio::sync::watch;
+
+use super::shelf::Shelf;
+use super::{SPOOL, SourceSpool, Spool, SpoolError, State, failed};
+
+pub(super) const JOURNAL: &str = "journal";
+
+fn directory(source: SourceId) -> String {
+    format!("{SPOOL}/{source}/{JOURNAL}")
+}
+
+fn path(source: SourceId, name: SegmentName) -> String {
+    format!("{}/{}", directory(source), name.file_name())
+}
+
+struct Spooled {
+    /// 0 if it was evicted.
+    bytes: u64,
+    /// How far the journal reaches without this segment; `None` if an earlier process wrote it.
+    caught_up_before: Option<MonotonicTime>,
+    signed_by: BTreeSet<DepotId>,
+}
+
+/// The spooled segments of one source.
+#[derive(Default)]
+pub(super) struct SpooledJournal {
+    segments: BTreeMap<SegmentName, Spooled>,
+    caught_up: Option<MonotonicTime>,
+    /// The depots of the route, each with the failure of its latest upload.
+    depots: BTreeMap<DepotId, Option<(Code, String)>>,
+    route_failure: Option<(Code, String)>,
+    changes: watch::Sender<()>,
+}
+
+impl SpooledJournal {
+    /// Lists what an earlier process has left, and removes the intervals before the `delivered` snapshot.
+    fn open(disk: &dyn Disk, source: SourceId, delivered: u64) -> Result<Self, DiskError> {
+        let (mut journal, directory) = (Self::default(), directory(source));
+        if !disk.exists(&directory)? {
+            return Ok(journal);
+        }
+        clear_temporaries(disk, &directory)?;
+        for file in disk.list(&directory)? {
+            let spooled = Spooled { bytes: file.len, caught_up_before: None, signed_by: BTreeSet::new() };
+            journal.segments.extend(SegmentName::parse(&file.name).map(|name| (name, spooled)));
+        }
+        journal.take_before(source, delivered).iter().try_for_each(|(path, _)| disk.remove(path))?;
+        Ok(journal)
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.segments.values().map(|it| it.bytes).sum()
+    }
+
+    /// Drops the intervals before a snapshot, and returns the paths and sizes of their files.
+    pub(super) fn take_before(&mut self, source: SourceId, sequence: u64) -> Vec<(String, u64)> {
+        let taken = self.segments.extract_if(..SegmentName::before(sequence), |_, _| true);
+        taken.map(|(name, it)| (path(source, name), it.bytes)).collect()
+    }
+
+    fn is_confirmed(&self, segment: &Spooled) -> bool {
+        !self.depots.is_empty() && self.depots.keys().all(|depot| segment.signed_by.contains(depot))
+    }
+
+    /// Evicts one segment, and returns its size. The newest stays, because a restarted agent continues the chain from it.
+    fn evict(&mut self, disk: &Arc<dyn Disk>, source: SourceId) -> Option<u64> {
+        let (&name, _) = self.segments.iter().rev().skip(1).find(|(_, it)| it.bytes > 0 && self.is_confirmed(it))?;
+        durable_replace(disk, &path(source, name), &[]).ok()?;
+        self.segments.get_mut(&name).map(|it| std::mem::take(&mut it.bytes))
+    }
+
+    fn progress(&self) -> ShippingProgress {
+        let confirmed = |depot: &DepotId| {
+            let unsigned = self.segments.values().filter(|it| !it.signed_by.contains(depot));
+            (*depot, unsigned.map(|it| it.caught_up_before).min().unwrap_or(self.caught_up))
+        };
+        ShippingProgress {
+            depots: self.depots.keys().map(confirmed).collect(),
+            waiting_bytes: self.segments.values().filter(|it| !self.is_confirmed(it)).map(|it| it.bytes).sum(),
+            failure: self.route_failure.iter().chain(self.depots.values().flatten()).next().cloned(),
+        }
+    }
+}
+
+impl State {
+    /// A source's segments, which are listed on first use.
+    pub(super) fn journal(&mut self, disk: &dyn Disk, source: SourceId) -> Result<&mut SpooledJournal, DiskError> {
+        Ok(match self.journals.entry(source) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => {
+                let delivered = self.shelves.get(&source).map_or(0, Shelf::delivered);
+                let journal = SpooledJournal::open(disk, source, delivered)?;
+                self.used += journal.bytes();
+                unknown.insert(journal)
+            }
+        })
+    }
+}
+
+impl Spool {
+    /// Evicts a segment of any source. Returns whether there was one.
+    pub(super) fn evict_segment(&self, state: &mut State) -> bool {
+        let freed = state.journals.iter_mut().find_map(|(source, journal)| journal.evict(&self.disk, *source));
+        state.used = state.used.saturating_sub(freed.unwrap_or_default());
+        freed.is_some()
+    }
+
+    /// Reserves space without waiting. Segments get at most half of the spool, which leaves room for the snapshot that
+    /// absorbs them.
+    fn reserve_segment(&self, bytes: u64) -> Result<(), RepositoryError> {
+        let (mut state, limit) = (self.lock(), self.limits.bytes_max / 2);
+        let fits = |state: &State| {
+            state.used + bytes <= limit
+                || state.journals.values().map(SpooledJournal::bytes).sum::<u64>() + bytes <= limit
+        };
+        while !fits(&state) && self.evict_segment(&mut state) {}
+        if fits(&state) && self.take_room(&mut state, bytes) { Ok(()) } else { Err(self.full(state.used)) }
+    }
+}
+
+/// How far a source's depots have confirmed its journal.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ShippingProgress {
+    /// Each depot of the route, with the latest time up to which it has signed for everything.
+    pub depots: Vec<(DepotId, Option<MonotonicTime>)>,
+    /// The size of the segments that some depot lacks.
+    pub waiting_bytes: u64,
+    /// Why the latest upload to some depot failed.
+    pub failure: Option<(Code, String)>,
+}
+
+impl ShippingProgress {
+    /// The latest time up to which all depots of the route have signed for everything.
+    pub fn confirmed_until(&self) -> Option<MonotonicTime> {
+        self.depots.iter().map(|(_, until)| *until).min().flatten()
+    }
+}
+
+/// A handle to the spooled segments of one source. Clones share them.
+#[derive(Clone)]
+pub struct SegmentSpool {
+    spool: Arc<Spool>,
+    source: SourceId,
+}
+
+impl SegmentSpool {
+    /// Opens the segments in a source's spool.
+    pub fn open(of: &SourceSpool) -> Result<Self, SpoolError> {
+        let (spool, source) = (Arc::clone(&of.spool), of.source);
+        spool.disk.create_dir_all(&directory(source))?;
+        spool.lock().journal(spool.disk.as_ref(), source)?;
+        Ok(Self { spool, source })
+    }
+
+    /// Gives the default if the spool was closed and can't be listed again, which confirms nothing.
+    fn with<T: Default>(&self, work: impl FnOnce(&mut SpooledJournal) -> T) -> T {
+        self.spool.lock().journal(self.spool.disk.as_ref(), self.source).map(work).unwrap_or_default()
+    }
+
+    /// The source.
+    pub const fn source(&self) -> SourceId {
+        self.source
+    }
+
+    /// Stores a segment durably, or fails at once if the spool is full. Storing the same segment again changes nothing.
+    pub fn put(&self, segment: &[u8]) -> Result<(), RepositoryError> {
+        let invalid = |what: String| RepositoryError { code: Code::Internal, what, source: None };
+        let name = SegmentName::of(&SegmentHead::claimed(segment).map_err(|error| invalid(error.to_string()))?);
+        if self.with(|journal| journal.segments.contains_key(&name)) {
+            let spooled = self.read(name).map_err(|error| failed("failed to read a spooled journal segment", error))?;
+            let is_same = spooled.is_empty() || spooled == segment;
+            return if is_same { Ok(()) } else { Err(invalid(format!("the spool has a different {name}"))) };
+        }
+        let bytes = segment.len() as u64;
+        self.spool.reserve_segment(bytes)?;
+        if let Err(error) = durable_replace(&self.spool.disk, &path(self.source, name), segment) {
+            self.spool.give_back(bytes);
+            return Err(failed("failed to write a journal segment to the spool", error));
+        }
+        self.with(|journal| {
+            let spooled = Spooled { bytes, caught_up_before: journal.caught_up, signed_by: BTreeSet::new() };
+            journal.segments.insert(name, spooled);
+            journal.changes.send_replace(());
+        });
+        Ok(())
+    }
+
+    /// Reads a segment. An evicted one is empty.
+    pub fn read(&self, name: SegmentName) -> Result<Vec<u8>, DiskError> {
+        self.spool.disk.read(&path(self.source, name), SEGMENT_BYTES_MAX as u64)
+    }
+
+    /// The last segment after a snapshot.
+    pub fn newest(&self, base: SnapshotId) -> Option<SegmentName> {
+        self.with(|journal| journal.segments.keys().rfind(|name| name.base == base).copied())
+    }
+
+    /// Records that everything that was committed before `at` is in the spool.
+    pub fn note_caught_up(&self, at: MonotonicTime) {
+        self.with(|journal| journal.caught_up = Some(at));
+    }
+
+    /// What the depots have confirmed.
+    pub fn progress(&self) -> ShippingProgress {
+        self.with(|journal| journal.progress())
+    }
+
+    /// Changes with the next segment.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.with(|journal| journal.changes.clone()).subscribe()
+    }
+
+    /// The segments that a depot has not signed for, the oldest first.
+    pub(crate) fn unsigned(&self, depot: DepotId) -> Vec<StoredSegment> {
+        self.with(|journal| {
+            let unsigned = journal.segments.iter().filter(|(_, it)| !it.signed_by.contains(&depot));
+            unsigned.map(|(name, it)| StoredSegment { name: *name, bytes: it.bytes }).collect()
+        })
+    }
+
+    /// The first and the last segment.
+    pub(crate) fn bounds(&self) -> Option<(SegmentName, SegmentName)> {
+        self.with(|journal| Some((*journal.segments.keys().next()?, *journal.segments.keys().next_back()?)))
+    }
+
+    pub(crate) fn note_signed(&self, depot: DepotId, name: SegmentName) {
+        self.with(|journal| journal.segments.get_mut(&name).map(|it| it.signed_by.insert(depot)));
+    }
+
+    /// Replaces all receipts of a depot with its signed listing.
+    pub(crate) fn note_listed(&self, depot: DepotId, listed: &[StoredSegment]) {
+        let sizes: BTreeMap<SegmentName, u64> = listed.iter().map(|it| (it.name, it.bytes)).collect();
+        self.with(|journal| {
+            for (name, spooled) in &mut journal.segments {
+                if sizes.get(name).is_some_and(|bytes| spooled.bytes == 0 || spooled.bytes == *bytes) {
+                    spooled.signed_by.insert(depot);
+                } else {
+                    spooled.signed_by.remove(&depot);
+                }
+            }
+        });
+    }
+
+    /// Sets the depots that must sign, and why the route is empty or outdated.
+    pub(crate) fn set_route(&self, depots: impl IntoIterator<Item = DepotId>, failure: Option<(Code, String)>) {
+        self.with(|journal| {
+            journal.depots = depots.into_iter().map(|depot| (depot, journal.depots.remove(&depot).flatten())).collect();
+            journal.route_failure = failure;
+        });
+    }
+
+    pub(crate) fn set_failure(&self, depot: DepotId, failure: Option<(Code, String)>) {
+        self.with(|journal| {
+            journal.depots.entry(depot).and_modify(|latest| *latest = failure);
+        });
+    }
+}

@@ -1,0 +1,240 @@
+//! Receives journal segments from a source's agent.
+//!
+//! The coordinator authorises each connection as it does an upload of packs, but by the source's assignment alone. A
+//! snapshot's upload therefore does not fence the journal, and a move or failover does. Nothing is written to the Raft log.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::{SourceId, UploadId};
+use strongroom_core::time::{MonotonicTime, WallTime};
+use strongroom_core::upload::{FrameHead, Opening, ToAgent, ToDepot};
+use strongroom_host::chain_of;
+use strongroom_host::segments::{SegmentFrame, SegmentName, StoredSegment, receipt_message};
+use strongroom_journal::segment::Segment;
+use strongroom_platform::transport::{Connection, Incoming, Outgoing, close_in_order};
+use strongroom_proto::depots::v1::JournalTip;
+use strongroom_proto::uploads::read_frame;
+use tokio::io::AsyncWriteExt as _;
+
+use super::arrivals::{Budget, bytes_of};
+use super::collection::locked;
+use super::tally::Tally;
+use super::{Refusal, Server, Site, Welcome, beside};
+use crate::Depot;
+
+/// The upload id that stands for a source's journal.
+const JOURNAL_UPLOAD: UploadId = UploadId([0; 16]);
+/// The timeout for an agent's next frame.
+const FRAME_TIMEOUT: Duration = Duration::from_mins(1);
+/// The connections of one source. Each holds a segment in memory, and a broken one lingers until it times out.
+const CONNECTIONS_MAX: usize = 4;
+/// How long the usage of a source with a quota is cached.
+const USAGE_MAX_AGE: Duration = Duration::from_mins(10);
+
+/// The bytes that a source has in this depot.
+#[derive(Clone, Copy)]
+struct Usage {
+    /// `None` after a deletion.
+    counted: Option<MonotonicTime>,
+    segments: u64,
+    packs: u64,
+}
+
+#[derive(Default)]
+struct JournalState {
+    usage: Option<Usage>,
+    /// The base's sequence number and the time of the latest mark that this process has stored.
+    tip: Option<(u64, WallTime)>,
+}
+
+/// The state of each source's journal. Each open connection holds a reference to it.
+#[derive(Default)]
+pub(super) struct JournalWriters(Mutex<BTreeMap<SourceId, Arc<Mutex<JournalState>>>>);
+
+impl JournalWriters {
+    fn state(&self, source: SourceId) -> Arc<Mutex<JournalState>> {
+        Arc::clone(locked(&self.0).entry(source).or_default())
+    }
+
+    /// The number of connections that may store a segment of the source.
+    pub(super) fn count(&self, source: SourceId) -> usize {
+        locked(&self.0).get(&source).map_or(0, |state| Arc::strong_count(state) - 1)
+    }
+
+    /// Marks the cached usage as too high after a deletion.
+    pub(super) fn invalidate(&self, source: SourceId) {
+        if let Some(usage) = &mut locked(&self.state(source)).usage {
+            usage.counted = None;
+        }
+    }
+}
+
+impl Server {
+    /// How far each source's journal has arrived here since the start, for the heartbeat.
+    pub(crate) fn journal_tips(&self) -> Vec<JournalTip> {
+        let journals = locked(&self.collections.journals.0);
+        let tips = journals.iter().filter_map(|(source, state)| Some((source, locked(state).tip?)));
+        tips.map(|(source, (base, until))| JournalTip { source: source.0.to_vec(), base, until_us: until.0 }).collect()
+    }
+
+    /// Serves a connection that uploads segments.
+    pub(super) async fn serve_journal(&self, mut connection: Connection, source: SourceId) {
+        let _connected = self.tally.connected();
+        match self.receive_journal(&mut connection, source).await {
+            Ok(()) => close_in_order(connection.incoming, connection.outgoing).await,
+            Err(refusal) => self.refuse(connection, Some(source), refusal).await,
+        }
+    }
+
+    async fn receive_journal(&self, connection: &mut Connection, source: SourceId) -> Result<(), Refusal> {
+        let Connection { peer, incoming, outgoing, .. } = connection;
+        let opening = Opening { source, upload: JOURNAL_UPLOAD, epoch: 0, base: 0 };
+        let welcome = self.judge(peer, &opening).await?;
+        let state = self.collections.journals.state(source);
+        if self.collections.journals.count(source) > CONNECTIONS_MAX {
+            return Err(Refusal::new(Code::Busy, "too many connections are uploading the source's journal"));
+        }
+        let (site, tally) = (Arc::clone(&self.site), Arc::clone(&self.tally));
+        let opened = beside(move || {
+            let depot = site.stores.of(source, welcome.domain, welcome.signer.profile());
+            depot.map(|depot| Arc::new(SegmentStore { site, tally, depot, source, welcome, state }))
+        });
+        let store = opened.await??;
+        tokio::select! {
+            biased;
+            refusal = self.until_unwelcome(peer, || self.judge(peer, &opening)) => refusal.map_or(Ok(()), Err),
+            served = serve_requests(&store, incoming, outgoing) => served,
+        }
+    }
+}
+
+fn interrupted(error: &io::Error) -> Refusal {
+    Refusal::new(Code::Busy, format!("the connection was interrupted: {error}"))
+}
+
+fn violation() -> Refusal {
+    Refusal::new(Code::Internal, "protocol violation by the agent: unexpected frame in an upload of the journal")
+}
+
+async fn next_frame(incoming: &mut Incoming) -> Result<Option<(FrameHead, Vec<u8>)>, Refusal> {
+    let frame = tokio::time::timeout(FRAME_TIMEOUT, read_frame(incoming)).await;
+    frame.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|error| interrupted(&error))
+}
+
+async fn serve_requests(
+    store: &Arc<SegmentStore>,
+    incoming: &mut Incoming,
+    outgoing: &mut Outgoing,
+) -> Result<(), Refusal> {
+    let mut reply = store.receipt(&[])?;
+    loop {
+        outgoing.write_all(&reply).await.map_err(|error| interrupted(&error))?;
+        outgoing.flush().await.map_err(|error| interrupted(&error))?;
+        let Ok(Some((head, content))) = next_frame(incoming).await else { return Ok(()) };
+        let store = Arc::clone(store);
+        reply = match SegmentFrame::decode(head, &content) {
+            Ok(SegmentFrame::List(after)) => beside(move || store.list(after)).await??,
+            Ok(SegmentFrame::Put(len)) => {
+                let bytes = receive_file(incoming, len).await?;
+                beside(move || store.put(&bytes)).await??
+            }
+            _ => return Err(violation()),
+        };
+    }
+}
+
+async fn receive_file(incoming: &mut Incoming, len: usize) -> Result<Vec<u8>, Refusal> {
+    let mut bytes = Vec::new();
+    while bytes.len() < len {
+        let (head, content) =
+            next_frame(incoming).await?.ok_or_else(|| interrupted(&io::ErrorKind::UnexpectedEof.into()))?;
+        match ToDepot::decode(head, content) {
+            Ok(ToDepot::Data(piece)) if piece.len() <= len - bytes.len() => bytes.extend(piece),
+            _ => return Err(violation()),
+        }
+    }
+    Ok(bytes)
+}
+
+/// Handles the requests of one authorised connection, and returns the frames of each reply. It blocks on the storage.
+struct SegmentStore {
+    site: Arc<Site>,
+    tally: Arc<Tally>,
+    depot: Depot,
+    source: SourceId,
+    welcome: Welcome,
+    state: Arc<Mutex<JournalState>>,
+}
+
+impl SegmentStore {
+    fn receipt(&self, segments: &[StoredSegment]) -> Result<Vec<u8>, Refusal> {
+        let signature = self.site.key.sign(&receipt_message(self.site.id, self.source, segments));
+        let mut frame = Vec::new();
+        ToAgent::Receipt(signature.map_err(|error| Refusal::new(Code::Internal, error.to_string()))?)
+            .encode(&mut frame);
+        Ok(frame)
+    }
+
+    fn list(&self, after: SegmentName) -> Result<Vec<u8>, Refusal> {
+        let page = self.depot.backend().list_segments_after(self.source, after)?;
+        self.depot.backend().ensure_durable()?;
+        let receipt = self.receipt(&page)?;
+        Ok([SegmentFrame::Listed(page).to_bytes(), receipt].concat())
+    }
+
+    /// Stores a segment that the current agent has signed. It replaces a corrupt file, but never a valid segment.
+    fn put(&self, bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
+        let (backend, source, len) = (self.depot.backend(), self.source, bytes.len() as u64);
+        self.tally.took_in(bytes.len());
+        let segment = Segment::verify(bytes, std::slice::from_ref(&self.welcome.signer))
+            .map_err(|error| Refusal::new(Code::Damaged, chain_of(&error)))?;
+        let name = SegmentName::of(segment.head());
+        if segment.head().source != source {
+            return Err(Refusal::new(Code::Damaged, format!("{name} belongs to another source")));
+        }
+        self.reserve(len)?;
+        if !backend.put_segment(source, name, bytes)? {
+            let stored = backend.read_segment(source, name)?.unwrap_or_default();
+            if Segment::verify(&stored, &self.welcome.signers()).is_ok() {
+                return Err(Refusal::new(Code::Damaged, format!("{name} already exists with different contents")));
+            }
+            tracing::warn!(%source, %name, "a corrupt journal segment is replaced with the agent's copy");
+            backend.repair_segment(source, name, bytes)?;
+        }
+        let mut state = locked(&self.state);
+        state.tip = state.tip.max(segment.head().until.map(|until| (name.base_sequence, until)));
+        if let Some(usage) = &mut state.usage {
+            usage.segments += len;
+        }
+        self.receipt(&[StoredSegment { name, bytes: len }])
+    }
+
+    /// Applies the limits of packs. The coordinator's count of the quota has no segments, so they are added here.
+    fn reserve(&self, bytes: u64) -> Result<(), Refusal> {
+        let mut budget = Budget::of(&self.site);
+        if self.welcome.quota_left.is_some() || self.site.limits.source_bytes_max.is_some() {
+            let usage = self.usage()?;
+            budget.held = usage.packs.saturating_add(usage.segments);
+            budget.quota_left = self.welcome.quota_left.map(|left| left.saturating_sub(usage.segments));
+        }
+        budget.reserve(&self.depot, bytes)
+    }
+
+    fn usage(&self) -> Result<Usage, Refusal> {
+        let (now, cached) = (self.site.clock.monotonic(), locked(&self.state).usage);
+        let is_fresh = |it: &Usage| it.counted.is_some_and(|at| now.since(at) < USAGE_MAX_AGE);
+        // A listing delays the segment, and an outdated count of segments is never too low.
+        let suffices =
+            |it: &Usage| self.site.limits.source_bytes_max.is_none() && Some(it.segments) < self.welcome.quota_left;
+        if let Some(usage) = cached.filter(|it| is_fresh(it) || suffices(it)) {
+            return Ok(usage);
+        }
+        let segments = self.depot.backend().list_segments(self.source, 0)?.iter().map(|it| it.bytes).sum();
+        let packs = self.site.limits.source_bytes_max.map_or(0, |_| bytes_of(&self.depot));
+        Ok(*locked(&self.state).usage.insert(Usage { counted: Some(now), segments, packs }))
+    }
+}

@@ -1,0 +1,85 @@
+//! Journal segments: acceptance, reading and deletion.
+
+use strongroom_host::segments::{SegmentName, SegmentUpload, StoredSegment, UploadError};
+use strongroom_repository::segments::Segments;
+use strongroom_residency::rules::RuleKind;
+use strongroom_retention::Sequences;
+use strongroom_retention::order::{Order, Role};
+
+use super::*;
+use crate::gc::Collector;
+
+async fn connect(server: &Arc<Server>, agent: u8) -> Result<SegmentUpload, UploadError> {
+    SegmentUpload::open(dial(server, agent), SOURCE, DEPOT, server.site.key.verifying_key().clone()).await
+}
+
+async fn put(server: &Arc<Server>, (name, bytes): &(SegmentName, Vec<u8>)) -> Result<(), Code> {
+    let sent = async {
+        let mut upload = connect(server, 1).await?;
+        upload.begin(bytes.len()).await?;
+        upload.write(bytes).await?;
+        let receipt = upload.receipt(&[StoredSegment { name: *name, bytes: bytes.len() as u64 }]).await;
+        upload.close().await;
+        receipt
+    };
+    sent.await.map_err(|error| error.code())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn segments_are_stored_once_repaired_and_read_over_the_network() {
+    let world = World::new(1, 100);
+    let (server, chain) = (world.serve(), world.domain.segments(1, 3));
+    world.depot().backend().put_segment(SOURCE, chain[1].0, b"corrupt").unwrap();
+    for segment in chain.iter().chain(&chain) {
+        assert_eq!(put(&server, segment).await, Ok(()));
+    }
+    assert_eq!(put(&server, &world.domain.segments(1, 1)[0]).await, Err(Code::Damaged), "history was replaced");
+    assert_eq!(connect(&server, 1).await.unwrap().list(1, chain[2].0).await.unwrap().len(), 3);
+    let backend = Arc::clone(remote(&server, "operator", 5).backend());
+    let (signers, keys) = (world.domain.signers(), world.domain.keys());
+    let read = tokio::task::spawn_blocking(move || {
+        assert_eq!(backend.read_segment(SOURCE, SegmentName::before(7)).unwrap(), None);
+        let segments = Segments::list(SOURCE, signers, vec![backend], 1).unwrap();
+        segments.parts(chain[0].0.base, &keys).map(|part| part.unwrap()[0]).collect::<Vec<_>>()
+    });
+    assert_eq!(read.await.unwrap(), [1, 2, 3]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn segments_pass_the_checks_of_packs() {
+    let mut world = World::new(1, 100);
+    let chain = world.domain.segments(1, 2);
+    world.limits.source_bytes_max = Some(chain[0].1.len() as u64 + 10);
+    let server = world.serve();
+    let signing = SigningKey::from_seed(Profile::Blake3, &[8; 32]).unwrap();
+    let forged = Domain { signing, ..Domain::new(Profile::Blake3, 1) }.segments(1, 1);
+    assert_eq!(put(&server, &forged[0]).await, Err(Code::Damaged));
+    assert_eq!(connect(&server, 2).await.err().map(|it| it.code()), Some(Code::GroupRefused));
+    assert_eq!(put(&server, &chain[0]).await, Ok(()));
+    assert_eq!(put(&server, &chain[1]).await, Err(Code::NoSpace));
+    *world.book.policy.lock().unwrap() = Some(residency::germany_only(RuleKind::Jurisdictions));
+    assert_eq!(put(&server, &chain[1]).await, Err(Code::ResidencyRefused));
+    world.book.is_agent_denied.store(true, Ordering::Relaxed);
+    assert_eq!(put(&server, &chain[1]).await, Err(Code::GroupRefused));
+    assert_eq!(world.depot().backend().list_segments(SOURCE, 0).unwrap().len(), 1);
+}
+
+#[test]
+fn segments_are_deleted_only_on_order_or_with_the_whole_copy() {
+    let world = World::new(1, 100);
+    let depot = &world.depot();
+    for (name, bytes) in [world.domain.segments(1, 2), world.domain.segments(2, 3)].concat() {
+        depot.backend().put_segment(SOURCE, name, &bytes).unwrap();
+    }
+    let collector = Collector { depot, source: SOURCE, signers: &[] };
+    let left_after = |journal, is_unread: bool| {
+        collector.sweep_and_prune(&[], &Order { journal, newest: 9, ..Order::default() }, &mut || is_unread).unwrap();
+        collector.inventory().unwrap().packs
+    };
+    assert_eq!(left_after(Sequences::default(), true), 5);
+    assert_eq!(left_after(Sequences::range(1, 1), false), 5);
+    assert_eq!(left_after(Sequences::range(1, 1), true), 3);
+    let stored = collector.inventory().unwrap().bytes;
+    assert_eq!(collector.remove_all(Role::Erased, &mut || true).unwrap().bytes, stored);
+    assert!(collector.inventory().unwrap().is_empty());
+}
