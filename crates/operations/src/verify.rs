@@ -4,6 +4,7 @@
 //!   depot      heads signed and chained · packs present, with the right size and a valid footer
 //!   snapshots  roots of head and body agree · every part and blob fetched and its id recomputed · counts; those whose
 //!              references are checked are read once for both
+//!   journal    absorbed intervals are blobs of their snapshot · other segments are signed, chained and decrypted
 //!   references declared, generic, embedded and conventional ones lead to records; --live asks a source instead
 //!   --read-data  every byte of every pack: Merkle roots, all frames decrypted
 //! ```
@@ -11,6 +12,7 @@
 //! Findings are gathered, so that one fault does not hide the next. Parts that snapshots share are read once.
 
 mod forgotten;
+mod journal;
 mod live;
 mod references;
 mod walk;
@@ -186,11 +188,18 @@ fn check(
     }
     let unneeded = forgotten::unneeded_packs(manifests.heads());
     summary.findings.iter_mut().filter(|it| unneeded.contains(&it.subject)).for_each(Finding::mark_as_forgotten);
+    summary.findings.extend(journal::check_segments(stored, &selected)?);
     let mut walk = Walk::new(decryptor, manifests, Arc::clone(progress));
     let against = options.against.map(|selector| manifests.select(selector)).transpose()?;
     let baseline = against.map(|manifest| checks.baseline(decryptor, manifests, manifest)).transpose()?;
     for manifest in selected {
         summary.snapshots += 1;
+        summary.findings.extend(crate::suspect::missed_changes(manifests, manifest.head()).map(|message| Finding {
+            severity: Severity::Warning,
+            kind: "changes_missed".into(),
+            subject: manifest.head().snapshot.to_string(),
+            message,
+        }));
         if !is_checked(options, manifests, manifest) {
             walk.snapshot(manifest);
             continue;

@@ -78,6 +78,9 @@ pub trait StoredCopy: Send + Sync {
     /// The source of which this is one replica; `None` for a repository that is read as a whole, with all its sources.
     fn replica_of(&self) -> Option<SourceId>;
 
+    /// Opens the files, and reads no manifest.
+    fn connect(&self) -> Result<Depot, Failure>;
+
     /// Reads the manifests, which needs no key.
     fn manifests(&self, client: &Client) -> Result<(Depot, Arc<Manifests>), Failure>;
 

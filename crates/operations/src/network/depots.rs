@@ -139,6 +139,10 @@ impl StoredCopy for RemoteCopy {
         Some(self.source.id)
     }
 
+    fn connect(&self) -> Result<Depot, Failure> {
+        self.network.connect(&self.source, &self.row)
+    }
+
     fn manifests(&self, client: &Client) -> Result<(Depot, Arc<Manifests>), Failure> {
         let depot = self.network.connect(&self.source, &self.row)?;
         let mut manifests = Manifests::read(&depot, &self.source.signers(), client.clock.wall())?;

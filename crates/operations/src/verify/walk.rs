@@ -124,8 +124,10 @@ impl<'a> Walk<'a> {
     }
 
     fn native_blobs(&mut self, name: &str, view: &SnapshotView<'_, DepotStore>) {
-        for blob in &view.body().blobs {
-            if let Err(error) = self.blob(view, blob) {
+        let parts = view.body().journal().into_iter().flat_map(|journal| journal.parts);
+        let journal = parts.map(|part| BlobEntry { role: "journal".to_owned(), id: part.id, bytes: part.bytes });
+        for blob in view.body().blobs.iter().cloned().chain(journal) {
+            if let Err(error) = self.blob(view, &blob) {
                 self.fault("unreadable_blob", &format!("{name}, blob {}", blob.role), chain(&error));
             }
         }
