@@ -3,17 +3,27 @@
 //! The reader yields statements and row changes. It never skips an event that it does not know: whatever interrupts the
 //! history is a [`Gap`].
 
+pub(crate) mod cascades;
+pub(crate) mod encoding;
 pub(crate) mod images;
+mod json;
+mod numbers;
+pub(crate) mod replicas;
 pub(crate) mod state;
 pub(crate) mod statements;
+mod times;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::time::Duration;
 
 use mysql_async::BinlogStreamRequest;
 use mysql_async::binlog::BinlogChecksumAlg;
-use mysql_async::binlog::events::{self, EventData, RowsEventData, TableMapEvent};
+use mysql_async::binlog::events::{self, EventData, RowsEventData};
+use strongroom_connector::log::Prerequisite;
+use strongroom_core::time::WallTime;
 
+use self::images::TableMap;
 use crate::failure::Failure;
 use crate::session::{Dump, Session};
 
@@ -23,6 +33,7 @@ mod kind {
     pub(super) const STOP: u8 = 3;
     pub(super) const ROTATE: u8 = 4;
     pub(super) const FORMAT: u8 = 15;
+    pub(super) const XID: u8 = 16;
     pub(super) const TABLE_MAP: u8 = 19;
     pub(super) const INCIDENT: u8 = 26;
     pub(super) const XA_PREPARE: u8 = 38;
@@ -30,15 +41,29 @@ mod kind {
     /// The variables and files of a write that is logged as a statement.
     pub(super) const STATEMENT_INPUT: [u8; 7] = [5, 9, 11, 13, 14, 17, 18];
     pub(super) const COMPRESSED: [u8; 8] = [40, 165, 166, 167, 168, 169, 170, 171];
-    /// Commits, heartbeats, annotations, GTIDs, group membership, checkpoints and the start of encryption.
-    pub(super) const BOOKKEEPING: [u8; 14] = [16, 27, 29, 33, 34, 35, 37, 41, 42, 160, 161, 162, 163, 164];
+    /// One of these starts each transaction, even if GTIDs are off.
+    pub(super) const GTID: [u8; 4] = [33, 34, 42, 162];
+    pub(super) const HEARTBEAT: [u8; 2] = [27, 41];
+    /// Annotations, lists of GTIDs, group membership, checkpoints and the start of encryption.
+    pub(super) const BOOKKEEPING: [u8; 7] = [29, 35, 37, 160, 161, 163, 164];
 }
 
 /// Marks an event that the server generates for the reader, and that is not in a file.
 const ARTIFICIAL: u16 = 0x20;
 
+/// Marks a GTID of MariaDB that no commit follows.
+const STANDALONE: u8 = 1;
+
+/// The offset of a file's first event.
+const FIRST_OFFSET: u32 = 4;
+
+/// Heartbeats, in nanoseconds, make an idle server notice a closed connection. The timeout ends a stalled one, which
+/// would keep the server from purging its log.
+const FOLLOW_SETTINGS: &str =
+    "SET @master_heartbeat_period = 1000000000, @source_heartbeat_period = 1000000000, net_write_timeout = 600";
+
 const RESTARTED: &str = "the server was restarted";
-const RESET: &str = "the binlog was reset";
+pub(crate) const RESET: &str = "the binlog was reset";
 const XA: &str = "the binlog has an XA transaction";
 const STATEMENT: &str = "the binlog has a statement instead of its rows. Set binlog_format = ROW in all sessions";
 
@@ -54,10 +79,11 @@ impl Gap {
     fn unreadable(cause: impl Display) -> Self {
         Self(format!("the binlog can't be read: {cause}"))
     }
+}
 
-    fn compressed(is_mariadb: bool) -> Self {
-        let setting = if is_mariadb { "log_bin_compress" } else { "binlog_transaction_compression" };
-        Self(format!("the binlog is compressed. Set {setting} = OFF"))
+impl From<Prerequisite> for Gap {
+    fn from(missing: Prerequisite) -> Self {
+        Self(format!("{}. {}", missing.problem, missing.remedy))
     }
 }
 
@@ -83,17 +109,54 @@ impl Position {
             offset: position.get("binlog_position")?.parse().ok()?,
         })
     }
+
+    /// The current end of the log.
+    pub(crate) fn end(session: &mut Session) -> Result<Option<Self>, Failure> {
+        let rows = session.rows(session.server.binlog_status())?;
+        Ok(rows.first().map(|row| Self { file: row.text(0), offset: row.number(1).unwrap_or(u32::MAX) }))
+    }
+
+    /// The form in which positions are ordered and stored in a journal.
+    pub(crate) fn numbered(&self) -> strongroom_journal::Position {
+        let number = self.file.rsplit('.').next().and_then(|number| number.parse().ok());
+        strongroom_journal::Position::binlog(number.unwrap_or(0), self.offset)
+    }
+
+    /// Another position in the same log.
+    pub(crate) fn moved_to(&self, position: strongroom_journal::Position) -> Self {
+        let (number, offset) = position.file_and_offset();
+        Self { file: format!("{}{number:06}", self.file.trim_end_matches(|it: char| it.is_ascii_digit())), offset }
+    }
 }
 
-/// An event that may change data.
+/// When a transaction was committed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LoggedTime {
+    Exact(WallTime),
+    /// The second in which the committing statement began, by a clock that its session can set. MariaDB logs no more.
+    Second(WallTime),
+}
+
+/// An event that may change data, or that delimits a transaction.
 pub(crate) enum Event<'a> {
+    /// Starts a transaction. Unless it has several events, one statement follows; on MySQL that may be `BEGIN`.
+    Begin { time: LoggedTime, has_several_events: bool },
+    /// A transaction can also end with the statement `COMMIT` or `ROLLBACK`.
+    Commit,
     /// A statement, with its session's default database.
     Statement { database: &'a [u8], sql: &'a [u8] },
     /// Rows of one table. Their transaction may have been rolled back.
-    Rows { table: &'a TableMapEvent<'a>, rows: &'a RowsEventData<'a> },
+    Rows { table: &'a TableMap, rows: &'a RowsEventData<'a> },
 }
 
-/// Reads from a position to the current end of the log.
+/// What a reader does at the end of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AtEnd {
+    Stop,
+    Wait,
+}
+
+/// Reads the log from a position.
 pub(crate) struct Reader {
     dump: Dump,
     is_mariadb: bool,
@@ -104,24 +167,54 @@ pub(crate) struct Reader {
     /// Until the first file's header is read: a time at which that file existed.
     existed_at: Option<u64>,
     is_between_files: bool,
+    /// The tables of the current transaction, by id.
+    tables: BTreeMap<u64, TableMap>,
 }
 
 impl Reader {
     /// Starts at a position that was recorded at `recorded_at`, in Unix seconds of the server's clock.
-    pub(crate) fn start(mut session: Session, from: &Position, recorded_at: u64) -> Result<Self, Gap> {
+    pub(crate) fn start(
+        mut session: Session,
+        from: &Position,
+        recorded_at: u64,
+        at_end: AtEnd,
+    ) -> Result<Self, Failure> {
         let is_mariadb = session.server.is_mariadb;
-        let request = BinlogStreamRequest::new(identify(&mut session)?)
+        if at_end == AtEnd::Wait {
+            session.execute(FOLLOW_SETTINGS)?;
+        }
+        let request = BinlogStreamRequest::new(replicas::identify_reader(&mut session)?)
             .with_hostname(b"strongroom.invalid")
             .with_filename(from.file.as_bytes())
-            .with_pos(from.offset.into())
-            .with_non_blocking();
-        let (dump, position) = (session.dump(request)?, from.clone());
-        Ok(Self { dump, is_mariadb, position, bytes: 0, existed_at: Some(recorded_at), is_between_files: true })
+            .with_pos(from.offset.into());
+        Ok(Self {
+            dump: session.dump(if at_end == AtEnd::Stop { request.with_non_blocking() } else { request })?,
+            is_mariadb,
+            position: from.clone(),
+            bytes: 0,
+            existed_at: Some(recorded_at),
+            is_between_files: true,
+            tables: BTreeMap::new(),
+        })
     }
 
-    /// Reads one event, and passes it on if it may change data. Returns false at the end of the log.
+    /// Reads and interprets one event. Returns false at the end of the log.
     pub(crate) fn advance(&mut self, visit: impl FnOnce(&Event<'_>) -> Result<(), Gap>) -> Result<bool, Gap> {
         let Some(event) = self.dump.next_event()? else { return Ok(false) };
+        self.interpret(&event, visit)?.transpose().map(|_| true)
+    }
+
+    /// Waits for an event, which must be passed to [`Self::interpret`]. It may return `None` before the timeout.
+    pub(crate) fn poll(&mut self, timeout: Duration) -> Result<Option<events::Event>, Failure> {
+        Ok(self.dump.poll_event(timeout)?.filter(|event| !kind::HEARTBEAT.contains(&event.header().event_type_raw())))
+    }
+
+    /// Moves past an event, and calls `visit` unless it is only bookkeeping.
+    pub(crate) fn interpret<T>(
+        &mut self,
+        event: &events::Event,
+        visit: impl FnOnce(&Event<'_>) -> T,
+    ) -> Result<Option<T>, Gap> {
         let header = event.header();
         self.bytes += u64::from(header.event_size());
         self.position.offset = self.position.offset.max(header.log_pos());
@@ -135,36 +228,61 @@ impl Reader {
                     return Err(Gap::new(RESET));
                 }
             }
-            kind::QUERY | kind::ROTATE | kind::TABLE_MAP => self.decode(&event, visit)?,
-            other if kind::ROWS.contains(&other) => self.decode(&event, visit)?,
-            other if kind::BOOKKEEPING.contains(&other) => {}
+            kind::QUERY | kind::ROTATE | kind::TABLE_MAP | kind::XID => return self.decode(event, visit),
+            other if kind::ROWS.contains(&other) || kind::GTID.contains(&other) => return self.decode(event, visit),
+            other if kind::BOOKKEEPING.contains(&other) || kind::HEARTBEAT.contains(&other) => {}
             other => return Err(gap_for(other, self.is_mariadb)),
         }
-        Ok(true)
+        Ok(None)
     }
 
-    fn decode(&mut self, event: &events::Event, visit: impl FnOnce(&Event<'_>) -> Result<(), Gap>) -> Result<(), Gap> {
+    fn decode<T>(&mut self, event: &events::Event, visit: impl FnOnce(&Event<'_>) -> T) -> Result<Option<T>, Gap> {
         let computed = || event.calc_checksum(BinlogChecksumAlg::BINLOG_CHECKSUM_ALG_CRC32);
         if event.checksum().is_some_and(|stored| u32::from_le_bytes(stored) != computed()) {
             return Err(Gap::unreadable(format!("an event in {} has a wrong checksum", self.position.file)));
         }
-        match event.read_data().map_err(Gap::unreadable)? {
+        if kind::GTID.contains(&event.header().event_type_raw()) {
+            self.tables.clear();
+            // MariaDB's flags follow the sequence number and the domain.
+            let has_several_events =
+                self.is_mariadb && event.data().get(12).is_some_and(|flags| flags & STANDALONE == 0);
+            return Ok(Some(visit(&Event::Begin { time: logged_time(event), has_several_events })));
+        }
+        Ok(match event.read_data().map_err(Gap::unreadable)? {
+            Some(EventData::XidEvent(_)) => Some(visit(&Event::Commit)),
             Some(EventData::QueryEvent(query)) => {
-                visit(&Event::Statement { database: query.schema_raw(), sql: query.query_raw() })
+                Some(visit(&Event::Statement { database: query.schema_raw(), sql: query.query_raw() }))
             }
             Some(EventData::RowsEvent(rows)) => {
-                let table = self.dump.table(rows.table_id()).ok_or_else(|| Gap::unreadable("rows have no table"))?;
-                visit(&Event::Rows { table, rows: &rows })
+                let table = self.tables.get(&rows.table_id()).ok_or_else(|| Gap::unreadable("rows have no table"))?;
+                Some(visit(&Event::Rows { table, rows: &rows }))
             }
             Some(EventData::RotateEvent(next)) => {
-                self.position = Position { file: next.name().into_owned(), offset: 0 };
+                self.position = Position { file: next.name().into_owned(), offset: FIRST_OFFSET };
                 self.is_between_files = true;
-                Ok(())
+                None
             }
-            // The driver keeps the table maps.
-            Some(EventData::TableMapEvent(_)) => Ok(()),
-            _ => Err(gap_for(event.header().event_type_raw(), self.is_mariadb)),
-        }
+            Some(EventData::TableMapEvent(map)) => {
+                let table =
+                    TableMap::parse(&mut event.data()).ok_or_else(|| Gap::unreadable("a table map is truncated"))?;
+                self.tables.insert(map.table_id(), table);
+                None
+            }
+            _ => return Err(gap_for(event.header().event_type_raw(), self.is_mariadb)),
+        })
+    }
+}
+
+fn logged_time(gtid: &events::Event) -> LoggedTime {
+    let exact = match gtid.read_data() {
+        Ok(Some(EventData::GtidEvent(event))) => event.immediate_commit_timestamp(),
+        Ok(Some(EventData::AnonymousGtidEvent(event))) => event.0.immediate_commit_timestamp(),
+        _ => 0,
+    };
+    if exact == 0 {
+        LoggedTime::Second(WallTime(i64::from(gtid.header().timestamp()) * 1_000_000))
+    } else {
+        LoggedTime::Exact(WallTime(exact.cast_signed()))
     }
 }
 
@@ -174,40 +292,22 @@ fn gap_for(event_type: u8, is_mariadb: bool) -> Gap {
         kind::INCIDENT => Gap::new("the server reported that its binlog lacks changes"),
         kind::XA_PREPARE => Gap::new(XA),
         other if kind::STATEMENT_INPUT.contains(&other) => Gap::new(STATEMENT),
-        other if kind::COMPRESSED.contains(&other) => Gap::compressed(is_mariadb),
+        other if kind::COMPRESSED.contains(&other) => state::uncompressed(is_mariadb).into(),
         other => Gap(format!("the binlog has an event of the unknown type {other}")),
     }
 }
 
-/// Chooses the reader's server id. A server disconnects the replica whose identity a new reader presents.
-fn identify(session: &mut Session) -> Result<u32, Failure> {
-    if session.server.is_mariadb {
-        // The capability announces that MariaDB's own events are understood. Id 0 never matches a replica.
-        session.execute("SET @mariadb_slave_capability = 4")?;
-        return Ok(0);
-    }
-    // MySQL matches by UUID if there is one. It would list id 0 as a replica until its next restart.
-    session.execute("SET @replica_uuid = UUID(), @slave_uuid = @replica_uuid")?;
-    let listed = session.rows("SHOW REPLICAS").or_else(|_| session.rows("SHOW SLAVE HOSTS"))?;
-    let taken: Vec<u32> = listed.iter().filter_map(|row| row.number(0)).collect();
-    let mut id = session.value("SELECT CRC32(@replica_uuid) | 1 << 31")?.parse().unwrap_or(u32::MAX);
-    while taken.contains(&id) {
-        id -= 1;
-    }
-    Ok(id)
-}
-
 /// The size of the log from a position to its end.
-pub(crate) fn bytes_since(session: &mut Session, from: &Position) -> Result<u64, Gap> {
+pub(crate) fn bytes_since(session: &mut Session, from: &Position) -> Result<Result<u64, Gap>, Failure> {
     let files = session.rows("SHOW BINARY LOGS")?;
     let later = files.iter().skip_while(|row| row.text(0) != from.file);
     let sizes: Vec<u64> = later.map(|row| row.number(1).unwrap_or(0)).collect();
-    match sizes.first() {
+    Ok(match sizes.first() {
         None => Err(Gap(format!(
             "the binlog file {} was purged. Set binlog_expire_logs_seconds above the time between backups",
             from.file
         ))),
         Some(size) if *size < u64::from(from.offset) => Err(Gap::new(RESET)),
         Some(_) => Ok(sizes.iter().sum::<u64>() - u64::from(from.offset)),
-    }
+    })
 }

@@ -49,6 +49,7 @@ pub(crate) struct TableColumn {
     pub(crate) declared_type: String,
     /// Empty unless it holds text.
     pub(crate) charset: String,
+    pub(crate) collation: String,
     pub(crate) nullable: bool,
     pub(crate) default: Option<String>,
     /// `EXTRA`, in lower case.
@@ -207,7 +208,8 @@ type Tables = BTreeMap<String, Table>;
 fn read_columns(session: &mut Session, scope: &str, tables: &mut Tables) -> Result<(), Failure> {
     let sql = format!(
         "SELECT table_name, column_name, ordinal_position, column_type, character_set_name, is_nullable, column_default, \
-         extra, generation_expression FROM information_schema.columns WHERE {scope} ORDER BY ordinal_position"
+         extra, generation_expression, collation_name FROM information_schema.columns WHERE {scope} \
+         ORDER BY ordinal_position"
     );
     for row in session.rows(&sql)? {
         let Some(table) = tables.get_mut(&row.text(0)) else { continue };
@@ -216,6 +218,7 @@ fn read_columns(session: &mut Session, scope: &str, tables: &mut Tables) -> Resu
             position: row.number(2).unwrap_or(0),
             declared_type: row.text(3),
             charset: row.text(4),
+            collation: row.text(9),
             nullable: row.text(5) == "YES",
             default: row.bytes(6).map(|_| row.text(6)),
             extra: row.text(7).to_ascii_lowercase(),

@@ -3,7 +3,6 @@
 //! Values never come from the log, so a surplus key is harmless, such as one of a rolled-back row. The log is read past
 //! the view's position to its end, because the view also shows DDL that ran before it locked the tables.
 
-mod cascades;
 mod keys;
 mod touched;
 
@@ -15,13 +14,13 @@ use strongroom_connector::source::{RowWriter, SourceClass, SourceError};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use self::cascades::Cascade;
 use self::keys::KeyFormat;
 use self::touched::{KEY_BYTES_MAX, Touched};
+use crate::binlog::cascades::{self, Cascade};
 use crate::binlog::state::LogState;
-use crate::binlog::{self, Event, Gap, Position, Reader, statements};
+use crate::binlog::{self, AtEnd, Event, Gap, Position, Reader, statements};
 use crate::catalog::TableKind;
-use crate::definitions::{Definitions, Kind};
+use crate::definitions::Definitions;
 use crate::endpoint::Endpoint;
 use crate::failure::{Failure, Side};
 use crate::open::Snapshots;
@@ -51,7 +50,7 @@ type Changes = BTreeMap<String, Touched>;
 /// Plans the increment of one view.
 pub(crate) struct Tracker {
     endpoint: Endpoint,
-    state: LogState,
+    pub(crate) state: LogState,
     position: Position,
     /// By [`Self::fold`] of their names.
     tables: BTreeMap<String, Followed>,
@@ -70,9 +69,8 @@ impl Tracker {
         classes: &[SourceClass],
     ) -> Result<Self, Gap> {
         let state = LogState::read(&mut snapshots.first)?;
-        state.check_usable(&mut snapshots.first)?;
-        if endpoint.database.eq_ignore_ascii_case("mysql") {
-            return Err(Gap::new("the server does not log the rows of its system tables"));
+        if let Some(missing) = state.missing(&mut snapshots.first, &endpoint.database)?.into_iter().next() {
+            return Err(missing.into());
         }
         let position = Position::of(&snapshots.position).ok_or_else(|| {
             let cause = snapshots.inexact.as_deref().unwrap_or("the server reported none that can be used");
@@ -87,13 +85,12 @@ impl Tracker {
             log_bytes_max: LOG_BYTES_MIN.max(classes.iter().map(|class| class.bytes_estimate).sum()),
             changes: OnceLock::new(),
         };
-        let objects = definitions.objects.iter().filter(|object| object.kind == Kind::Table);
-        let objects: BTreeMap<_, _> = objects.map(|object| (&object.name, &object.sql)).collect();
+        let objects = definitions.tables();
         let schemas: BTreeMap<_, _> = classes.iter().map(|class| (&class.schema.name, &class.schema)).collect();
         for table in &snapshots.tables {
             if table.kind == TableKind::Base
                 && table.engine.eq_ignore_ascii_case("innodb")
-                && let Some(sql) = objects.get(&table.name)
+                && let Some(sql) = objects.get(table.name.as_str())
                 && let Some(schema) = schemas.get(&quote::class_of(&table.name))
             {
                 let (key, definition) = (KeyFormat::of(table, schema), crc32c::crc32c(sql).to_string());
@@ -106,7 +103,7 @@ impl Tracker {
 
     /// A name in the form in which the server compares it.
     fn fold(&self, name: &str) -> String {
-        if self.state.folds_names() { name.to_lowercase() } else { name.to_owned() }
+        self.state.fold(name).into_owned()
     }
 
     pub(crate) fn stamp(&self, class: &str) -> Stamp {
@@ -145,20 +142,21 @@ impl Tracker {
         let mut session = Session::open_server(&self.endpoint, Side::Source)?;
         // A proxy may have chosen another server for this connection.
         LogState::read(&mut session)?.check_same(baseline.stamp)?;
-        if binlog::bytes_since(&mut session, &from)? > self.log_bytes_max {
+        if binlog::bytes_since(&mut session, &from)?? > self.log_bytes_max {
             return Err(Gap::new(LOG_TOO_LARGE));
         }
-        Reader::start(session, &from, time)
+        Ok(Reader::start(session, &from, time, AtEnd::Stop)?)
     }
 
     fn collect(&self, mut reader: Reader, must_end: &dyn Fn() -> bool) -> Result<Changes, Gap> {
         let mut changes: Changes = self.tables.keys().map(|name| (name.clone(), Touched::default())).collect();
         let (own, mut budget) = (self.fold(&self.endpoint.database), KEY_BYTES_MAX);
         let mut visit = |event: &Event<'_>| match event {
-            Event::Statement { database, sql } => statements::check(sql, database, &own),
+            Event::Statement { database, sql } => statements::check(sql, database, &own).map(drop),
+            Event::Begin { .. } | Event::Commit => Ok(()),
             Event::Rows { table, rows } => {
-                let name = self.fold(&table.table_name());
-                if self.fold(&table.database_name()) == own
+                let name = self.fold(&table.name);
+                if self.fold(&table.database) == own
                     && let Some((followed, touched)) = self.tables.get(&name).zip(changes.get_mut(&name))
                 {
                     touched.add(&followed.key, table, rows, &mut budget);

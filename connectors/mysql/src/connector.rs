@@ -3,6 +3,7 @@
 use strongroom_connector::checks::{Checks, TABLE_PLAN, table_lifecycle};
 use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
+use strongroom_connector::log::TransactionLog;
 use strongroom_connector::paths::missing_file;
 use strongroom_connector::sandbox::Sandboxes;
 use strongroom_connector::source::{Source, SourceError};
@@ -11,6 +12,7 @@ use strongroom_connector::{ConnectOptions, Connector};
 
 use crate::endpoint::{Endpoint, has_scheme};
 use crate::failure::Side;
+use crate::log::MysqlLog;
 use crate::sandbox::MysqlSandboxes;
 use crate::session::Session;
 use crate::{ENGINE, MysqlLive, MysqlSource, MysqlTarget, export};
@@ -42,6 +44,10 @@ impl Connector for MysqlConnector {
 
     fn live_target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
         Ok(Box::new(MysqlLive::new(url, &options.into())?))
+    }
+
+    fn transaction_log(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn TransactionLog>, SourceError> {
+        Ok(Box::new(MysqlLog::new(url, options.into())?))
     }
 
     fn sandboxes(&self) -> Option<&dyn Sandboxes> {

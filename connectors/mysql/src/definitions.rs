@@ -178,6 +178,17 @@ impl Definitions {
         .collect()
     }
 
+    /// The statement of each table, by name.
+    pub(crate) fn tables(&self) -> BTreeMap<&str, &[u8]> {
+        let tables = self.objects.iter().filter(|object| object.kind == Kind::Table);
+        tables.map(|table| (table.name.as_str(), table.sql.as_slice())).collect()
+    }
+
+    /// A checksum of [`Self::tables`].
+    pub(crate) fn table_checksum(&self) -> u32 {
+        self.tables().into_values().fold(0, crc32c::crc32c_append)
+    }
+
     pub(crate) fn from_blobs(blobs: &[NativeBlob]) -> Result<Self, SourceError> {
         fn parse<T: serde::de::DeserializeOwned>(blobs: &[NativeBlob], role: &str) -> Result<T, SourceError> {
             let content = blobs.iter().find(|blob| blob.role == role).map(|blob| blob.content.as_slice());

@@ -9,6 +9,7 @@ pub(crate) mod number {
     pub(crate) const UNKNOWN_DATABASE: u16 = 1049;
     pub(crate) const DUPLICATE_KEY: u16 = 1062;
     pub(crate) const PACKET_TOO_LARGE: u16 = 1153;
+    pub(crate) const BINLOG_UNREADABLE: u16 = 1236;
     pub(crate) const RESULT_TOO_LARGE: u16 = 1301;
     pub(crate) const LOGIN: [u16; 7] = [1045, 1130, 1698, 1820, 1862, 3118, 4151];
     pub(crate) const TLS_REQUIRED: u16 = 3159;

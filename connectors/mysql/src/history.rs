@@ -14,11 +14,12 @@ use crate::quote;
 use crate::session::Session;
 use crate::staged::Names;
 
-const START: &str = "strongroom_row_start";
-const END: &str = "strongroom_row_end";
+pub(crate) const START: &str = "strongroom_row_start";
+pub(crate) const END: &str = "strongroom_row_end";
 
 /// The end of a current row in a snapshot. The server's own value depends on its version.
 const CURRENT: &str = "TIMESTAMP'9999-12-31 00:00:00.000000'";
+pub(crate) const CURRENT_IN_RECORDS: &[u8] = b"9999-12-31 00:00:00";
 const CURRENT_ON_SERVERS: &str = "('2038-01-19 03:14:07.999999', '2106-02-07 06:28:15.999999')";
 
 const ACCEPT_HISTORY: &str = "SET SESSION system_versioning_insert_history = 1";

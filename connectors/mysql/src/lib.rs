@@ -6,6 +6,7 @@
 //! ```text
 //!   source ─► open (block commits, snapshots, metadata locks) ─► view ─► SELECT ─► rows
 //!             binlog since the previous snapshot ─► keys ─► SELECT of those keys in the view
+//!   log    ─► binlog since a snapshot ─► row images ─► journal entries
 //!   target ─► marked or staging database ─► INSERT ─► verification ─► stored programs ─► one RENAME TABLE
 //!   live   ─► one transaction: rows locked ─► written ─► read back ─► COMMIT
 //! ```
@@ -22,12 +23,15 @@ mod definitions;
 mod endpoint;
 mod export;
 mod failure;
+#[doc(hidden)]
+pub mod fuzzing;
 mod grants;
 mod history;
 mod indirect_grants;
 mod json_numbers;
 mod lexer;
 mod live;
+mod log;
 mod marker;
 mod metadata;
 mod monitor;

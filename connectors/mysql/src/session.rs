@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
-use mysql_async::binlog::events::{Event, TableMapEvent};
+use mysql_async::binlog::events::Event;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{BinlogStream, BinlogStreamRequest, Conn, DriverError, Error, OptsBuilder, Row, Value};
 use strongroom_connector::source::SourceError;
@@ -19,8 +19,9 @@ use crate::server::Server;
 use crate::tls::Mode;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const SETUP_TIMEOUT: Duration = Duration::from_mins(1);
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-const BINLOG_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const BINLOG_TIMEOUT: Duration = Duration::from_secs(30);
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// The protocol's limit. The server enforces its own.
@@ -76,6 +77,8 @@ pub(crate) struct Session {
     side: Side,
     subject: String,
     pub(crate) server: Server,
+    /// Limits each request.
+    pub(crate) timeout: Option<Duration>,
 }
 
 impl Session {
@@ -108,11 +111,16 @@ impl Session {
         let runtime = Builder::new_current_thread().enable_io().enable_time().build().map_err(|error| {
             SourceError::engine(Code::Internal, &subject, format!("failed to start the async runtime: {error}"))
         })?;
-        let connected = runtime.block_on(async { tokio::time::timeout(CONNECT_TIMEOUT, connect(endpoint)).await });
-        let connection = connected
-            .unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))
+        let connection = wait(&runtime, CONNECT_TIMEOUT, connect(endpoint))
             .map_err(|error| Failure::new(Side::Connect, &subject, error))?;
-        let mut session = Self { connection: Some(connection), runtime, side, subject, server: Server::default() };
+        let mut session = Self {
+            connection: Some(connection),
+            runtime,
+            side,
+            subject,
+            server: Server::default(),
+            timeout: Some(SETUP_TIMEOUT),
+        };
         session.server = Server::new(&session.value("SELECT VERSION()")?);
         if !session.server.is_supported() {
             let message = format!("{} is not supported", session.server.name());
@@ -121,6 +129,7 @@ impl Session {
         }
         let own = if session.server.is_mariadb { MARIADB_LIMITS } else { MYSQL_LIMITS };
         session.execute(format!("{VALUE_SETTINGS}; {LIMITS}; {own}"))?;
+        session.timeout = None;
         Ok(session)
     }
 
@@ -201,14 +210,12 @@ impl Session {
     }
 
     fn wait_for_binlog<T>(&self, reply: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
-        self.runtime
-            .block_on(async { tokio::time::timeout(BINLOG_TIMEOUT, reply).await })
-            .unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))
-            .map_err(|error| Failure::new(self.side, &self.subject, error))
+        wait(&self.runtime, BINLOG_TIMEOUT, reply).map_err(|error| Failure::new(self.side, &self.subject, error))
     }
 
     fn request<T>(&mut self, request: impl AsyncFnOnce(&mut Conn) -> Result<T, Error>) -> Result<T, Failure> {
         let result = match &mut self.connection {
+            Some(connection) if let Some(timeout) = self.timeout => wait(&self.runtime, timeout, request(connection)),
             Some(connection) => self.runtime.block_on(request(connection)),
             None => Err(DriverError::ConnectionClosed.into()),
         };
@@ -246,10 +253,19 @@ impl Dump {
         self.session.wait_for_binlog(self.stream.try_next())
     }
 
-    /// The table that an earlier event has given this id.
-    pub(crate) fn table(&self, id: u64) -> Option<&TableMapEvent<'static>> {
-        self.stream.get_tme(id)
+    /// The next event of a stream that has no end; `None` if there is none within the timeout.
+    pub(crate) fn poll_event(&mut self, timeout: Duration) -> Result<Option<Event>, Failure> {
+        let Self { stream, session } = self;
+        let reply = session.runtime.block_on(async { tokio::time::timeout(timeout, stream.try_next()).await });
+        let event = reply.ok().map(|reply| reply?.ok_or(Error::Driver(DriverError::ConnectionClosed)));
+        event.transpose().map_err(|error| Failure::new(session.side, &session.subject, error))
     }
+}
+
+fn wait<T>(runtime: &Runtime, timeout: Duration, reply: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    runtime
+        .block_on(async { tokio::time::timeout(timeout, reply).await })
+        .unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()))
 }
 
 async fn connect(endpoint: &Endpoint) -> Result<Conn, Error> {

@@ -14,6 +14,7 @@ use crate::computed::Computed;
 use crate::consistent_view::{MysqlView, Reading};
 use crate::definitions::{Definitions, members};
 use crate::endpoint::Endpoint;
+use crate::log::base::Base;
 use crate::monitor::Monitor;
 use crate::open::{self, Purpose, Snapshots};
 use crate::options::MysqlOptions;
@@ -67,8 +68,9 @@ impl MysqlSource {
             ..SourceMetadata::default()
         };
         let (mut blobs, mut versions, mut definitions) = (Vec::new(), Vec::new(), Definitions::default());
+        let mut table_checksum = 0;
         if self.restored.is_none() {
-            definitions = self.describe(&mut snapshots, options, &mut facts)?;
+            (definitions, table_checksum) = self.describe(&mut snapshots, options, &mut facts)?;
             versions = history::capture(&snapshots.tables, &mut definitions, &mut facts.findings);
             if purpose == Purpose::Backup {
                 read_row_metadata(&mut snapshots, &mut definitions)?;
@@ -101,6 +103,9 @@ impl MysqlSource {
         } else {
             Err(Gap::new("the view is not for a backup"))
         };
+        if let Ok(tracker) = &tracker {
+            Base::record(&mut snapshots.first, &tracker.state, table_checksum, &mut facts.position)?;
+        }
         Ok(MysqlView {
             endpoint: self.endpoint.clone(),
             monitor: Mutex::new(Monitor::new(&snapshots.tables, self.options.others_wait_max)),
@@ -114,17 +119,19 @@ impl MysqlSource {
         })
     }
 
-    /// Reads the definitions, and reports what the login can't see or check.
+    /// Reads the definitions, and reports what the login can't see or check. Also returns the checksum of the tables
+    /// as the server prints them.
     fn describe(
         &self,
         snapshots: &mut Snapshots,
         options: &CaptureOptions,
         facts: &mut SourceMetadata,
-    ) -> Result<Definitions, SourceError> {
+    ) -> Result<(Definitions, u32), SourceError> {
         let (Snapshots { first, tables, .. }, database) = (snapshots, &self.endpoint.database);
         marker::refuse(first, &self.endpoint)?;
         metadata::measure_clock(first, &mut facts.position)?;
         let (mut definitions, findings) = definitions::read(first, tables, |name| self.names.covers(name))?;
+        let table_checksum = definitions.table_checksum();
         definitions.indirect_grants = indirect_grants::read(first, database, &definitions.grants)?;
         facts.findings.extend(findings);
         facts.findings.extend(members::recover(first, tables, &mut definitions)?);
@@ -140,7 +147,7 @@ impl MysqlSource {
             table.fault = (!is_defined).then(|| "its definition can't be read".to_owned());
         }
         facts.settings.insert("collation".to_owned(), definitions.collation.clone());
-        Ok(definitions)
+        Ok((definitions, table_checksum))
     }
 
     /// Restored rows are read by the snapshot's schema, because another server may name the same types differently, or

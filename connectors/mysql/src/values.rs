@@ -16,7 +16,7 @@ use crate::quote::put_string;
 pub(crate) const CHARACTER_SET: &str = " character set ";
 
 /// Stands for an `ENUM`'s error value (index 0) where the empty string is also a member.
-const ENUM_ERROR: &[u8] = b"\0";
+pub(crate) const ENUM_ERROR: &[u8] = b"\0";
 
 /// The treatment of a column's values.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -101,6 +101,15 @@ fn a_filtered_replica_follows_a_replacement_and_a_stopped_one_is_reported() {
             "cmdb",
             "STOP REPLICA; CREATE USER blind@localhost; GRANT SELECT, TRIGGER, EVENT ON *.* TO blind@localhost",
         );
+        if installation.is_mariadb() {
+            wait::until("the primary to lose its replica", || {
+                protected.query(&format!("UPDATE device SET id = -id; {replicas}")).is_empty()
+            });
+            assert_prints(
+                &protected.restore(&primary.url("cmdb"), &["--replace", "--plan"]).done(),
+                &["is replicated"],
+            );
+        }
         for (login, text) in [("root", "replication is stopped"), ("blind", "ON *.* TO `blind`@`localhost`")] {
             protected.place.run(&["source", "add", login, &replica.url_as(login, "cmdb")]).done();
             assert_prints(&protected.place.run(&["backup", login]).done(), &["not confirmed", text]);

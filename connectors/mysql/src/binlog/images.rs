@@ -1,9 +1,15 @@
 //! Splits the row images of an event into the bytes of their columns.
 //!
 //! The driver's own row decoder converts every value, and takes time quadratic in the number of columns for each row.
+//! Its table maps lack the types of MariaDB's compressed columns.
 
-use mysql_async::binlog::events::{RowsEventData, TableMapEvent};
+use mysql_async::binlog::events::RowsEventData;
 use mysql_async::consts::ColumnType;
+
+pub(crate) const PARTIAL_JSON: &str = "the binlog has partial JSON updates. Set binlog_row_value_options = ''";
+
+const COMPRESSED_BLOB: u8 = 140;
+const COMPRESSED_VARCHAR: u8 = 141;
 
 /// One column of a row image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,22 +28,53 @@ pub(crate) struct RowChange<'a> {
     pub(crate) after: Vec<Cell<'a>>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Width {
     Fixed(usize),
     /// A length of so many bytes precedes the value.
     Prefixed(usize),
 }
 
-/// The columns of a table, as the log stores them.
+/// The table to which row events refer.
 #[derive(Debug)]
+pub(crate) struct TableMap {
+    pub(crate) database: String,
+    pub(crate) name: String,
+    /// `None` if the size of some column's values is not known.
+    pub(crate) format: Option<RowFormat>,
+}
+
+impl TableMap {
+    /// Consumes the body of an event up to the end of its column metadata.
+    pub(crate) fn parse(data: &mut &[u8]) -> Option<Self> {
+        let _id_and_flags = data.split_off(..8)?;
+        let mut terminated = || {
+            let name = String::from_utf8_lossy(length_encoded(data)?).into_owned();
+            data.split_off_first().map(|_| name)
+        };
+        let (database, name) = (terminated()?, terminated()?);
+        let (types, mut metadata) = (length_encoded(data)?, length_encoded(data)?);
+        let widths = types.iter().map(|column| width(*column, &mut metadata)).collect::<Option<_>>();
+        Some(Self { database, name, format: widths.filter(|_| metadata.is_empty()).map(RowFormat) })
+    }
+}
+
+fn length_encoded<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = match *data.split_off_first()? {
+        short @ ..=250 => short.into(),
+        252 => little_endian(data.split_off(..2)?),
+        _ => return None,
+    };
+    data.split_off(..usize::try_from(length).ok()?)
+}
+
+/// The columns of a table, as the log stores them.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RowFormat(Vec<Width>);
 
 impl RowFormat {
-    /// `None` if the size of some column's values is not known.
-    pub(crate) fn of(table: &TableMapEvent<'_>) -> Option<Self> {
-        let column = |at| width(table.get_column_type(at).ok()??, table.get_column_metadata(at)?);
-        (0..usize::try_from(table.columns_count()).ok()?).map(column).collect::<Option<_>>().map(Self)
+    pub(crate) const fn columns(&self) -> usize {
+        self.0.len()
     }
 
     /// Passes on each row. `None` if the event does not have this format, or holds partial JSON updates.
@@ -61,7 +98,8 @@ impl RowFormat {
         }
     }
 
-    fn image<'a>(&self, logged: &[bool], data: &mut &'a [u8], cells: &mut Vec<Cell<'a>>) -> Option<()> {
+    /// Consumes one image, which has the `logged` columns.
+    pub(crate) fn image<'a>(&self, logged: &[bool], data: &mut &'a [u8], cells: &mut Vec<Cell<'a>>) -> Option<()> {
         let nulls = data.split_off(..logged.iter().filter(|is_logged| **is_logged).count().div_ceil(8))?;
         let mut nulls = nulls.iter().flat_map(|byte| (0..8).map(move |bit| (byte >> bit) & 1 == 1));
         cells.clear();
@@ -87,28 +125,50 @@ pub(crate) fn little_endian(bytes: &[u8]) -> u64 {
     bytes.iter().rfold(0, |number, byte| (number << 8) | u64::from(*byte))
 }
 
-/// The time types from before MySQL 5.6 are left out: MariaDB logs them without the size of their fraction.
-fn width(column: ColumnType, metadata: &[u8]) -> Option<Width> {
+/// The same with the most significant byte first.
+pub(crate) fn big_endian(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte))
+}
+
+/// The bytes that so many digits of a decimal take.
+pub(super) const fn packed(digits: usize) -> usize {
+    digits / 9 * 4 + (digits % 9).div_ceil(2)
+}
+
+/// Consumes a column's metadata. The time types from before MySQL 5.6 are left out: MariaDB logs them without the size of
+/// their fraction.
+fn width(column: u8, metadata: &mut &[u8]) -> Option<Width> {
     use ColumnType as Type;
-    let [first, second] = [0, 1].map(|at| metadata.get(at).copied().map_or(0, usize::from));
-    let packed = |digits: usize| digits / 9 * 4 + (digits % 9).div_ceil(2);
+    let column = match column {
+        COMPRESSED_BLOB => Type::MYSQL_TYPE_BLOB,
+        COMPRESSED_VARCHAR => Type::MYSQL_TYPE_VARCHAR,
+        other => Type::try_from(other).ok()?,
+    };
+    let mut next = || metadata.split_off_first().copied().map(usize::from);
     Some(match column {
         Type::MYSQL_TYPE_TINY | Type::MYSQL_TYPE_YEAR => Width::Fixed(1),
         Type::MYSQL_TYPE_SHORT => Width::Fixed(2),
-        Type::MYSQL_TYPE_INT24 | Type::MYSQL_TYPE_NEWDATE => Width::Fixed(3),
-        Type::MYSQL_TYPE_LONG | Type::MYSQL_TYPE_FLOAT => Width::Fixed(4),
-        Type::MYSQL_TYPE_LONGLONG | Type::MYSQL_TYPE_DOUBLE => Width::Fixed(8),
-        Type::MYSQL_TYPE_TIME2 => Width::Fixed(3 + first.div_ceil(2)),
-        Type::MYSQL_TYPE_TIMESTAMP2 => Width::Fixed(4 + first.div_ceil(2)),
-        Type::MYSQL_TYPE_DATETIME2 => Width::Fixed(5 + first.div_ceil(2)),
-        Type::MYSQL_TYPE_NEWDECIMAL => Width::Fixed(packed(first.checked_sub(second)?) + packed(second)),
-        Type::MYSQL_TYPE_BIT => Width::Fixed(second + first.div_ceil(8)),
-        Type::MYSQL_TYPE_ENUM | Type::MYSQL_TYPE_SET => Width::Fixed(second),
-        Type::MYSQL_TYPE_VARCHAR => Width::Prefixed(if second == 0 { 1 } else { 2 }),
-        // Two inverted bits of the first byte extend the maximum length beyond 255.
-        Type::MYSQL_TYPE_STRING => Width::Prefixed(if first & 0x30 == 0x30 { 1 } else { 2 }),
+        Type::MYSQL_TYPE_INT24 | Type::MYSQL_TYPE_DATE | Type::MYSQL_TYPE_NEWDATE => Width::Fixed(3),
+        Type::MYSQL_TYPE_LONG => Width::Fixed(4),
+        Type::MYSQL_TYPE_LONGLONG => Width::Fixed(8),
+        Type::MYSQL_TYPE_FLOAT | Type::MYSQL_TYPE_DOUBLE => Width::Fixed(next()?),
+        Type::MYSQL_TYPE_TIME2 => Width::Fixed(3 + next()?.div_ceil(2)),
+        Type::MYSQL_TYPE_TIMESTAMP2 => Width::Fixed(4 + next()?.div_ceil(2)),
+        Type::MYSQL_TYPE_DATETIME2 => Width::Fixed(5 + next()?.div_ceil(2)),
+        Type::MYSQL_TYPE_NEWDECIMAL => {
+            let (precision, scale) = (next()?, next()?);
+            Width::Fixed(packed(precision.checked_sub(scale)?) + packed(scale))
+        }
+        Type::MYSQL_TYPE_BIT => Width::Fixed(next()?.div_ceil(8) + next()?),
+        Type::MYSQL_TYPE_VARCHAR => Width::Prefixed(if next()? + 256 * next()? < 256 { 1 } else { 2 }),
+        Type::MYSQL_TYPE_STRING => match (next()?, next()?) {
+            // ENUM and SET.
+            (247 | 248, length) => Width::Fixed(length),
+            // Two inverted bits of the real type extend the maximum length beyond 255.
+            (real, _) => Width::Prefixed(if real & 0x30 == 0x30 { 1 } else { 2 }),
+        },
         Type::MYSQL_TYPE_BLOB | Type::MYSQL_TYPE_GEOMETRY | Type::MYSQL_TYPE_JSON | Type::MYSQL_TYPE_VECTOR => {
-            Width::Prefixed(first)
+            Width::Prefixed(next()?)
         }
         _ => return None,
     })

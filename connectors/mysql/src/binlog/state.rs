@@ -1,6 +1,9 @@
 //! Checks that a server logs every change, that the login may read the log, and that it is still the same log.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+
+use strongroom_connector::log::Prerequisite;
 
 use super::{Gap, RESET, RESTARTED};
 use crate::failure::Failure;
@@ -10,9 +13,11 @@ use crate::session::Session;
 /// Variables that tell servers apart. Each product has only some.
 const IDENTITY: [&str; 6] = ["server_uuid", "server_uid", "server_id", "hostname", "port", "log_bin_basename"];
 
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 10] = [
     "log_bin",
     "binlog_format",
+    "binlog_row_image",
+    "binlog_row_value_options",
     "log_slave_updates",
     "log_replica_updates",
     "log_bin_compress",
@@ -25,6 +30,7 @@ const SETTINGS: [&str; 8] = [
 const CLOCK_ATTEMPTS: usize = 4;
 
 /// The settings and identity of a server's binlog.
+#[derive(Clone)]
 pub(crate) struct LogState {
     /// Variables and status counters.
     values: BTreeMap<String, String>,
@@ -56,9 +62,9 @@ impl LogState {
         self.value(name) == "ON"
     }
 
-    /// Whether the names of databases and tables are case-insensitive.
-    pub(crate) fn folds_names(&self) -> bool {
-        self.value("lower_case_table_names") != "0"
+    /// The name of a database or table in the form in which the server compares it.
+    pub(crate) fn fold<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        if self.value("lower_case_table_names") == "0" { name.into() } else { name.to_lowercase().into() }
     }
 
     /// Values that stay equal for as long as positions are comparable.
@@ -86,42 +92,82 @@ impl LogState {
         }
     }
 
-    /// Checks the settings and the login's privileges.
-    pub(crate) fn check_usable(&self, session: &mut Session) -> Result<(), Gap> {
-        let (format, is_mariadb) = (self.value("binlog_format"), session.server.is_mariadb);
+    /// The settings and privileges that are missing for reading the keys of a database's changed rows.
+    pub(crate) fn missing(&self, session: &mut Session, database: &str) -> Result<Vec<Prerequisite>, Failure> {
+        let mut missing = Vec::new();
         if !self.is_on("log_bin") {
-            return Err(Gap::new("the server keeps no binlog. Start it with log_bin and binlog_format = ROW"));
+            missing.push(lacks("the server keeps no binlog", "Start it with log_bin and binlog_format = ROW"));
         }
         if self.is_on("wsrep_on") {
-            return Err(Gap::new("the server is a Galera node, whose binlog may lack the writes of other nodes"));
+            let problem = "the server is a Galera node, whose binlog may lack the writes of other nodes";
+            missing.push(lacks(problem, "Back up an asynchronous replica"));
         }
-        if format != "ROW" {
-            return Err(Gap(format!("the server's binlog_format is {format}. Set binlog_format = ROW")));
-        }
+        missing.extend(self.require("binlog_format", "ROW"));
         if self.is_on("log_bin_compress") || self.is_on("binlog_transaction_compression") {
-            return Err(Gap::compressed(is_mariadb));
+            missing.push(uncompressed(session.server.is_mariadb));
         }
-        let logs_replicated = self.is_on("log_slave_updates") || self.is_on("log_replica_updates");
-        check_privileges(session, logs_replicated)?;
+        if database.eq_ignore_ascii_case("mysql") {
+            missing
+                .push(lacks("the server does not log the rows of its system tables", "Back them up with full scans"));
+        }
+        if let Some(grant) = missing_grant(session, self.logs_replicated())? {
+            missing.push(grant);
+            return Ok(missing);
+        }
         // Any filter can hide a change, because statements are filtered by their session's default database.
         let status = session.rows(session.server.binlog_status())?;
         if status.iter().any(|row| !row.text(2).is_empty() || !row.text(3).is_empty()) {
-            return Err(Gap::new("the binlog is filtered. Start the server without binlog-do-db and binlog-ignore-db"));
+            missing.push(lacks("the binlog is filtered", "Start the server without binlog-do-db and binlog-ignore-db"));
         }
-        let (channels, setting) = if is_mariadb {
-            ("SHOW ALL REPLICAS STATUS", "log_slave_updates")
+        missing.extend(self.unlogged_replication(session)?);
+        Ok(missing)
+    }
+
+    /// The same for reading whole rows.
+    pub(crate) fn missing_for_rows(&self, session: &mut Session, database: &str) -> Result<Vec<Prerequisite>, Failure> {
+        let mut missing = self.missing(session, database)?;
+        missing.extend(self.require("binlog_row_image", "FULL"));
+        missing.extend(self.require("binlog_row_value_options", "''"));
+        Ok(missing)
+    }
+
+    fn require(&self, name: &str, literal: &str) -> Option<Prerequisite> {
+        let found = self.value(name);
+        (found != literal.trim_matches('\'')).then(|| Prerequisite {
+            problem: format!("the server's {name} is {found}"),
+            remedy: format!(
+                "Set {name} = {literal} in its option file and with SET GLOBAL, then reconnect the application"
+            ),
+        })
+    }
+
+    fn logs_replicated(&self) -> bool {
+        self.is_on("log_slave_updates") || self.is_on("log_replica_updates")
+    }
+
+    /// Reports a replica whose log lacks its source's changes. A running server can become one.
+    pub(crate) fn unlogged_replication(&self, session: &mut Session) -> Result<Option<Prerequisite>, Failure> {
+        let (channels, remedy) = if session.server.is_mariadb {
+            ("SHOW ALL REPLICAS STATUS", "Start it with log_slave_updates")
         } else {
-            ("SHOW REPLICA STATUS", "log_replica_updates")
+            ("SHOW REPLICA STATUS", "Start it with log_replica_updates")
         };
-        if !logs_replicated && !session.rows(channels)?.is_empty() {
-            return Err(Gap(format!("the server is a replica that does not log its updates. Start it with {setting}")));
-        }
-        Ok(())
+        let is_unlogged = !self.logs_replicated() && !session.rows(channels)?.is_empty();
+        Ok(is_unlogged.then(|| lacks("the server is a replica that does not log its updates", remedy)))
     }
 }
 
+fn lacks(problem: &str, remedy: impl Into<String>) -> Prerequisite {
+    Prerequisite { problem: problem.to_owned(), remedy: remedy.into() }
+}
+
+pub(super) fn uncompressed(is_mariadb: bool) -> Prerequisite {
+    let setting = if is_mariadb { "log_bin_compress" } else { "binlog_transaction_compression" };
+    lacks("the binlog is compressed", format!("Set {setting} = OFF"))
+}
+
 /// Checks in advance, because a refused attempt would appear in the server's log at every backup.
-fn check_privileges(session: &mut Session, logs_replicated: bool) -> Result<(), Gap> {
+fn missing_grant(session: &mut Session, logs_replicated: bool) -> Result<Option<Prerequisite>, Failure> {
     let privileges = Privileges::read(session)?;
     let mut missing = vec!["REPLICATION SLAVE"];
     if session.server.is_mariadb {
@@ -132,9 +178,6 @@ fn check_privileges(session: &mut Session, logs_replicated: bool) -> Result<(), 
         missing.extend((!privileges.has("FLUSH_TABLES", "")).then_some("RELOAD"));
     }
     missing.retain(|privilege| !privileges.has(privilege, ""));
-    if missing.is_empty() {
-        return Ok(());
-    }
-    let (missing, login) = (missing.join(", "), privileges.login);
-    Err(Gap(format!("the login can't use the binlog. Run: GRANT {missing} ON *.* TO {login};")))
+    let remedy = format!("Run: GRANT {} ON *.* TO {};", missing.join(", "), privileges.login);
+    Ok((!missing.is_empty()).then(|| lacks("the login can't use the binlog", remedy)))
 }

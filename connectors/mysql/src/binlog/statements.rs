@@ -4,12 +4,7 @@ use super::{Gap, STATEMENT, XA};
 use crate::lexer::{Token, tokens};
 
 /// The first words of statements that change no application data.
-const HARMLESS: [&str; 17] = [
-    "BEGIN",
-    "COMMIT",
-    "ROLLBACK",
-    "SAVEPOINT",
-    "RELEASE SAVEPOINT",
+const HARMLESS: [&str; 12] = [
     "FLUSH",
     "ANALYZE TABLE",
     "GRANT",
@@ -30,12 +25,36 @@ const DDL: [&str; 7] = ["CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE", "OPTIMI
 /// How much of a statement is searched for its first words.
 const HEAD_BYTES: usize = 4096;
 
+/// What a statement does to its transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Continue,
+    Commit,
+    /// Undoes rows that are already in the log.
+    Rollback,
+    RollbackToSavepoint,
+    /// It normally is a transaction of its own.
+    Standalone,
+}
+
+const TRANSACTION_CONTROL: [(&str, Effect); 6] = [
+    ("BEGIN", Effect::Continue),
+    ("COMMIT", Effect::Commit),
+    ("SAVEPOINT", Effect::Continue),
+    ("RELEASE SAVEPOINT", Effect::Continue),
+    ("ROLLBACK TO", Effect::RollbackToSavepoint),
+    ("ROLLBACK", Effect::Rollback),
+];
+
 /// Fails if a statement that ran in the database `default` may have changed `database`. The reason never quotes the
 /// statement, which can hold secrets.
-pub(crate) fn check(sql: &[u8], default: &[u8], database: &str) -> Result<(), Gap> {
+pub(crate) fn check(sql: &[u8], default: &[u8], database: &str) -> Result<Effect, Gap> {
     let head = tokens(sql.get(..HEAD_BYTES).unwrap_or(sql));
+    if let Some((_, effect)) = TRANSACTION_CONTROL.iter().find(|(words, _)| starts_with(&head, words)) {
+        return Ok(*effect);
+    }
     if HARMLESS.iter().any(|words| starts_with(&head, words)) {
-        return Ok(());
+        return Ok(Effect::Standalone);
     }
     let Some(verb) = DDL.into_iter().find(|verb| starts_with(&head, verb)) else {
         return Err(Gap::new(if starts_with(&head, "XA") { XA } else { STATEMENT }));
@@ -47,7 +66,7 @@ pub(crate) fn check(sql: &[u8], default: &[u8], database: &str) -> Result<(), Ga
     if has_query || !is_searchable || default.eq_ignore_ascii_case(database.as_bytes()) || mentions(sql, database) {
         return Err(Gap(format!("the binlog has DDL ({verb}) that may concern the database")));
     }
-    Ok(())
+    Ok(Effect::Standalone)
 }
 
 fn starts_with(tokens: &[Token<'_>], words: &str) -> bool {

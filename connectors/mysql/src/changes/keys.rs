@@ -6,7 +6,8 @@ use strongroom_connector::row::key_columns;
 use strongroom_connector::source::RowWriter;
 use strongroom_core::record::ClassSchema;
 
-use crate::binlog::images::{Cell, little_endian};
+use crate::binlog::encoding::Encoding;
+use crate::binlog::images::Cell;
 use crate::catalog::{Table, TableColumn};
 use crate::failure::Failure;
 use crate::session::{Session, TextRow};
@@ -16,26 +17,8 @@ use crate::{quote, rows};
 /// Keys per query. From 1,000, MariaDB turns a list into a join.
 const KEYS_AT_ONCE: usize = 400;
 
-/// The characters of the bytes 0x80 to 0x9F in the server's `latin1`. All other bytes equal their code points.
-const LATIN1: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
-
 /// The values of a key as a query returns them, in the order of the class's columns.
 pub(super) type Key = Vec<Vec<u8>>;
-
-/// How the log stores a key column.
-#[derive(Clone, Copy, Debug)]
-enum Encoding {
-    Signed,
-    Unsigned,
-    Utf8,
-    Latin1,
-    Ascii,
-    /// Padded with zeros to this length, which the log omits.
-    Binary(usize),
-    Uuid,
-    Date,
-    DateTime,
-}
 
 struct KeyColumn {
     /// Its index in the class, which lacks generated columns.
@@ -62,7 +45,7 @@ impl KeyFormat {
                 in_class,
                 in_log: stored.index()?,
                 quoted: quote::name(&column.name),
-                encoding: Encoding::of(stored)?,
+                encoding: Encoding::of(stored).filter(|_| is_searchable(stored))?,
                 value_type: ValueType::of(&column.source_type),
             })
         });
@@ -72,7 +55,7 @@ impl KeyFormat {
     /// The key of a row image. Columns that it omits are taken from `before`.
     pub(super) fn decode(&self, image: &[Cell<'_>], before: &[Cell<'_>]) -> Option<Key> {
         let value = |column: &KeyColumn| match (image.get(column.in_log)?, before.get(column.in_log)) {
-            (Cell::Value(bytes), _) | (Cell::Absent, Some(Cell::Value(bytes))) => column.encoding.decode(bytes),
+            (Cell::Value(bytes), _) | (Cell::Absent, Some(Cell::Value(bytes))) => column.decode(bytes),
             _ => None,
         };
         self.0.iter().map(value).collect()
@@ -125,76 +108,29 @@ impl KeyFormat {
     }
 }
 
-impl Encoding {
-    fn of(column: &TableColumn) -> Option<Self> {
-        let mut words = column.declared_type.split(['(', ')', ' ']);
-        Some(match (words.next()?, column.charset.as_str()) {
-            ("tinyint" | "smallint" | "mediumint" | "int" | "bigint", _) => {
-                if column.declared_type.contains("unsigned") { Self::Unsigned } else { Self::Signed }
-            }
-            ("char" | "varchar", "utf8" | "utf8mb3" | "utf8mb4") => Self::Utf8,
-            ("char" | "varchar", "latin1") => Self::Latin1,
-            ("char" | "varchar", "ascii") => Self::Ascii,
-            ("binary", _) => Self::Binary(words.next()?.parse().ok()?),
-            ("varbinary", _) => Self::Binary(0),
-            ("uuid", _) => Self::Uuid,
-            ("date", _) => Self::Date,
-            ("datetime", _) => Self::DateTime,
-            _ => return None,
-        })
+/// Whether a comparison with a literal is known to find the column's values.
+fn is_searchable(column: &TableColumn) -> bool {
+    match column.declared_type.split(['(', ' ']).next().unwrap_or_default() {
+        "char" | "varchar" => matches!(column.charset.as_str(), "utf8" | "utf8mb3" | "utf8mb4" | "latin1" | "ascii"),
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "binary" | "varbinary" | "uuid" | "date"
+        | "datetime" => true,
+        _ => false,
     }
+}
 
-    fn decode(self, bytes: &[u8]) -> Option<Vec<u8>> {
-        let text = match (self, bytes.len()) {
-            (Self::Unsigned, 1..=8) => little_endian(bytes).to_string(),
-            (Self::Signed, length @ 1..=8) => {
-                let unused = 64 - 8 * length;
-                ((little_endian(bytes) << unused).cast_signed() >> unused).to_string()
+impl KeyColumn {
+    /// `None` also for invalid text and for a date with a zero part, which servers compare in special ways.
+    fn decode(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+        let mut value = Vec::new();
+        self.encoding.decode(bytes, &mut value)?;
+        let is_ordinary = match self.value_type {
+            ValueType::Text => std::str::from_utf8(&value).is_ok(),
+            ValueType::RawText(_) => value.is_ascii(),
+            ValueType::Date | ValueType::DateTime => {
+                !value.starts_with(b"0000") && value.windows(3).all(|it| it != b"-00")
             }
-            (Self::Utf8, _) => std::str::from_utf8(bytes).ok()?.to_owned(),
-            (Self::Latin1, _) => bytes.iter().copied().map(latin1).collect(),
-            (Self::Ascii, _) => return bytes.is_ascii().then(|| bytes.to_vec()),
-            (Self::Binary(length), _) => return Some(padded(bytes, length)),
-            (Self::Uuid, 0..=16) => {
-                let mut text = hex::encode(padded(bytes, 16));
-                for at in [20, 16, 12, 8] {
-                    text.insert(at, '-');
-                }
-                text
-            }
-            (Self::Date, 3) => {
-                let packed = little_endian(bytes);
-                date(packed >> 9, (packed >> 5) & 0xf, packed & 0x1f)?
-            }
-            (Self::DateTime, 5..=8) => date_time(bytes)?,
-            _ => return None,
+            _ => true,
         };
-        Some(text.into_bytes())
+        is_ordinary.then_some(value)
     }
-}
-
-fn latin1(byte: u8) -> char {
-    byte.checked_sub(0x80).and_then(|at| LATIN1.chars().nth(at.into())).unwrap_or(char::from(byte))
-}
-
-fn padded(bytes: &[u8], length: usize) -> Vec<u8> {
-    let mut bytes = bytes.to_vec();
-    bytes.resize(length.max(bytes.len()), 0);
-    bytes
-}
-
-/// `None` for a date with a zero part, which servers compare in special ways.
-fn date(year: u64, month: u64, day: u64) -> Option<String> {
-    (year * month * day != 0).then(|| format!("{year:04}-{month:02}-{day:02}"))
-}
-
-/// Five big-endian bytes of bit fields, then one byte for every two digits of the fraction.
-fn date_time(bytes: &[u8]) -> Option<String> {
-    let big_endian = |bytes: &[u8]| bytes.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte));
-    let (whole, fraction) = bytes.split_at_checked(5)?;
-    let field = |shift: u32, bits: u32| (big_endian(whole) >> shift) & ((1_u64 << bits) - 1);
-    let day = date(field(22, 17) / 13, field(22, 17) % 13, field(17, 5))?;
-    let text = format!("{day} {:02}:{:02}:{:02}", field(12, 5), field(6, 6), field(0, 6));
-    let digits = 2 * fraction.len();
-    Some(if digits == 0 { text } else { format!("{text}.{:0digits$}", big_endian(fraction)) })
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use mysql_async::binlog::events::{RowsEventData, TableMapEvent};
+use mysql_async::binlog::events::RowsEventData;
 
-use super::cascades::Writes;
 use super::keys::{Key, KeyFormat};
-use crate::binlog::images::{Cell, RowChange, RowFormat};
+use crate::binlog::cascades::Writes;
+use crate::binlog::images::{Cell, PARTIAL_JSON, RowChange, TableMap};
 
 /// The memory for the keys of all tables: about 250,000 short ones.
 pub(super) const KEY_BYTES_MAX: usize = 32 << 20;
@@ -26,8 +26,6 @@ pub(super) struct Touched {
     /// Why the keys do not suffice.
     pub(super) rescan: Option<&'static str>,
     pub(super) writes: Writes,
-    /// The format of the last event, with its table id. A new definition gets a new id.
-    format: Option<(u64, RowFormat)>,
 }
 
 impl Touched {
@@ -35,12 +33,10 @@ impl Touched {
     pub(super) fn add(
         &mut self,
         key: &Result<KeyFormat, &'static str>,
-        table: &TableMapEvent<'_>,
+        table: &TableMap,
         rows: &RowsEventData<'_>,
         budget: &mut usize,
     ) {
-        let known = self.format.take().filter(|(id, _)| *id == table.table_id());
-        let format = known.or_else(|| Some((table.table_id(), RowFormat::of(table)?)));
         let add_row = |change: &RowChange<'_>| {
             self.add_writes(change);
             if self.rescan.is_none() {
@@ -50,16 +46,13 @@ impl Touched {
                 };
             }
         };
-        if format.as_ref().and_then(|(_, format)| format.split(rows, add_row)).is_none() {
+        if table.format.as_ref().and_then(|format| format.split(rows, add_row)).is_none() {
             self.writes.is_unknown = true;
             self.rescan = Some(match rows {
-                RowsEventData::PartialUpdateRowsEvent(_) => {
-                    "the binlog has partial JSON updates. Set binlog_row_value_options = ''"
-                }
+                RowsEventData::PartialUpdateRowsEvent(_) => PARTIAL_JSON,
                 _ => UNDECODED,
             });
         }
-        self.format = format;
         if self.rescan.is_some() {
             *budget += std::mem::take(&mut self.keys).iter().map(|key| KEY_OVERHEAD + length(key)).sum::<usize>();
         }

@@ -17,6 +17,11 @@ pub(crate) fn as_printed(text: &str) -> String {
     text.chars().map(|it| if it.len_utf8() > 3 { '?' } else { it }).collect()
 }
 
+/// Whether a character set has characters that the server prints as `?`.
+pub(crate) fn has_emoji(charset: &str) -> bool {
+    matches!(charset, "utf8mb4" | "utf16" | "utf16le" | "utf32" | "gb18030")
+}
+
 /// The members of a column that contain a `?`, by position.
 pub(crate) fn doubtful(column: &[u8]) -> BTreeMap<usize, Token<'_>> {
     let tokens = tokens(column);
@@ -61,7 +66,7 @@ pub(crate) fn recover(
         let printed = layout.statement();
         for part in layout.parts.iter_mut().filter(|part| part.kind == "column") {
             let charset = table.column(&part.own_name).map(|column| column.charset.as_str());
-            if matches!(charset, Some("utf8mb4" | "utf16" | "utf16le" | "utf32" | "gb18030")) {
+            if charset.is_some_and(has_emoji) {
                 findings.extend(recover_column(session, &quote::name(&table.name), part)?);
             }
         }
@@ -105,7 +110,11 @@ fn recover_column(session: &mut Session, table: &str, part: &mut TablePart) -> R
 }
 
 /// MariaDB converts a position to its member through a variable of the column's type. MySQL shows only those in rows.
-fn read_members(session: &mut Session, table: &str, part: &TablePart) -> Result<BTreeMap<usize, String>, SourceError> {
+pub(crate) fn read_members(
+    session: &mut Session,
+    table: &str,
+    part: &TablePart,
+) -> Result<BTreeMap<usize, String>, SourceError> {
     let (positions, column) = (doubtful(&part.sql), quote::name(&part.own_name));
     let is_set = part.has(&["set", "("]);
     let queries = if session.server.is_mariadb {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use strongroom_connector::source::{Finding, SourceError};
 
+use crate::binlog::replicas;
 use crate::catalog::{self, TableKind};
 use crate::definitions::{self, Definitions, Object};
 use crate::session::Session;
@@ -49,15 +50,9 @@ pub(super) fn is_replicated(
     if session.value("SELECT @@log_bin")? != "1" {
         return Ok(false);
     }
-    let replicas = if session.server.is_mariadb {
-        // The total in `Slave_connections` also counts the backups that have read the binlog.
-        "SHOW GLOBAL STATUS WHERE variable_name = 'Slaves_connected' AND value > 0"
-    } else {
-        "SELECT 1 FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'"
-    };
     let status = session.optional_rows(session.server.binlog_status())?.unwrap_or_default();
     let is_filtered = status.iter().any(|row| !row.text(2).is_empty() || !row.text(3).is_empty());
-    let is_replicated = is_filtered || !session.rows(replicas)?.is_empty();
+    let is_replicated = is_filtered || replicas::exist(session)?;
     findings.push(if is_replicated {
         let message = "is replicated, and its replicas receive the restore. One that follows single tables instead of \
                        the whole database stops, and has to be set up again";

@@ -1,6 +1,6 @@
 //! What every source promises, asked of every source there is: one suite, and a fixture for each system.
 
-mod agent;
+pub(crate) mod agent;
 mod common;
 mod files;
 mod fixture;

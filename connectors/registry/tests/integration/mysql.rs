@@ -1,6 +1,7 @@
 //! The consistent view of a MySQL or MariaDB database: parallel readers, its fallback, and concurrent DDL.
 
 mod increments;
+mod log;
 mod seeded;
 
 use std::collections::BTreeSet;

@@ -1,0 +1,76 @@
+//! Groups binlog events into the entries of transactions.
+
+use std::collections::VecDeque;
+
+use strongroom_core::time::WallTime;
+use strongroom_journal::{Commit, Entry, Gap, Position, TransactionId};
+
+use super::tables::Tables;
+use crate::binlog::statements::{self, Effect};
+use crate::binlog::{Event, LoggedTime};
+
+const UNBALANCED: &str = "the binlog has a transaction without a beginning or an end";
+const ROLLED_BACK: &str = "the binlog has rows that were rolled back";
+
+/// The transaction that is being read.
+pub(super) struct Open {
+    pub(super) time: LoggedTime,
+    /// Whether only a commit or rollback ends it.
+    has_several_events: bool,
+    has_changes: bool,
+    has_ended: bool,
+}
+
+/// The state between two events.
+pub(super) struct Transactions {
+    pub(super) tables: Tables,
+    /// The entries of the last event.
+    pub(super) entries: VecDeque<Entry>,
+    /// The last position between two transactions.
+    pub(super) boundary: Position,
+    pub(super) open: Option<Open>,
+}
+
+impl Transactions {
+    pub(super) const fn new(tables: Tables, start: Position) -> Self {
+        Self { tables, entries: VecDeque::new(), boundary: start, open: None }
+    }
+
+    pub(super) fn add(&mut self, event: &Event<'_>) -> Result<(), Gap> {
+        match (event, &mut self.open) {
+            (&Event::Begin { time, has_several_events }, None) => {
+                self.open = Some(Open { time, has_several_events, has_changes: false, has_ended: false });
+            }
+            (Event::Begin { .. }, Some(_)) | (_, None) => return Err(Gap::new(UNBALANCED)),
+            (Event::Commit, Some(open)) => open.has_ended = true,
+            (Event::Rows { table, rows }, Some(open)) => {
+                let changes = self.tables.changes(table, rows)?;
+                if !changes.is_empty() && !std::mem::replace(&mut open.has_changes, true) {
+                    self.entries.push_back(Entry::Begin(TransactionId::Binlog(self.boundary)));
+                }
+                self.entries.extend(changes.into_iter().map(Entry::Change));
+            }
+            (Event::Statement { database, sql }, Some(open)) => {
+                match statements::check(sql, database, &self.tables.database).map_err(|gap| Gap::new(gap.0))? {
+                    Effect::Rollback | Effect::RollbackToSavepoint if open.has_changes => {
+                        return Err(Gap::new(ROLLED_BACK));
+                    }
+                    Effect::Commit | Effect::Rollback => open.has_ended = true,
+                    Effect::Continue | Effect::RollbackToSavepoint => open.has_several_events = true,
+                    Effect::Standalone => open.has_ended = !open.has_several_events,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the position after an event, and commits a transaction that has ended there.
+    pub(super) fn reach(&mut self, position: Position, commit_time: impl FnOnce(LoggedTime) -> WallTime) {
+        if let Some(ended) = self.open.take_if(|open| open.has_ended).filter(|ended| ended.has_changes) {
+            self.entries.push_back(Entry::Commit(Commit { position, time: commit_time(ended.time) }));
+        }
+        if self.open.is_none() {
+            self.boundary = position;
+        }
+    }
+}
