@@ -13,6 +13,7 @@
 
 mod alone;
 mod arguments;
+mod continuous;
 mod error;
 mod health;
 pub mod job;
@@ -159,6 +160,8 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     let pages = Pages { site: Arc::clone(&site), transport: Arc::clone(&transport), is_let_in: presence.clone() };
     let asked = listen(notify.health().own_address(settings.health.as_deref())).await.map_err(DaemonError::Listen)?;
     let following = following.with_problems(Arc::new(AgentProblems::new(pages.clone())));
+    let reporting = Arc::clone(&site);
+    let following = following.with_journals(Arc::new(move || reporting.followers().reports(reporting.context())));
     let mut following = std::pin::pin!(following.keep(is_halted));
     tracing::info!(agent = %site.folder().agent(), "agent started");
     notify.ready();
@@ -166,7 +169,8 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
         () = stop => None,
         followed = &mut following => Some(followed),
         () = keep_renewed(&home, &transport, &settings.members, machine.clock.as_ref()) => None,
-        () = keep_promises(Arc::clone(&site), presence) => None,
+        () = Box::pin(keep_promises(Arc::clone(&site), presence)) => None,
+        () = Box::pin(continuous::supervise(Arc::clone(&site))) => None,
         () = probe.keep() => None,
         () = notify.keep_alive() => None,
         () = notify.health().serve(pages, asked) => None,

@@ -10,6 +10,7 @@
 //! delete it.
 
 pub mod hooks;
+pub mod shipper;
 pub mod spool;
 pub mod sets;
 pub mod group;

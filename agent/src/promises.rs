@@ -156,6 +156,21 @@ impl Promises {
         self.sources.get(&source).map(|promise| &promise.contract)
     }
 
+    /// Whether any source is continuous, even if it is paused.
+    pub(crate) fn has_continuous(&self) -> bool {
+        self.sources.values().any(|promise| promise.contract.is_continuous())
+    }
+
+    /// The policy of a source whose transaction log is to be followed.
+    pub(crate) fn followed(&self, source: SourceId) -> Option<&Contract> {
+        self.sources.get(&source).filter(|it| it.is_active && it.contract.is_continuous()).map(|it| &it.contract)
+    }
+
+    /// All such sources.
+    pub(crate) fn all_followed(&self) -> BTreeMap<SourceId, Contract> {
+        self.sources.keys().filter_map(|source| Some((*source, self.followed(*source)?.clone()))).collect()
+    }
+
     /// How many seconds the window of a source is still open: 0 if it is closed, nothing if it has no end.
     pub fn window_s(&self, source: SourceId, now: WallTime, zones: &TimeZoneDatabase) -> Option<u64> {
         self.contract(source)?.validate(zones).ok()?.open_s(now)

@@ -6,25 +6,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_core::id::HostGroup;
-use strongroom_host::chain_of;
 use strongroom_platform::clock::pause;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::runs::run_alone;
+use super::runs::{close_gap_alone, run_alone};
 use super::site::Site;
-use crate::group::sources;
-use crate::promises::Told;
 
 /// How often it is asked what is promised, while somebody can say it.
 const LEARN_EVERY: Duration = Duration::from_mins(10);
+/// The least time between snapshots that close gaps in journals.
+const GAP_SNAPSHOT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Learns while a leader is there, and goes on alone while none is.
 pub(super) async fn keep_promises(site: Arc<Site>, mut presence: watch::Receiver<bool>) {
     loop {
         if *presence.borrow_and_update() {
-            learn(&site).await;
+            site.learn_policies().await;
             tokio::select! {
                 // The follower has the other end, and lives as long.
                 _ = presence.changed() => {}
@@ -44,28 +42,11 @@ pub(super) async fn keep_promises(site: Arc<Site>, mut presence: watch::Receiver
     }
 }
 
-async fn learn(site: &Site) {
-    let told = match sources(site.members()).await {
-        Ok(known) => known,
-        Err(error) => {
-            tracing::info!(error = chain_of(&error), "it is not known whether anything else is promised");
-            return;
-        }
-    };
-    let host_group = |source| site.folder().source(source).ok().flatten().and_then(|kept| kept.facts.host_group);
-    let told = told.into_iter().map(|it| Told {
-        source: it.source,
-        host_group: host_group(it.source).unwrap_or(HostGroup(it.source.0)),
-        contract: it.contract,
-        is_active: it.is_active,
-    });
-    let told = told.collect();
-    site.remember(|promises, now| promises.learn(told, now));
-}
-
 /// Starts what is due, until a leader is there. What is under way then comes to its end.
 async fn go_on_alone(site: &Arc<Site>, presence: &mut watch::Receiver<bool>) {
     let mut runs = JoinSet::new();
+    let mut gaps = tokio::time::interval(GAP_SNAPSHOT_INTERVAL);
+    gaps.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     while !*presence.borrow_and_update() {
         let plan = site.promises().plan(site.now(), jiff::tz::db());
         for start in plan.start {
@@ -74,6 +55,11 @@ async fn go_on_alone(site: &Arc<Site>, presence: &mut watch::Receiver<bool>) {
         }
         tokio::select! {
             _ = presence.changed() => {}
+            _ = gaps.tick() => {
+                for source in site.followers().wanting_snapshots() {
+                    runs.spawn(close_gap_alone(Arc::clone(site), source));
+                }
+            }
             Some(_) = runs.join_next() => {}
             () = pause(Duration::from_millis(plan.next_wake_ms)) => {}
         }

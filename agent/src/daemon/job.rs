@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use strongroom_backup::anomaly::{Detection, RestoreWatch};
 use strongroom_backup::backup::{
-    BackupError, BackupJob, BackupOutcome, NewChain, allow_delta_manifests, backup_with, disk_code,
+    BackupError, BackupJob, BackupOutcome, NewChain, allow_delta_manifests, backup_with_journal, disk_code,
 };
 use strongroom_backup::capture::Progress;
 use strongroom_backup::drift::{ClassDrift, SourceDrift, source_drift};
@@ -14,6 +14,7 @@ use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile, i
 use strongroom_backup::repository::Repository;
 use strongroom_backup::scan::ScanMode;
 use strongroom_backup::upload::Encryption;
+use strongroom_connector::log::TransactionLog;
 use strongroom_connector::source::{Finding, Source, SourceError};
 use strongroom_connector::{ConnectOptions, Registry};
 use strongroom_core::contract::{Contract, FULL_EVERY_DAYS_DEFAULT};
@@ -21,12 +22,14 @@ use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::manifest::ManifestHead;
-use strongroom_core::seal::{KeyringError, Scope, SealError};
+use strongroom_core::seal::{Keyring, KeyringError, Scope, SealError};
 use strongroom_host::{CorrectedClock, Machine};
+use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::disk::{Disk, DiskError};
 use strongroom_retention::suspects::{ComparisonContext, WatchedRestore};
 
 use super::Settings;
+use super::continuous::{Control, SnapshotJournal};
 use crate::folder::{AgentFolder, FolderError};
 use crate::hooks::{Around, FrozenSource, HookError};
 use crate::registered::{RegisteredSource, SourceDescription};
@@ -153,6 +156,21 @@ impl JobContext {
         markers: &Arc<dyn Disk>,
         on_findings: &dyn Fn(&[Finding]),
     ) -> Result<BackupOutcome, JobError> {
+        self.take_controlled(options, known, scan, markers, on_findings, None)
+    }
+
+    /// The same, in step with the source's follower.
+    pub(super) fn take_controlled(
+        &self,
+        options: &JobOptions<'_>,
+        known: &ComparisonContext,
+        scan: ScanMode,
+        markers: &Arc<dyn Disk>,
+        on_findings: &dyn Fn(&[Finding]),
+        control: Option<&Control>,
+    ) -> Result<BackupOutcome, JobError> {
+        let journal = control.map(|control| SnapshotJournal::begin(self, options, control));
+        let scan = if journal.as_ref().is_some_and(SnapshotJournal::needs_full_scan) { ScanMode::Full } else { scan };
         let RegisteredSource { name, facts, .. } = options.source;
         let (detection, warning) = self.detection(name, known);
         let hooks = self.settings.hooks_of(name);
@@ -168,10 +186,10 @@ impl JobContext {
                 if let Some(is_allowed) = known.allows_delta_manifests {
                     allow_delta_manifests(job, is_allowed)?;
                 }
-                backup_with(job, &detection, scan, on_findings)
+                backup_with_journal(job, &detection, scan, journal.as_ref().map(|it| it as _), on_findings)
             })
         });
-        drop(member);
+        drop((member, journal));
         let taken = taken.map(|(mut outcome, _)| {
             outcome.findings.extend(warning);
             outcome
@@ -254,6 +272,37 @@ impl JobContext {
         Ok(options)
     }
 
+    pub(super) fn transaction_log(&self, source: &RegisteredSource) -> Result<Box<dyn TransactionLog>, JobError> {
+        let RegisteredSource { facts, secrets, .. } = source;
+        let options = ConnectOptions {
+            password: strongroom_keys::password(facts.password_file.as_deref(), secrets.password.as_ref())?,
+            ..self.settings.connect_options(Arc::clone(&self.machine.clock))
+        };
+        Ok(self.connectors.for_url(&secrets.url)?.transaction_log(&secrets.url, &options)?)
+    }
+
+    pub(super) fn drop_slot(&self, source: &RegisteredSource) -> Result<(), Failure> {
+        let what = || format!("the replication slot of {} was not dropped, and still retains WAL", source.name);
+        self.transaction_log(source).attempt(what)?.remove(source.facts.id).attempt(what)
+    }
+
+    /// Drops a source's slots, except the one at its current URL if it is followed.
+    pub(super) fn release_unused_slots(&self, id: SourceId, is_followed: bool) -> Result<(), Failure> {
+        match self.folder.source(id) {
+            Ok(Some(source)) if is_followed => self.folder.release_former_slots(&source, &|it| self.drop_slot(it)),
+            // Its follower reports that.
+            Err(_) if is_followed => Ok(()),
+            _ => self.folder.release_slots(id, &|it| self.drop_slot(it)),
+        }
+    }
+
+    /// What the encryption of a source's packs is bound to.
+    pub(super) fn scope(&self, keyring: &Keyring, policy: Option<&Contract>) -> Scope {
+        let places: Vec<String> =
+            policy.iter().flat_map(|policy| &policy.jurisdictions).map(ToString::to_string).collect();
+        Scope::new(self.folder.profile(), keyring.domain(), policy.map_or("", Contract::environment), &places.join(" "))
+    }
+
     /// Assembles the engine's job, and runs `work` on it.
     fn with_backup_job<T>(
         &self,
@@ -266,9 +315,7 @@ impl JobContext {
         let (id, profile) = (facts.id, folder.profile());
         let keyring = folder.keyring(id)?.ok_or(FolderError::NoKeyring { id })?;
         let epoch = keyring.newest_epoch().ok_or(FolderError::NoKeyring { id })?;
-        let places: Vec<String> =
-            policy.iter().flat_map(|policy| &policy.jurisdictions).map(ToString::to_string).collect();
-        let scope = Scope::new(profile, keyring.domain(), policy.map_or("", Contract::environment), &places.join(" "));
+        let scope = self.scope(&keyring, policy);
         let cache_dir = AgentFolder::cache_of(id);
         Ok(work(&BackupJob {
             name,

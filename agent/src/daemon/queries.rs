@@ -4,12 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use strongroom_backup::backup::{log_readiness, masked_refusal};
 use strongroom_backup::cache::recent::Recent;
 use strongroom_backup::capture::SpillArea;
 use strongroom_backup::checkpoint::CheckpointStore;
 use strongroom_backup::inspection::InspectionReport;
 use strongroom_backup::integrity::{CheckJob, ProductRules, check_cut};
+use strongroom_backup::profile::is_masking;
 use strongroom_backup::source_test::check_reads;
+use strongroom_connector::log::Readiness;
 use strongroom_connector::source::{CaptureOptions, Source as _};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::entropy::random_array;
@@ -33,12 +36,16 @@ const EXAMPLES_MAX: usize = 1_000;
 /// Runs a job to its end, and publishes the result.
 pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
     let kind = job.request.kind();
+    if matches!(kind, JobKind::Policy | JobKind::Release) {
+        super::continuous::refresh(&site, job.source).await;
+    }
     if kind == JobKind::Policy {
         let refreshed = site.refresh_policy(job.source).await;
         return job.finish(&site, refreshed.and_then(|()| Report::new(&(), &(), 0)));
     }
     // These use the source's cache directory, as a backup does.
-    let _turn = if kind == JobKind::Inspect { None } else { Some(site.turn(job.source).await) };
+    let _turn =
+        if matches!(kind, JobKind::Inspect | JobKind::Continuous) { None } else { Some(site.turn(job.source).await) };
     if kind == JobKind::Release {
         site.release(job.source).await;
         return job.finish(&site, Report::new(&(), &(), 0));
@@ -47,6 +54,7 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
     let mut running = tokio::task::spawn_blocking(move || match kind {
         JobKind::Drift => compare(&own_site, &own_job),
         JobKind::Inspect => inspect(&own_site, &own_job),
+        JobKind::Continuous => check_log(&own_site, &own_job),
         JobKind::Test => test(&own_site, &own_job),
         JobKind::References => check_references(&own_site, &own_job),
         JobKind::Backup
@@ -77,6 +85,18 @@ fn inspect(site: &Site, job: &Job) -> Result<Report, Failed> {
     let report = InspectionReport::from(source.inspect().map_err(JobError::from)?);
     let report = report.with_access_rules(job.profile().unwrap_or(&registered.facts.profile));
     Report::new(&report.redacted(), &report, 0)
+}
+
+fn check_log(site: &Site, job: &Job) -> Result<Report, Failed> {
+    let context = site.context();
+    let registered = context.registered(job.source)?;
+    if is_masking(&registered.facts.profile) {
+        return Err(JobError::from(masked_refusal()).into());
+    }
+    let (log, source) = (context.transaction_log(&registered)?, context.open_source(&registered, None)?);
+    let readiness = log_readiness(log.as_ref(), &source, job.source).map_err(JobError::from)?;
+    let redacted = Readiness { missing: readiness.missing.clone(), findings: Vec::new() };
+    Report::new(&redacted, &readiness, readiness.findings.len())
 }
 
 fn test(site: &Site, job: &Job) -> Result<Report, Failed> {

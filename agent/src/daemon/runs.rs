@@ -98,6 +98,9 @@ async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Fa
         // One that began while nobody led comes to its end first.
         let turn = site.turn(order.source).await;
         let contract = contract(site, order.source).await?;
+        if contract.is_continuous() != site.followers().is_following(order.source) {
+            super::continuous::refresh(site, order.source).await;
+        }
         check_base(site, order.source).await?;
         let named = (Period(order.period), order.attempt);
         let (outcome, mut standing) = snapshot(site, order.source, &contract, named, Some(ordered)).await?;
@@ -159,6 +162,18 @@ pub(super) async fn run_alone(site: &Arc<Site>, start: &StartRun) {
     let log = RunLog::start(site, source, None);
     let taken = snapshot(site, source, &contract, Promises::named(start), None).await;
     log.finish(taken.as_ref().map(|(outcome, _)| outcome));
+}
+
+/// Takes the snapshot that a journal needs after a gap, while there is no leader to order it.
+pub(super) async fn close_gap_alone(site: Arc<Site>, source: SourceId) {
+    let _turn = site.turn(source).await;
+    let is_allowed = site.promises().window_s(source, site.now().wall, jiff::tz::db()) != Some(0);
+    let Some(contract) = site.promises().followed(source).cloned() else { return };
+    if is_allowed && site.followers().wanting_snapshots().contains(&source) {
+        let log = RunLog::start(&site, source, None);
+        let taken = spooled(&site, source, &contract, None).await;
+        log.finish(taken.as_ref().map(|(outcome, _)| outcome));
+    }
 }
 
 /// Takes a snapshot into the spool.
@@ -286,12 +301,13 @@ fn take(
             set: barrier.map(|barrier| barrier as _),
         };
         let scan = if request.is_some_and(|job| job.request.is_full_scan) { ScanMode::Full } else { ScanMode::Auto };
-        context.take_with(
+        context.take_controlled(
             &options,
             &context.with_own_restores(&source, known.clone()),
             scan,
             site.folder().disk(),
             &|_| {},
+            Some(&site.followers().control(spool.source())),
         )
     });
     site.tally().note(spool.source(), clock.monotonic().since(begun), &taken);

@@ -8,15 +8,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use strongroom_backup::rate_limit::RateLimiter;
-use strongroom_core::id::SourceId;
+use strongroom_core::id::{HostGroup, SourceId};
 use strongroom_core::schedule::Now;
 use strongroom_host::residency::PolicyStore;
-use strongroom_host::{Machine, Members};
+use strongroom_host::{Machine, Members, chain_of};
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_platform::disk::durable_replace;
 use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::task::JoinHandle;
 
+use super::continuous::Followers;
 use super::job::JobContext;
 use super::reach::Depots;
 use super::tally::Tally;
@@ -24,10 +25,11 @@ use super::{DaemonError, Settings};
 use crate::courier::residency::check_route;
 use crate::courier::{Courier, Standing};
 use crate::folder::{AgentFolder, FolderError};
-use crate::group::SourceGroup;
-use crate::promises::{Promises, Reckoning};
+use crate::group::{SourceGroup, sources};
+use crate::promises::{Promises, Reckoning, Told};
 use crate::report::Failed;
-use crate::spool::{SourceSpool, Spool};
+use crate::shipper::Shipper;
+use crate::spool::{SegmentSpool, SourceSpool, Spool};
 
 /// What was promised, as far as this agent knows.
 const PROMISES: &str = "promises.json";
@@ -48,6 +50,9 @@ pub(super) struct Site {
     reading: Option<Arc<RateLimiter>>,
     tally: Tally,
     jobs: Jobs,
+    followers: Followers,
+    /// Held while the policies are requested, so that an older reply never replaces a newer one.
+    learning: tokio::sync::Mutex<()>,
     policies: Arc<PolicyStore>,
     couriers: Mutex<BTreeMap<SourceId, CourierTask>>,
     /// Who takes a snapshot of a source.
@@ -86,6 +91,8 @@ impl Site {
             reading,
             tally,
             jobs: Jobs::default(),
+            followers: Followers::default(),
+            learning: tokio::sync::Mutex::default(),
             policies,
             couriers,
             turns,
@@ -118,6 +125,7 @@ impl Site {
         };
         let Ok(json) = json else { return };
         if let Err(error) = durable_replace(self.context.folder.disk(), PROMISES, &json) {
+            self.unsaved_changes.fetch_add(1, Ordering::Relaxed);
             tracing::warn!(%error, "failed to save the backup policies");
         }
     }
@@ -130,6 +138,37 @@ impl Site {
         } else {
             self.remember(note);
         }
+    }
+
+    /// Requests the policies of all sources, and saves them if they have changed.
+    pub(super) async fn learn_policies(&self) {
+        let _learning = self.learning.lock().await;
+        let listed = match sources(&self.members).await {
+            Ok(listed) => listed,
+            Err(error) => return tracing::info!(error = chain_of(&error), "failed to refresh the backup policies"),
+        };
+        let host_group = |source| self.folder().source(source).ok().flatten().and_then(|kept| kept.facts.host_group);
+        let told = listed.into_iter().map(|it| Told {
+            source: it.source,
+            host_group: host_group(it.source).unwrap_or(HostGroup(it.source.0)),
+            contract: it.contract,
+            is_active: it.is_active,
+        });
+        let told = told.collect();
+        let has_changed = self.promises().learn(told, self.now());
+        if has_changed || self.unsaved_changes.load(Ordering::Relaxed) > 0 {
+            self.remember(|_, _| ());
+        }
+    }
+
+    pub(super) const fn followers(&self) -> &Followers {
+        &self.followers
+    }
+
+    /// The uploader of a source's journal segments.
+    pub(super) fn shipper(&self, source: SourceId, spool: SegmentSpool) -> Shipper<SourceGroup> {
+        let (office, policies) = (self.group_of(source), Arc::clone(&self.policies));
+        Shipper { spool, office, reach: Arc::clone(&self.reach) as _, policies, rate_limit: self.pace.clone() }
     }
 
     /// How fast sources may be read, if there is a bound.
@@ -239,6 +278,7 @@ impl Site {
             courier.abort();
             drop(courier.await);
         }
+        self.followers.release(source).await;
         self.spool.close(source);
     }
 
@@ -255,6 +295,7 @@ impl Site {
             // Whoever takes a snapshot has the turn until it has let go of the folder.
             drop(turn.lock_owned().await);
         }
+        self.followers.stop(&self.context).await;
         if self.unsaved_changes.load(Ordering::Relaxed) > 0 {
             self.remember(|_, _| ());
         }

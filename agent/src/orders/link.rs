@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use strongroom_host::problems::Problems;
 use strongroom_proto::agents::v1::JobCall;
-use strongroom_proto::common::v1::{JobRequest, JobState};
+use strongroom_proto::common::v1::{JobRequest, JobState, SourceReport};
 
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
@@ -135,7 +135,11 @@ pub struct Follower<D, R> {
     corrected: Option<CorrectedClock>,
     jobs: Option<Arc<dyn JobHandler>>,
     problems: Option<Arc<dyn Problems>>,
+    journals: Option<JournalReports>,
 }
+
+/// Returns the progress of each journal.
+type JournalReports = Arc<dyn Fn() -> Vec<SourceReport> + Send + Sync>;
 
 /// Why a stream ended.
 enum Over {
@@ -164,6 +168,7 @@ impl<D: Dial, R: Runner> Follower<D, R> {
             corrected: None,
             jobs: None,
             problems: None,
+            journals: None,
         }
     }
 
@@ -188,6 +193,11 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     #[must_use]
     pub fn with_problems(self, problems: Arc<dyn Problems>) -> Self {
         Self { problems: Some(problems), ..self }
+    }
+
+    /// One that reports the progress of journals to the leader.
+    pub(crate) fn with_journals(self, journals: JournalReports) -> Self {
+        Self { journals: Some(journals), ..self }
     }
 
     /// Answers a call in the background. If the answer is lost, the operator's client asks again.
@@ -344,7 +354,13 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     fn show_life(&mut self, out: &mpsc::Sender<FromAgent>) {
         let clock = self.corrected.as_ref().and_then(CorrectedClock::ahead);
         let problems = self.problems.as_ref().map(|it| it.current()).unwrap_or_default();
-        out.try_send(wire::alive(clock.map(|(ahead_us, error_us)| HostClock { ahead_us, error_us }), problems)).ok();
+        let journals = self.journals.as_ref().map(|reports| reports()).unwrap_or_default();
+        out.try_send(wire::alive(
+            clock.map(|(ahead_us, error_us)| HostClock { ahead_us, error_us }),
+            problems,
+            journals,
+        ))
+        .ok();
         for (run, at_work) in &mut self.at_work {
             if at_work.progress.has_changed().unwrap_or(false) {
                 let (bytes, records) = *at_work.progress.borrow_and_update();

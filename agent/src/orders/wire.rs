@@ -12,7 +12,7 @@ use strongroom_proto::agents::v1::{
 };
 use strongroom_proto::agents::v1::{JobAnswer, JobCall};
 use strongroom_proto::common::v1::Failure;
-use strongroom_proto::common::v1::JobState;
+use strongroom_proto::common::v1::{JobState, SourceReport};
 
 use super::book::{RunCause, RunEnd, RunOrder, Said};
 
@@ -77,8 +77,8 @@ pub(super) fn hello(version: &str, boot: u64, runs: &[RunId], takes_jobs: bool) 
     message(ToLeader::Hello(Hello { version: version.to_owned(), boot, runs, takes_jobs }))
 }
 
-pub(super) fn alive(clock: Option<HostClock>, problems: Vec<Problem>) -> FromAgent {
-    message(ToLeader::Alive(Alive { clock, problems }))
+pub(super) fn alive(clock: Option<HostClock>, problems: Vec<Problem>, journals: Vec<SourceReport>) -> FromAgent {
+    message(ToLeader::Alive(Alive { clock, problems, journals }))
 }
 
 pub(super) fn progress(run: RunId, bytes: u64, records: u64) -> FromAgent {

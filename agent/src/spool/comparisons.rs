@@ -48,6 +48,7 @@ pub(super) fn report(sequence: u64, snapshot: SnapshotId, comparison: &Compariso
         repaired: limited(&comparison.repaired),
         broken_references: comparison.broken_references,
         missed_changes: comparison.missed_changes,
+        journal: comparison.journal.clone(),
         is_unconfirmed: comparison.is_unconfirmed,
         login_expires: comparison.login_expires.as_deref().and_then(WallTime::parse),
     }

@@ -9,6 +9,7 @@
 //!   DIR/sources/<source>/keyring     the public keys for its packs, and its wrapped id key
 //!   DIR/sources/<source>/history     recent runs with the reasons for failures; encrypted
 //!   DIR/sources/<source>/ledger …    the source checkpoint
+//!   DIR/sources/slots/               the servers on which it has replication slots, with their logins; encrypted
 //!   DIR/sources/standby/             the restore targets of sources that can fail over to this host; encrypted
 //!   DIR/sources/thresholds/          the sources' thresholds for suspect snapshots; encrypted
 //!   DIR/sources/time-zones/          the zones of the sources' zoneless times; encrypted

@@ -7,6 +7,7 @@ pub mod host_key;
 pub mod folder;
 pub mod history;
 pub mod standby;
+pub mod slots;
 mod source_settings;
 pub mod report;
 mod codes;

@@ -8,6 +8,7 @@
 //!
 //! Nothing is acknowledged before the manifest is durable. An incomplete capture is always committed as incomplete.
 
+mod absorb;
 mod advance;
 mod manifest;
 mod manifest_bases;
@@ -16,6 +17,7 @@ mod detection;
 mod health;
 mod incremental;
 mod job;
+mod log_readiness;
 mod scan_plan;
 mod scan_state;
 mod snapshot_time;
@@ -24,8 +26,12 @@ mod readopt;
 mod blobs;
 pub mod safety_snapshot;
 
+pub use absorb::{ClosedInterval, OpenJournal};
 pub use chain::{Chain, NewChain};
 pub(crate) use job::compare_with;
-pub use job::{BackupError, BackupJob, BackupOutcome, backup, backup_telling, backup_with, compare, disk_code};
+pub use job::{
+    BackupError, BackupJob, BackupOutcome, backup, backup_telling, backup_with, backup_with_journal, compare, disk_code,
+};
+pub use log_readiness::{log_readiness, masked_refusal};
 pub use manifest_bases::allow_delta_manifests;
 pub use readopt::{Readoption, Remembered};

@@ -120,8 +120,15 @@ impl<'a> PackUpload<'a> {
         Ok(Some(open))
     }
 
+    /// Adds a frame that the local snapshot cache does not get.
+    pub(crate) fn put_uncached(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
+        let open = self.tree.take();
+        self.tree = self.append(open, frame)?;
+        Ok(())
+    }
+
     /// Puts chunks into one of two packs.
-    fn spread(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
+    pub(crate) fn spread(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
         let [coin] = random_array::<1>(self.sealing.entropy).map_err(boxed)?;
         let at = usize::from(coin & 1);
         let open = self.chunks.get_mut(at).and_then(Option::take);
@@ -171,8 +178,7 @@ fn boxed(error: impl std::error::Error + Send + Sync + 'static) -> OutputError {
 
 impl Output for PackUpload<'_> {
     fn put(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
-        let open = self.tree.take();
-        self.tree = self.append(open, frame)?;
+        self.put_uncached(frame)?;
         self.copy_to_image(frame, false);
         Ok(())
     }

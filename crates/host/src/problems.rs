@@ -53,6 +53,8 @@ kinds! {
     SPOOL_BACKLOG = "spool_backlog", "Check that the agent reaches its depots over UDP or TCP; its log names the ones that fail.";
     /// An upload that will end after its backup window.
     UPLOAD_SLOW = "upload_slow", "Raise the agent's bandwidth limit, or widen the source's window with `strongroom source set`.";
+    /// An unused replication slot that retains WAL.
+    SLOT_NOT_DROPPED = "slot_not_dropped", "The agent retries twice a minute. Its log has the cause, and the file to delete if the server is gone.";
     /// A depot that is near its configured capacity.
     CAPACITY_LOW = "capacity_low", "Raise capacity_bytes in its config.toml and restart it, or add a depot.";
     /// A depot that can't check its copies, or can't record their damage.

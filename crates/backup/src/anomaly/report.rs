@@ -50,6 +50,9 @@ pub struct Comparison {
     /// While an audit's incident is open: the first and last sequence number of the snapshots that may lack changes.
     #[serde(skip)]
     pub missed_changes: Option<(u64, u64)>,
+    /// What became of the journal before the snapshot, if the source is continuous.
+    #[serde(skip)]
+    pub journal: Option<strongroom_retention::journal::IntervalReport>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -47,6 +47,19 @@ impl Output for OwnBlobs<'_, '_> {
     }
 }
 
+/// The output for an absorbed journal, which the local snapshot cache does not need.
+pub(super) struct JournalBlobs<'a, 'b>(pub(super) &'a mut PackUpload<'b>);
+
+impl Output for JournalBlobs<'_, '_> {
+    fn put(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
+        self.0.put_uncached(frame)
+    }
+
+    fn put_chunks(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
+        self.0.spread(frame)
+    }
+}
+
 /// Stores blobs, unless the preceding snapshot's packs hold them.
 pub(super) struct BlobStore<'a> {
     ids: &'a IdFunctions,
@@ -56,6 +69,7 @@ pub(super) struct BlobStore<'a> {
     whole: FrameBuilder,
     chunks: FrameBuilder,
     compressor: Compressor,
+    level: i32,
     entries: Vec<BlobEntry>,
 }
 
@@ -73,8 +87,13 @@ impl<'a> BlobStore<'a> {
             whole: FrameBuilder::new(),
             chunks: FrameBuilder::new(),
             compressor: Compressor::new().map_err(CaptureError::Compression)?,
+            level: BLOB_LEVEL,
             entries: Vec::new(),
         })
+    }
+
+    pub(super) fn at_level(self, level: i32) -> Self {
+        Self { level, ..self }
     }
 
     /// Stores one blob.
@@ -98,7 +117,7 @@ impl<'a> BlobStore<'a> {
             let builder = if chunk { &mut self.chunks } else { &mut self.whole };
             let full = builder.push(object.id, object.kind, &object.body).map_err(failed)?;
             if let Some(frame) = full {
-                let frame = self.compressor.compress(frame, BLOB_LEVEL).map_err(CaptureError::Compression)?;
+                let frame = self.compressor.compress(frame, self.level).map_err(CaptureError::Compression)?;
                 if chunk { self.output.put_chunks(&frame)? } else { self.output.put(&frame)? }
             }
         }
@@ -108,11 +127,11 @@ impl<'a> BlobStore<'a> {
     /// Stores what is left and gives the list.
     pub(super) fn finish(mut self) -> Result<Vec<BlobEntry>, BackupError> {
         if let Some(frame) = self.whole.flush() {
-            let frame = self.compressor.compress(frame, BLOB_LEVEL).map_err(CaptureError::Compression)?;
+            let frame = self.compressor.compress(frame, self.level).map_err(CaptureError::Compression)?;
             self.output.put(&frame)?;
         }
         if let Some(frame) = self.chunks.flush() {
-            let frame = self.compressor.compress(frame, BLOB_LEVEL).map_err(CaptureError::Compression)?;
+            let frame = self.compressor.compress(frame, self.level).map_err(CaptureError::Compression)?;
             self.output.put_chunks(&frame)?;
         }
         Ok(self.entries)

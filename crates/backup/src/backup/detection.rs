@@ -26,19 +26,25 @@ pub(super) struct DetectionStep<'a> {
 }
 
 impl DetectionStep<'_> {
+    /// The previous snapshot, if the cache holds it.
+    pub(super) fn previous(&self) -> Option<ManifestBody> {
+        let job = self.job;
+        let recent = Recent::new(Arc::clone(job.disk), job.cache_dir, job.host.clone(), job.sealing.source);
+        Some(recent.read(self.checkpoint.filter(|_| self.has_previous)?.sequence).ok()?.body)
+    }
+
     pub(super) fn run(
         self,
         new: &ManifestBody,
         captured: BTreeMap<&str, Counters>,
         profile: Option<&AppliedProfile>,
     ) -> Detected {
-        let Self { job, settings, checkpoint, cache, has_previous, spool } = self;
-        if settings.is_off() {
+        if self.settings.is_off() {
             return Detected::default();
         }
-        let recent = Recent::new(Arc::clone(job.disk), job.cache_dir, job.host.clone(), job.sealing.source);
-        let previous = checkpoint.filter(|_| has_previous).and_then(|it| recent.read(it.sequence).ok());
-        let (old, cache, now) = (previous.as_ref().map(|it| &it.body), cache.as_ref(), job.clock.wall());
+        let previous = self.previous();
+        let Self { job, settings, checkpoint, cache, spool, .. } = self;
+        let (old, cache, now) = (previous.as_ref(), cache.as_ref(), job.clock.wall());
         let input = Input { settings, ids: job.ids, now, checkpoint, cache, old, new, captured, profile, spool };
         detect(&input, state_file(job).load())
     }

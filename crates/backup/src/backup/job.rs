@@ -18,6 +18,7 @@ use strongroom_host::CorrectedClock;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::{Disk, DiskError};
 
+use super::absorb::{Absorbed, OpenJournal};
 use super::advance::Advance;
 use super::blobs::{BlobStore, OwnBlobs, store_blobs};
 use super::chain::NewChain;
@@ -179,6 +180,17 @@ pub fn backup_with(
     mode: ScanMode,
     tell: &dyn Fn(&[Finding]),
 ) -> Result<(BackupOutcome, Comparison), BackupError> {
+    backup_with_journal(job, detection, mode, None, tell)
+}
+
+/// Like [`backup_with`], and the snapshot absorbs and checks the journal before it.
+pub fn backup_with_journal(
+    job: &BackupJob<'_>,
+    detection: &Detection,
+    mode: ScanMode,
+    journal: Option<&dyn OpenJournal>,
+    tell: &dyn Fn(&[Finding]),
+) -> Result<(BackupOutcome, Comparison), BackupError> {
     let store = CheckpointStore::new(Arc::clone(job.disk), job.state_dir, job.host.clone(), job.sealing.source)?;
     let advance = Advance::open(job, &store)?;
     let ledger = store.load()?;
@@ -230,6 +242,7 @@ pub fn backup_with(
     let mut classes = cut.classes().to_vec();
     let profile = cut.profile().map(Arc::clone);
     let late = [unreadable.mark(&mut classes), findings, cut.close()?].concat();
+    let absorbed = Absorbed::store(job, journal, ledger.as_ref(), &mut shipment)?;
     let shipped = shipment.finish()?;
     let cache_is_broken = captured.cache_is_broken || shipped.image_failed.is_some();
     let image = shipped.image.as_ref().filter(|_| !cache_is_broken);
@@ -239,7 +252,9 @@ pub fn backup_with(
     let (packs, restarts_packs) = (shipped.packs, held.is_none());
     let what =
         Described { moment, finished, facts, classes, captured, profile, blobs, early, late, packs, restarts_packs };
-    let described = describe(job, ledger.as_ref(), what, step)?;
+    let mut described = describe(job, ledger.as_ref(), what, step, absorbed.as_ref())?;
+    described.detected.comparison.journal =
+        journal.and_then(|it| it.offer(&described.ledger, &described.recent.body, described.outcome.complete));
     commit(job, &store, &advance, image, described, state)
 }
 

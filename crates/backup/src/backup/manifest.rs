@@ -10,12 +10,13 @@ use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::{
-    BlobEntry, ClassEntry, ClassHead, ClassTags, ManifestBody, ManifestDraft, NodeRef, PackRef, SnapshotTotals,
-    snapshot_root,
+    BlobEntry, ClassEntry, ClassHead, ClassTags, JournalCheck, ManifestBody, ManifestDraft, NodeRef, PackRef,
+    SnapshotTotals, snapshot_root,
 };
 use strongroom_core::seal::Recipient;
 use strongroom_core::time::WallTime;
 
+use super::absorb::Absorbed;
 use super::blobs::SCHEMAS;
 use super::chain::Chain;
 use super::detection::DetectionStep;
@@ -64,6 +65,7 @@ pub(super) fn describe(
     before: Option<&Checkpoint>,
     what: Described<'_>,
     detection: DetectionStep<'_>,
+    absorbed: Option<&Absorbed<'_>>,
 ) -> Result<Manifested, BackupError> {
     let pairs: Vec<Pair<'_>> = what.classes.iter().zip(what.captured.classes.iter().map(Option::as_ref)).collect();
     let mut findings = findings(before, &what, &pairs);
@@ -73,6 +75,7 @@ pub(super) fn describe(
     let snapshot = SnapshotId(random_array(job.sealing.entropy)?);
     let sequence = before.map_or(1, |ledger| ledger.sequence + 1);
     let mut body = body(job, &what, &pairs, &findings)?;
+    findings.extend(add_journal(&mut body, absorbed, &detection)?);
     let mut detected = add_comparison(&mut body, detection, &what, &pairs)?;
     findings.append(&mut detected.findings);
     let bytes_stored = what.packs.iter().map(|pack| pack.bytes).sum();
@@ -150,6 +153,22 @@ fn findings(before: Option<&Checkpoint>, what: &Described<'_>, pairs: &[Pair<'_>
 fn excluded(left_out: &BTreeSet<String>, findings: &[Finding]) -> BTreeSet<String> {
     let is_unread = |class: &str| findings.iter().any(|it| it.severity == Severity::Incomplete && it.subject == class);
     left_out.iter().filter(|class| !is_unread(class)).cloned().collect()
+}
+
+/// Checks the absorbed journal, and records it in the manifest's body. Returns a warning if the check failed.
+fn add_journal(
+    body: &mut ManifestBody,
+    absorbed: Option<&Absorbed<'_>>,
+    step: &DetectionStep<'_>,
+) -> Result<Option<Finding>, BackupError> {
+    let Some(journal) = absorbed.map(|it| it.check(body, step)) else { return Ok(None) };
+    body.set_journal(&journal)?;
+    let JournalCheck::Failed(reason) = journal.check else { return Ok(None) };
+    let message =
+        format!("does not match this snapshot ({reason}), so no time since the previous snapshot can be restored");
+    let finding = Finding::warning("the journal", message);
+    body.findings.push(body_finding(&finding));
+    Ok(Some(finding))
 }
 
 /// Runs anomaly detection, and records its result in the manifest's body.

@@ -152,6 +152,13 @@ impl ConnectionChange {
         Ok(Self { folder: folder.clone(), source, changes })
     }
 
+    /// The details after the change.
+    pub fn connection(&self) -> Connection {
+        let RegisteredSource { facts, secrets, .. } = &self.source;
+        let (password, password_file) = (secrets.password.clone(), facts.password_file.clone());
+        Connection { url: secrets.url.to_string(), password, password_file, profile: facts.profile.clone() }
+    }
+
     /// Saves the details in the agent's directory.
     pub fn save(&self) -> Result<(), Failure> {
         self.folder.keep(&self.source).attempt(|| format!("can't save the source {}", self.source.name))

@@ -1,0 +1,349 @@
+//! Performs the steps of one source's follower, on its own thread.
+//!
+//! Any failure ends the session. The next one starts from the saved state, as a new process does.
+
+use std::time::Duration;
+
+use strongroom_backup::profile::is_masking;
+use strongroom_connector::log::{FollowOptions, Following, LogReader, TransactionLog};
+use strongroom_connector::source::SourceError;
+use strongroom_core::contract::Contract;
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_host::CorrectedClock;
+use strongroom_journal::{Entry, Gap, Mark, Position};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_platform::clock::MonotonicTime;
+
+use super::control::{Control, Signals, Stop};
+use super::interval::Interval;
+use super::state::{Observed, Slot, State, Step};
+use super::store::{Offer, Store};
+use crate::daemon::job::JobContext;
+use crate::registered::RegisteredSource;
+use crate::spool::{SegmentSpool, SourceSpool, SpoolPosition, spooled_snapshot};
+
+/// The interval between marks, which bounds what is lost with the site.
+const MARK_INTERVAL: Duration = Duration::from_secs(3);
+/// The interval at which an idle source's position is saved and acknowledged.
+const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_millis(100);
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
+const READ_FAILED: &str = "the agent can't read the server's transaction log";
+
+/// Where segments go.
+pub(super) struct Outlet {
+    pub segments: SegmentSpool,
+    pub snapshots: SourceSpool,
+}
+
+pub(super) struct Follower<'a> {
+    pub context: &'a JobContext,
+    pub control: &'a Control,
+    pub source: SourceId,
+    pub policy: &'a Contract,
+    /// `None` during a backup in a stopped room, which writes no segments.
+    pub outlet: Option<&'a Outlet>,
+}
+
+impl Follower<'_> {
+    /// Follows until it is stopped.
+    pub(super) fn run(&self) {
+        let (control, mut delay, mut logged) = (self.control, RETRY_DELAY_MIN, String::new());
+        loop {
+            let signals = control.signals();
+            let result = Session::open(self).and_then(|mut session| session.run(signals));
+            if signals.stop.is_some() {
+                return;
+            }
+            let Err(failure) = result else { continue };
+            let previous = control.update(|shared| {
+                (shared.answered, shared.awaits_snapshot) = (shared.answered.max(signals.sync), None);
+                shared.failure.replace((failure.code(), failure.to_string()))
+            });
+            let why = failure.chain().join(": ");
+            if previous.is_none() || why != logged {
+                let (source, code) = (self.source, failure.code());
+                tracing::warn!(%source, %code, why, next = failure.next(), "continuous protection is interrupted");
+            }
+            (logged, delay) = (why, previous.map_or(RETRY_DELAY_MIN, |_| (delay * 2).min(RETRY_DELAY_MAX)));
+            control.wait(delay, |shared| shared.signals != signals);
+        }
+    }
+}
+
+/// Releases waiting backups, also after a panic.
+impl Drop for Follower<'_> {
+    fn drop(&mut self) {
+        self.control.update(|shared| shared.is_running = false);
+    }
+}
+
+/// A mark that was requested from the reader.
+#[derive(Clone, Copy)]
+struct MarkRequest {
+    at: MonotonicTime,
+    /// The [`Signals::sync`] that it answers.
+    sync: u64,
+}
+
+struct Session<'a> {
+    follower: &'a Follower<'a>,
+    source: RegisteredSource,
+    store: Store<'a>,
+    state: State,
+    /// The newest segment, until the spool has it. A segment is encrypted once, so that its name never gets other bytes.
+    unspooled: Vec<u8>,
+    saved_at: Option<MonotonicTime>,
+}
+
+impl<'a> Session<'a> {
+    fn open(follower: &'a Follower<'a>) -> Result<Self, Failure> {
+        let source =
+            follower.context.registered(follower.source).attempt(|| "the agent can't read the source's login")?;
+        let store = Store::open(follower.context, &source)?;
+        let (state, unspooled) = store.load()?;
+        Ok(Self { follower, source, store, state, unspooled, saved_at: None })
+    }
+
+    /// Performs one step.
+    fn run(&mut self, signals: Signals) -> Result<(), Failure> {
+        match signals.stop {
+            Some(Stop::Suspend) => return Ok(()),
+            Some(Stop::Retire) => return self.end(Gap::log_lost("continuous protection was stopped")),
+            None if is_masking(&self.source.facts.profile) => {
+                return Err(Failure::new(Code::Usage, "the source is masked at capture, so it can't have a journal"));
+            }
+            None => {}
+        }
+        let (control, interval) = (self.follower.control, self.state.interval.as_ref());
+        control.lock().gap = interval.and_then(|it| Some((it.reach(), it.gap.clone()?.0)));
+        match self.next_step(signals)? {
+            Step::Begin(base) => {
+                let sequence = base.sequence;
+                self.state.begin(base);
+                self.store.save(&self.state, &[])?;
+                self.store.remove_before(sequence);
+                Ok(())
+            }
+            Step::End(gap) => self.end(gap),
+            Step::CreateSlot => self.create_slot(),
+            Step::AwaitSnapshot => {
+                self.spool_parts()?;
+                control.update(|shared| {
+                    (shared.answered, shared.awaits_snapshot, shared.failure) =
+                        (signals.sync, Some(signals.captures), None);
+                });
+                control.wait(RETRY_DELAY_MAX, |shared| shared.signals != signals);
+                Ok(())
+            }
+            Step::Follow => {
+                control.lock().awaits_snapshot = None;
+                self.spool_parts()?;
+                self.follow(signals)?.map_or(Ok(()), |gap| self.end(gap))
+            }
+        }
+    }
+
+    fn next_step(&self, signals: Signals) -> Result<Step, Failure> {
+        let (disk, id) = (self.follower.context.folder.disk().as_ref(), self.follower.source);
+        let sequence = SpoolPosition::read(disk, id).attempt(|| "the agent can't read its spool")?.newest;
+        let offer = self.store.offer(sequence)?;
+        Ok(self.state.next_step(Observed {
+            url: &self.source.facts.url,
+            newest: spooled_snapshot(disk, id, sequence),
+            offered: offer.as_ref().map(|offer| &offer.base),
+            is_capturing: signals.is_capturing,
+        }))
+    }
+
+    fn log(&self) -> Result<Box<dyn TransactionLog>, Failure> {
+        self.follower.context.transaction_log(&self.source).attempt(|| READ_FAILED)
+    }
+
+    fn create_slot(&mut self) -> Result<(), Failure> {
+        let Follower { context, control, source, .. } = *self.follower;
+        let (log, _slots) = (self.log()?, control.lock_slots());
+        control.lock().awaits_snapshot = None;
+        // The supervisor retries this, and reports a failure.
+        context.folder.release_former_slots(&self.source, &|former| context.drop_slot(former)).ok();
+        self.state.slot = None;
+        self.store.create_directory()?;
+        self.save()?;
+        context.folder.record_slot(&self.source)?;
+        log.create(source).attempt(|| "the agent can't create the replication slot")?;
+        let missing = log.check(source).attempt(|| READ_FAILED)?.missing;
+        if !missing.is_empty() {
+            let steps: Vec<_> = missing.iter().map(|it| format!("{}: {}", it.problem, it.remedy)).collect();
+            return Err(
+                Failure::new(Code::ContinuousNotReady, "the server lacks a setting or grant").advise(steps.join(" "))
+            );
+        }
+        self.state.slot = Some(Slot { created: context.machine.clock.wall(), url: self.source.facts.url.clone() });
+        self.save()
+    }
+
+    /// Reads until a gap, which it returns, or until another step may be due.
+    fn follow(&mut self, signals: Signals) -> Result<Option<Gap>, Failure> {
+        let log = self.log()?;
+        let Some(interval) = &mut self.state.interval else { return Ok(None) };
+        let Some(Offer { position, schemas, .. }) = self.store.offer(interval.base.sequence)? else {
+            return Ok(Some(Gap::new("the agent's cache is damaged")));
+        };
+        let options = FollowOptions { source: self.follower.source, base: position, schemas, resume: interval.resume };
+        match log.follow(&options).attempt(|| READ_FAILED)? {
+            Following::Gap(gap) => Ok(Some(gap)),
+            Following::Reader(mut reader) => match interval.connected(reader.coverage()) {
+                Ok(()) => self.read(reader.as_mut(), signals.captures),
+                Err(error) => Ok(Some(Gap::new(error.to_string()))),
+            },
+        }
+    }
+
+    fn read(&mut self, reader: &mut dyn LogReader, captures: u64) -> Result<Option<Gap>, Failure> {
+        let Follower { context, control, .. } = *self.follower;
+        let ids = IdFunctions::new(context.folder.profile(), &self.source.secrets.id_key());
+        let (mut request, mut is_pending, mut unconfirmed) = (None::<MarkRequest>, false, None);
+        loop {
+            let (signals, now) = (control.signals(), context.machine.clock.monotonic());
+            let is_due =
+                !is_pending && request.is_none_or(|it| it.sync < signals.sync || now.since(it.at) >= MARK_INTERVAL);
+            if signals.stop.is_some() || signals.captures != captures || (is_due && self.has_source_changed()) {
+                return self.save().map(|()| None);
+            }
+            if is_due {
+                (request, is_pending) = (Some(MarkRequest { at: now, sync: signals.sync }), true);
+                reader.request_mark().or_else(|error| self.fail(error))?;
+            }
+            let timeout = if unconfirmed.is_some() { Duration::from_millis(1) } else { READ_TIMEOUT };
+            let entry = reader.next(timeout).or_else(|error| self.fail(error))?;
+            // A reader may put an unrequested mark directly before a gap, which does not mean that it has caught up.
+            if let Some((request, saved)) = unconfirmed.take().filter(|_| !matches!(entry, Some(Entry::Gap(_)))) {
+                self.confirm(reader, request, saved, captures)?;
+                is_pending = false;
+            }
+            let Some(entry) = entry else { continue };
+            let Some(interval) = &mut self.state.interval else { return Ok(None) };
+            let (marked, part) = match entry {
+                Entry::Gap(gap) => return Ok(Some(gap)),
+                Entry::Mark(mark) => (Some(mark.position), interval.mark(corrected(context, mark), &ids)),
+                entry => (None, interval.push(&entry)),
+            };
+            match &part {
+                Ok(None) => {}
+                Ok(Some(part)) => self.store_part(part)?,
+                Err(error) => return Ok(Some(Gap::new(error.to_string()))),
+            }
+            if let Some((position, request)) = marked.zip(request) {
+                let is_saved = matches!(part, Ok(Some(_))) || self.save_idle_mark(request)?;
+                unconfirmed = Some((request, is_saved.then_some(position)));
+            }
+        }
+    }
+
+    /// Saves the last idle mark, which `status` may have shown as a recovery point.
+    fn fail<T>(&mut self, error: SourceError) -> Result<T, Failure> {
+        self.save()?;
+        Err(error).attempt(|| READ_FAILED)
+    }
+
+    fn has_source_changed(&self) -> bool {
+        let current = self.follower.context.registered(self.follower.source);
+        !current.is_ok_and(|it| it.has_login_of(&self.source) && !is_masking(&it.facts.profile))
+    }
+
+    /// Returns whether it was time to save it.
+    fn save_idle_mark(&mut self, request: MarkRequest) -> Result<bool, Failure> {
+        let is_awaited = request.sync > self.follower.control.lock().synced;
+        let is_due = is_awaited || self.saved_at.is_none_or(|at| request.at.since(at) >= IDLE_SAVE_INTERVAL);
+        if is_due {
+            self.save()?;
+        }
+        Ok(is_due)
+    }
+
+    /// Reports a mark to the server, the uploader and a waiting backup.
+    fn confirm(
+        &self,
+        reader: &mut dyn LogReader,
+        request: MarkRequest,
+        saved: Option<Position>,
+        captures: u64,
+    ) -> Result<(), Failure> {
+        let Follower { control, outlet, .. } = *self.follower;
+        // The signals are read after the mark has arrived: a view that is opened later contains all that precedes it.
+        let signals = control.signals();
+        if let Some(position) = saved.filter(|_| !signals.is_capturing && signals.captures == captures) {
+            reader.acknowledge(position).attempt(|| READ_FAILED)?;
+        }
+        let Some(Interval { base, segments, until, .. }) = &self.state.interval else { return Ok(()) };
+        if let Some(outlet) = outlet.filter(|it| base.is_complete && it.snapshots.delivered() >= base.sequence) {
+            control.lock().recovery.tip = until.map(|until| (base.sequence, *segments, until));
+            outlet.segments.note_caught_up(request.at);
+        }
+        control.update(|shared| {
+            (shared.answered, shared.synced) = (request.sync, request.sync);
+            shared.failure =
+                (!base.is_complete).then(|| (Code::Incomplete, "the newest snapshot is incomplete".to_owned()));
+        });
+        Ok(())
+    }
+
+    fn end(&mut self, gap: Gap) -> Result<(), Failure> {
+        let reason = gap.to_string();
+        let Some(part) = self.state.end(gap) else { return self.save() };
+        tracing::warn!(source = %self.follower.source, reason, "the journal has a gap until the next snapshot");
+        self.store_part(&part)
+    }
+
+    fn save(&mut self) -> Result<(), Failure> {
+        self.saved_at = Some(self.follower.context.machine.clock.monotonic());
+        self.store.save(&self.state, &self.unspooled)
+    }
+
+    /// Makes the newest part and the state durable, and spools the part.
+    fn store_part(&mut self, part: &[u8]) -> Result<(), Failure> {
+        let Follower { context, policy, outlet, .. } = *self.follower;
+        let reserve = context.settings.spool_free_bytes_min;
+        if outlet.is_some() && context.folder.disk().free_space().is_ok_and(|free| free < reserve) {
+            return Err(Failure::new(Code::NoSpace, "the agent's volume is full"));
+        }
+        let Some(interval) = &self.state.interval else { return Ok(()) };
+        self.store.save_part(interval, part, policy)?;
+        if outlet.is_some() { self.spool_parts() } else { self.save() }
+    }
+
+    /// Spools a segment for each part that has none.
+    fn spool_parts(&mut self) -> Result<(), Failure> {
+        let Some(outlet) = self.follower.outlet else { return Ok(()) };
+        loop {
+            if !self.unspooled.is_empty() {
+                let spooled = outlet.segments.put(&self.unspooled);
+                spooled.map_err(|error| {
+                    Failure::because(error.code, "the agent can't add the journal to its spool", error)
+                })?;
+                self.unspooled = Vec::new();
+            }
+            let Some(interval) = self.state.interval.as_mut().filter(|it| it.segments < it.parts) else {
+                return Ok(());
+            };
+            let (part, until) = match self.store.part(&interval.base, interval.segments + 1) {
+                Ok(read) => read,
+                // The chain can't continue, so start again with a new slot and a snapshot.
+                Err(failure) => return self.store.save(&State::default(), &[]).and(Err(failure)),
+            };
+            let segment = self.store.next_segment(interval, &part, until, self.follower.policy)?;
+            (interval.segments, interval.last_segment) = (interval.segments + 1, Some(segment.hash));
+            self.unspooled = segment.bytes;
+            self.save()?;
+        }
+    }
+}
+
+/// Adds the offset of this host's clock to that of the server.
+fn corrected(context: &JobContext, mark: Mark) -> Mark {
+    let (ahead_us, error_us) = context.corrected.as_ref().and_then(CorrectedClock::ahead).unwrap_or_default();
+    Mark { ahead_us: mark.ahead_us.saturating_add(ahead_us), error_us: mark.error_us.saturating_add(error_us), ..mark }
+}

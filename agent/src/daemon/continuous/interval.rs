@@ -1,0 +1,138 @@
+//! Cuts the entries of the open interval into parts.
+//!
+//! The serialized fields describe only finished parts and idle marks. After a crash, reading resumes after the last commit
+//! in those; the next `Begin` discards the rest of an interrupted transaction.
+
+use std::mem::take;
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::id::{BlobId, HeadHash};
+use strongroom_core::time::WallTime;
+use strongroom_journal::{Coverage, Entry, EntryTooLarge, Gap, Mark, PART_BYTES_TARGET, Position};
+
+use super::state::Base;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Interval {
+    pub base: Base,
+    /// The number of finished parts.
+    pub parts: u64,
+    /// The number of parts that have been encrypted for the depots, and the hash of the last such segment.
+    pub segments: u64,
+    pub last_segment: Option<HeadHash>,
+    pub resume: Option<Position>,
+    /// The corrected time of the last mark, and that of the last mark in the newest part.
+    pub until: Option<WallTime>,
+    pub part_until: Option<WallTime>,
+    /// Why it ended: without the class, and with it.
+    pub gap: Option<(String, String)>,
+    /// The encoded `Start`, until there is a part.
+    start: Vec<u8>,
+    /// The encoded last mark, if it confirmed no change. It is stored only when something follows it.
+    idle_mark: Vec<u8>,
+    sequences: Option<BlobId>,
+    has_unmarked_parts: bool,
+    #[serde(skip)]
+    buffer: Vec<u8>,
+    #[serde(skip)]
+    buffered_commit: Option<Position>,
+}
+
+impl Interval {
+    pub(super) fn new(base: Base) -> Self {
+        let mut interval = Self {
+            sequences: base.sequences,
+            base,
+            parts: 0,
+            segments: 0,
+            last_segment: None,
+            resume: None,
+            until: None,
+            part_until: None,
+            gap: None,
+            start: Vec::new(),
+            idle_mark: Vec::new(),
+            has_unmarked_parts: false,
+            buffer: Vec::new(),
+            buffered_commit: None,
+        };
+        interval.connected(Coverage::default()).ok();
+        interval
+    }
+
+    /// Prepares for a new reader, which starts at [`Self::resume`].
+    pub(super) fn connected(&mut self, coverage: Coverage) -> Result<(), EntryTooLarge> {
+        self.discard_buffer();
+        if self.parts == 0 {
+            self.start = encoded(&Entry::Start(coverage))?;
+        }
+        Ok(())
+    }
+
+    /// Adds an entry of a transaction. Returns a part when one is full.
+    pub(super) fn push(&mut self, entry: &Entry) -> Result<Option<Vec<u8>>, EntryTooLarge> {
+        entry.encode(&mut self.buffer)?;
+        if let Entry::Commit(commit) = entry {
+            self.buffered_commit = Some(commit.position);
+        }
+        let is_full = self.buffer.len() >= PART_BYTES_TARGET;
+        self.has_unmarked_parts |= is_full;
+        Ok(is_full.then(|| self.cut()))
+    }
+
+    /// Adds a mark. Returns a part unless nothing has changed since the previous mark.
+    pub(super) fn mark(&mut self, mut mark: Mark, ids: &IdFunctions) -> Result<Option<Vec<u8>>, EntryTooLarge> {
+        let sequences = mark.sequences.as_ref().map(|it| ids.blob(it)).or(self.sequences);
+        mark.sequences.take_if(|_| sequences == self.sequences);
+        let is_idle = self.buffer.is_empty() && !self.has_unmarked_parts && mark.sequences.is_none();
+        let (position, until) = (mark.position, mark.until());
+        let bytes = encoded(&Entry::Mark(mark))?;
+        let part = if is_idle {
+            self.idle_mark = bytes;
+            None
+        } else {
+            self.buffer.extend(bytes);
+            let part = self.cut();
+            self.part_until = Some(until);
+            Some(part)
+        };
+        (self.resume, self.until) = (Some(position), Some(until));
+        (self.sequences, self.has_unmarked_parts) = (sequences, false);
+        Ok(part)
+    }
+
+    /// Returns the last part. No mark will confirm the buffered transactions, so it omits them.
+    pub(super) fn end(&mut self, gap: Gap) -> Vec<u8> {
+        self.discard_buffer();
+        self.gap = Some((gap.reason.clone(), gap.to_string()));
+        self.buffer = encoded(&Entry::Gap(gap)).unwrap_or_default();
+        self.cut()
+    }
+
+    /// The entries up to the last mark that are in no part.
+    pub(super) fn tail(&self) -> Vec<u8> {
+        [self.start.as_slice(), &self.idle_mark].concat()
+    }
+
+    /// The last time to which the source can be restored from this interval or its base.
+    pub(super) fn reach(&self) -> WallTime {
+        self.until.unwrap_or(self.base.time)
+    }
+
+    fn discard_buffer(&mut self) {
+        (self.buffer, self.buffered_commit) = (Vec::new(), None);
+    }
+
+    fn cut(&mut self) -> Vec<u8> {
+        self.parts += 1;
+        self.part_until = self.until.filter(|_| !self.idle_mark.is_empty());
+        self.resume = self.buffered_commit.take().or(self.resume);
+        [take(&mut self.start), take(&mut self.idle_mark), take(&mut self.buffer)].concat()
+    }
+}
+
+fn encoded(entry: &Entry) -> Result<Vec<u8>, EntryTooLarge> {
+    let mut bytes = Vec::new();
+    entry.encode(&mut bytes).map(|()| bytes)
+}

@@ -1,0 +1,181 @@
+//! Connects one backup to its source's journal.
+
+use std::cell::OnceCell;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use strongroom_backup::backup::{BackupOutcome, ClosedInterval, OpenJournal};
+use strongroom_backup::checkpoint::Checkpoint;
+use strongroom_backup::profile::is_masking;
+use strongroom_backup::replay::Parts;
+use strongroom_backup::scan::ScanMode;
+use strongroom_connector::source::Finding;
+use strongroom_core::contract::Contract;
+use strongroom_core::manifest::{AbsorbedJournal, JournalCheck, ManifestBody};
+use strongroom_core::time::WallTime;
+use strongroom_platform::disk::Disk;
+use strongroom_retention::journal::{IntervalReport, Span};
+use strongroom_retention::suspects::ComparisonContext;
+
+use super::control::{Control, Stop};
+use super::follower::Follower;
+use super::interval::Interval;
+use super::state::{Base, State};
+use super::store::{Offer, Store};
+use crate::daemon::job::{JobContext, JobError, JobOptions};
+
+/// How long a backup waits for the follower before it opens its view, and after it has read the source.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
+const CLOSE_TIMEOUT: Duration = Duration::from_mins(2);
+
+/// The journal during one backup. While it exists, the follower acknowledges nothing.
+pub(in crate::daemon) struct SnapshotJournal<'a> {
+    control: &'a Control,
+    cancel: &'a AtomicBool,
+    /// `None` unless the source is continuous.
+    store: Option<Store<'a>>,
+    /// The state before the view was opened.
+    before: State,
+    closed: OnceCell<Interval>,
+}
+
+impl<'a> SnapshotJournal<'a> {
+    /// First lets the follower create its slot or advance it, which back-to-back snapshots would otherwise prevent.
+    pub(in crate::daemon) fn begin(context: &'a JobContext, options: &JobOptions<'a>, control: &'a Control) -> Self {
+        let (cancel, source) = (&options.progress.stop, options.source);
+        control.sync(OPEN_TIMEOUT, cancel);
+        control.update(|shared| shared.signals.is_capturing = true);
+        let store = store_of(context, options);
+        let (mut before, _) = store.as_ref().and_then(|store| store.load().ok()).unwrap_or_default();
+        before.slot.take_if(|slot| slot.url != source.facts.url);
+        Self { control, cancel, store, before, closed: OnceCell::new() }
+    }
+
+    pub(in crate::daemon) const fn needs_full_scan(&self) -> bool {
+        self.before.needs_full_scan && self.before.slot.is_some()
+    }
+}
+
+impl Drop for SnapshotJournal<'_> {
+    fn drop(&mut self) {
+        self.control.update(|shared| {
+            shared.signals.is_capturing = false;
+            shared.signals.captures += 1;
+        });
+    }
+}
+
+impl OpenJournal for SnapshotJournal<'_> {
+    fn close(&self) -> Option<ClosedInterval> {
+        let store = self.store.as_ref()?;
+        let has_caught_up = self.control.sync(CLOSE_TIMEOUT, self.cancel);
+        let interval = store.load().ok()?.0.interval?;
+        let interval = self.closed.get_or_init(|| interval);
+        let gap = (!has_caught_up).then(|| {
+            let ended = interval.gap.clone().map(|(_, with_class)| with_class);
+            let failed = || self.control.lock().failure.clone().map(|(_, what)| what);
+            ended.or_else(failed).unwrap_or_else(|| "the agent had not caught up with the server's log".to_owned())
+        });
+        Some(ClosedInterval { base: interval.base.snapshot, until: interval.until, gap })
+    }
+
+    fn parts(&self) -> Parts<'_> {
+        Box::new(self.store.iter().zip(self.closed.get()).flat_map(|(store, interval)| {
+            let stored =
+                (1..=interval.parts).map(move |number| store.part(&interval.base, number).map(|(part, _)| part));
+            stored.chain(Some(interval.tail()).filter(|tail| !tail.is_empty()).map(Ok))
+        }))
+    }
+
+    fn offer(&self, snapshot: &Checkpoint, body: &ManifestBody, is_complete: bool) -> Option<IntervalReport> {
+        let (store, previous) = (self.store.as_ref()?, self.closed.get());
+        let time = WallTime(body.clock.wall?.0.saturating_add(body.clock.offset_us.unwrap_or_default()));
+        let report = report(previous, body.journal().as_ref(), time);
+        let report = IntervalReport { breaches: self.control.lock().recovery.breaches.spans(), ..report };
+        let Some(slot) = self.before.slot.clone() else { return previous.map(|_| report) };
+        let base = Base {
+            snapshot: snapshot.snapshot,
+            sequence: snapshot.sequence,
+            slot,
+            time,
+            is_complete,
+            sequences: body.blobs.iter().find(|blob| blob.role == "sequences").map(|blob| blob.id),
+        };
+        let captured = body.classes.iter().filter(|class| class.captured);
+        let schemas = captured.filter_map(|it| Some((it.name.clone(), snapshot.classes.get(&it.name)?.schema.clone())));
+        let offer = Offer { base, position: body.source_position.clone(), schemas: schemas.collect() };
+        if let Err(failure) = store.save_offer(&offer) {
+            // The follower then reports a gap, and requests another snapshot.
+            tracing::warn!(why = failure.chain().join(": "), "the journal can't continue from this snapshot");
+        }
+        Some(report)
+    }
+}
+
+/// What became of the interval before a snapshot that was taken at `time`.
+pub(super) fn report(
+    interval: Option<&Interval>,
+    absorbed: Option<&AbsorbedJournal>,
+    time: WallTime,
+) -> IntervalReport {
+    let is_mismatch = absorbed.is_some_and(|it| matches!(it.check, JournalCheck::Failed(_)));
+    let gap_start = interval.and_then(|interval| {
+        if is_mismatch || !interval.base.is_complete {
+            return Some(interval.base.time);
+        }
+        absorbed.is_none_or(|it| it.gap.is_some()).then(|| interval.reach())
+    });
+    let gaps = gap_start.map(|from| Span { from: from.min(time), until: time }).into_iter().collect();
+    IntervalReport { is_absorbed: absorbed.is_some(), is_mismatch, gaps, breaches: Vec::new() }
+}
+
+fn store_of<'a>(context: &'a JobContext, options: &JobOptions<'_>) -> Option<Store<'a>> {
+    let is_continuous =
+        options.policy.is_some_and(Contract::is_continuous) && !is_masking(&options.source.facts.profile);
+    is_continuous.then(|| Store::open(context, options.source).ok())?
+}
+
+impl JobContext {
+    /// Like [`Self::take_with`], where no daemon runs. It follows the log of a continuous source during the backup, so that
+    /// the snapshot absorbs what was committed since the daemon stopped, and the slot advances.
+    pub fn take_embedded(
+        &self,
+        options: &JobOptions<'_>,
+        known: &ComparisonContext,
+        scan: ScanMode,
+        markers: &Arc<dyn Disk>,
+        on_findings: &dyn Fn(&[Finding]),
+    ) -> Result<BackupOutcome, JobError> {
+        let (control, source) = (&Control::default(), options.source.facts.id);
+        let has_journal =
+            store_of(self, options).is_some_and(|store| !store.load().is_ok_and(|it| it.0 == State::default()));
+        let mut outcome = std::thread::scope(|scope| {
+            let _suspend = SuspendOnDrop(control);
+            if let Some(policy) = options.policy.filter(|_| has_journal) {
+                control.lock().is_running = true;
+                scope.spawn(move || Follower { context: self, control, source, policy, outlet: None }.run());
+                // The log may hold days of changes.
+                control.sync(CLOSE_TIMEOUT, &options.progress.stop);
+            }
+            self.take_controlled(options, known, scan, markers, on_findings, Some(control))
+        })?;
+        let is_removed = |id| matches!(self.folder.source(id), Ok(None));
+        for id in self.folder.sources_with_slots().into_iter().filter(|id| *id == source || is_removed(*id)) {
+            if let Err(failure) = self.release_unused_slots(id, id == source && has_journal) {
+                let message = format!("{}. {}", failure.chain().join(": "), failure.next());
+                outcome.findings.push(Finding::warning("continuous protection", message));
+            }
+        }
+        Ok(outcome)
+    }
+}
+
+/// Stops a follower, also if the backup panics.
+struct SuspendOnDrop<'a>(&'a Control);
+
+impl Drop for SuspendOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.update(|shared| shared.signals.stop = Some(Stop::Suspend));
+    }
+}

@@ -1,0 +1,99 @@
+//! The durable state of a follower, and the choice of its next step.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{BlobId, SnapshotId};
+use strongroom_core::time::WallTime;
+use strongroom_journal::Gap;
+
+use super::interval::Interval;
+
+/// A replication slot, or for MySQL the moment from which the binlog is followed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Slot {
+    /// Distinguishes it from earlier slots of the same name.
+    pub created: WallTime,
+    /// The source's URL without secrets.
+    pub url: String,
+}
+
+/// A snapshot at which an interval can start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Base {
+    pub snapshot: SnapshotId,
+    pub sequence: u64,
+    /// The slot that existed before its view was opened.
+    pub slot: Slot,
+    /// Its corrected time.
+    pub time: WallTime,
+    pub is_complete: bool,
+    /// The id of its blob `sequences`.
+    pub sequences: Option<BlobId>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct State {
+    pub slot: Option<Slot>,
+    pub interval: Option<Interval>,
+    /// Whether the log was lost since the interval's base.
+    pub needs_full_scan: bool,
+}
+
+/// What the follower finds on its host.
+#[derive(Clone, Copy)]
+pub(super) struct Observed<'a> {
+    pub url: &'a str,
+    pub newest: Option<SnapshotId>,
+    /// What a backup offered for the newest sequence number. That backup may have failed afterwards.
+    pub offered: Option<&'a Base>,
+    pub is_capturing: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Begin(Base),
+    End(Gap),
+    CreateSlot,
+    AwaitSnapshot,
+    Follow,
+}
+
+impl State {
+    pub(super) fn next_step(&self, observed: Observed<'_>) -> Step {
+        let Observed { url, newest, offered, is_capturing } = observed;
+        if self.slot.as_ref().is_some_and(|slot| slot.url != url) {
+            return Step::End(Gap::log_lost("the source's URL changed"));
+        }
+        let is_open = self.interval.as_ref().is_some_and(|it| it.gap.is_none());
+        if is_capturing {
+            return if is_open { Step::Follow } else { Step::AwaitSnapshot };
+        }
+        if self.interval.as_ref().map(|it| it.base.snapshot) != newest {
+            if let Some(base) = offered.filter(|it| Some(it.snapshot) == newest && Some(&it.slot) == self.slot.as_ref())
+            {
+                return Step::Begin(base.clone());
+            }
+            if is_open {
+                return Step::End(Gap::new("the journal can't continue from the newest snapshot"));
+            }
+        }
+        // Only marks advance a slot. If each interval ended before its first mark, the slot would retain ever more WAL.
+        let is_stuck = |slot| self.interval.as_ref().is_some_and(|it| it.until.is_none() && &it.base.slot == slot);
+        match &self.slot {
+            _ if is_open => Step::Follow,
+            Some(slot) if !is_stuck(slot) => Step::AwaitSnapshot,
+            _ => Step::CreateSlot,
+        }
+    }
+
+    pub(super) fn begin(&mut self, base: Base) {
+        (self.interval, self.needs_full_scan) = (Some(Interval::new(base)), false);
+    }
+
+    /// Ends the interval, and returns its last part if it was open.
+    pub(super) fn end(&mut self, gap: Gap) -> Option<Vec<u8>> {
+        if gap.is_log_lost {
+            (self.slot, self.needs_full_scan) = (None, true);
+        }
+        self.interval.as_mut().filter(|it| it.gap.is_none()).map(|interval| interval.end(gap))
+    }
+}

@@ -1,0 +1,312 @@
+//! Keeps a follower and an uploader running for each continuous source, and drops the slots that are no longer needed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use strongroom_backup::profile::is_masking;
+use strongroom_core::contract::Contract;
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_core::time::WallTime;
+use strongroom_host::CorrectedClock;
+use strongroom_host::problems::{Kind, Problem};
+use strongroom_host::residency::source_report;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_platform::clock::{MonotonicTime, pause};
+use strongroom_proto::common::v1::SourceReport;
+use strongroom_retention::journal::Progress;
+use tokio::task::{JoinHandle, spawn_blocking};
+
+use super::control::{Control, Recovery, Shared, Stop};
+use super::follower::{Follower, Outlet};
+use super::store::{RECOVERY, Store};
+use crate::daemon::job::JobContext;
+use crate::daemon::site::Site;
+use crate::spool::SegmentSpool;
+
+const TICK: Duration = Duration::from_secs(1);
+/// The interval between requests for the policies, while any source is continuous.
+const POLICY_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval between attempts to drop a slot.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a command or a shutdown waits for the coordinator, a follower or a server.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The followers of one agent.
+#[derive(Default)]
+pub(in crate::daemon) struct Followers(Mutex<BTreeMap<SourceId, Supervised>>);
+
+#[derive(Default)]
+struct Supervised {
+    control: Arc<Control>,
+    /// The policy with which the follower was started.
+    policy: Option<Contract>,
+    /// When following was last turned on. Earlier receipts would count the time without it as a breach.
+    enabled: Option<MonotonicTime>,
+    /// The recovery point that was saved last.
+    saved: Option<WallTime>,
+    uploader: Option<(SegmentSpool, JoinHandle<()>)>,
+    upkeep: Option<(MonotonicTime, std::thread::JoinHandle<()>)>,
+}
+
+/// Supervises until it is dropped.
+pub(in crate::daemon) async fn supervise(site: Arc<Site>) {
+    let is_used = || site.promises().has_continuous() || !site.folder().sources_with_slots().is_empty();
+    if is_used() {
+        // The policies may have changed while the agent was stopped.
+        drop(tokio::time::timeout(WAIT_MAX, site.learn_policies()).await);
+    }
+    let learn = async {
+        while !site.is_stopping() {
+            pause(POLICY_INTERVAL).await;
+            if is_used() {
+                site.learn_policies().await;
+            }
+        }
+    };
+    let tick = async {
+        while !site.is_stopping() {
+            reconcile(&site);
+            pause(TICK).await;
+        }
+    };
+    tokio::join!(learn, tick);
+}
+
+/// Applies a source's current policy. If it is no longer followed, waits briefly until its slot is dropped.
+pub(in crate::daemon) async fn refresh(site: &Arc<Site>, source: SourceId) {
+    site.learn_policies().await;
+    let control = site.followers().control(source);
+    let is_retired = site.promises().followed(source).is_none() && site.folder().sources_with_slots().contains(&source);
+    if is_retired {
+        stop_follower(Arc::clone(&control), Stop::Retire).await;
+    }
+    reconcile(site);
+    let dropped = async {
+        while is_retired && site.folder().sources_with_slots().contains(&source) && !control.lock().has_undropped_slot {
+            pause(TICK / 20).await;
+        }
+    };
+    drop(tokio::time::timeout(WAIT_MAX, dropped).await);
+}
+
+/// Lets a follower catch up, and stops it.
+async fn stop_follower(control: Arc<Control>, stop: Stop) {
+    let stopping = spawn_blocking(move || {
+        control.sync(TICK, &AtomicBool::new(false));
+        control.update(|shared| shared.signals.stop = Some(stop));
+        control.wait(WAIT_MAX, |shared| !shared.is_running);
+    });
+    drop(stopping.await);
+}
+
+fn reconcile(site: &Arc<Site>) {
+    // `source rm` on this host is visible before the coordinator is asked again.
+    let mut wanted = site.promises().all_followed();
+    wanted.retain(|source, _| !matches!(site.folder().source(*source), Ok(None)));
+    let (with_slots, mut all) = (site.folder().sources_with_slots(), site.followers().lock());
+    if site.is_stopping() {
+        return;
+    }
+    for source in wanted.keys().chain(&with_slots) {
+        all.entry(*source).or_default();
+    }
+    for (source, supervised) in &mut *all {
+        supervised.reconcile(site, *source, wanted.get(source), with_slots.contains(source));
+    }
+}
+
+impl Supervised {
+    fn reconcile(&mut self, site: &Arc<Site>, source: SourceId, wanted: Option<&Contract>, has_slot: bool) {
+        let is_running = self.control.lock().is_running;
+        if is_running && self.policy.as_ref() != wanted {
+            let stop = if wanted.is_some() { Stop::Suspend } else { Stop::Retire };
+            return self.control.update(|shared| shared.signals.stop = Some(stop));
+        }
+        if let Some(policy) = wanted {
+            if !is_running && let Err(failure) = self.start(site, source, policy) {
+                self.control.lock().failure = Some((failure.code(), failure.to_string()));
+            }
+            self.observe(site.context());
+            self.save_if_due(site, source, policy.rpo_s);
+        } else {
+            if self.policy.take().is_some() {
+                (self.upkeep, self.control.lock().recovery) = (None, Recovery::default());
+            }
+            let is_gone = || site.promises().contract(source).is_none();
+            if let Some((_, task)) =
+                self.uploader.take_if(|(spool, _)| spool.progress().waiting_bytes == 0 || is_gone())
+            {
+                task.abort();
+            }
+        }
+        self.control.lock().has_undropped_slot &= has_slot;
+        let now = site.machine().clock.monotonic();
+        if has_slot
+            && self.upkeep.as_ref().is_none_or(|(at, thread)| thread.is_finished() && now.since(*at) >= UPKEEP_INTERVAL)
+        {
+            let (site, control) = (Arc::clone(site), Arc::clone(&self.control));
+            self.upkeep =
+                std::thread::Builder::new().spawn(move || upkeep(&site, source, &control)).ok().map(|it| (now, it));
+        }
+    }
+
+    fn start(&mut self, site: &Site, source: SourceId, policy: &Contract) -> Result<(), Failure> {
+        let what = "the agent can't start to follow the transaction log";
+        if self.policy.replace(policy.clone()).is_none() {
+            self.enabled = Some(site.machine().clock.monotonic());
+            let saved = store(site.context(), source).and_then(|store| store.read(RECOVERY).ok()?);
+            self.control.lock().recovery = saved.map(|(recovery, _)| recovery).unwrap_or_default();
+        }
+        let snapshots = site.spool_of(source).attempt(|| what)?;
+        let segments = if let Some((segments, _)) = &self.uploader {
+            segments.clone()
+        } else {
+            let segments = SegmentSpool::open(&snapshots).attempt(|| what)?;
+            self.uploader = Some((segments.clone(), tokio::spawn(site.shipper(source, segments.clone()).run())));
+            segments
+        };
+        self.control.update(|shared| {
+            (shared.is_running, shared.signals.stop, shared.awaits_snapshot, shared.failure) = (true, None, None, None);
+        });
+        let (context, control, policy) = (site.context().clone(), Arc::clone(&self.control), policy.clone());
+        let spawned = std::thread::Builder::new().name("follower".to_owned()).spawn(move || {
+            let outlet = Outlet { segments, snapshots };
+            Follower { context: &context, control: &control, source, policy: &policy, outlet: Some(&outlet) }.run();
+        });
+        spawned.map(drop).map_err(|error| {
+            self.control.update(|shared| shared.is_running = false);
+            Failure::because(Code::Internal, what, error)
+        })
+    }
+
+    /// Saves the recovery point often enough that a crash neither hides a breach nor looks like one.
+    fn save_if_due(&mut self, site: &Arc<Site>, source: SourceId, rpo_s: u64) {
+        let Some(confirmed) = self.control.lock().recovery.confirmed else { return };
+        if self.saved.is_none_or(|saved| confirmed.0.abs_diff(saved.0) / 1_000_000 >= rpo_s / 4) {
+            self.saved = Some(confirmed);
+            let (site, control) = (Arc::clone(site), Arc::clone(&self.control));
+            spawn_blocking(move || save_recovery(site.context(), source, &control));
+        }
+    }
+
+    /// Updates the recovery point from the depots' receipts. Returns `None` if the source is not followed.
+    fn observe(&self, context: &JobContext) -> Option<Progress> {
+        let (policy, reading) = (self.policy.as_ref()?, context.machine.clock.reading());
+        let (ahead_us, _) = context.corrected.as_ref().and_then(CorrectedClock::ahead).unwrap_or_default();
+        let now = WallTime(reading.wall.0.saturating_sub(ahead_us));
+        let uploads = self.uploader.as_ref().map(|(spool, _)| spool.progress());
+        // The route omits depots that are down.
+        let lacks_depots =
+            uploads.as_ref().is_some_and(|it| (1..usize::from(policy.copies)).contains(&it.depots.len()));
+        let mut shared = self.control.lock();
+        let recovery = &mut shared.recovery;
+        if let Some(uploads) = uploads.as_ref().filter(|_| !lacks_depots)
+            && let Some(at) = uploads.confirmed_until().filter(|at| Some(*at) >= self.enabled)
+        {
+            recovery.confirmed = Some(WallTime(now.0.saturating_sub(reading.monotonic.micros_after(at))));
+        }
+        if let Some(confirmed) = recovery.confirmed {
+            recovery.breaches.observe(confirmed, now, policy.rpo_s);
+        }
+        let failure = uploads.and_then(|it| Some((it.failure?.0, "the agent can't upload the journal to a depot")));
+        let shortage = lacks_depots.then_some((Code::NotProtected, "fewer depots are up than the policy requires"));
+        Some(progress(&shared, failure.or(shortage), now))
+    }
+}
+
+fn progress(shared: &Shared, upload_failure: Option<(Code, &str)>, now: WallTime) -> Progress {
+    let upload_failure = upload_failure.map(|(code, what)| (code, what.to_owned()));
+    let (code, failure) = shared.failure.clone().or(upload_failure).unzip();
+    let (gap_since, gap) = shared.gap.clone().unzip();
+    Progress {
+        confirmed_age_ms: shared.recovery.confirmed.map(|at| now.0.abs_diff(at.0) / 1_000),
+        unbroken_since: shared.recovery.tip.map_or(0, |(base, ..)| base),
+        tip: shared.recovery.tip,
+        gap_since,
+        wants_snapshot: shared.wants_snapshot(),
+        failure: code.map(Code::number),
+        reason: gap.into_iter().chain(failure).collect::<Vec<_>>().join(", and "),
+        breaches: shared.recovery.breaches.spans(),
+    }
+}
+
+fn store(context: &JobContext, source: SourceId) -> Option<Store<'_>> {
+    Store::open(context, &context.registered(source).ok()?).ok()
+}
+
+/// A failure loses only the record of recent breaches, and the follower reports the disk.
+fn save_recovery(context: &JobContext, source: SourceId, control: &Control) {
+    let recovery = control.lock().recovery.clone();
+    if let Some(store) = recovery.confirmed.and_then(|_| store(context, source)) {
+        store.write(RECOVERY, &recovery, &[]).ok();
+    }
+}
+
+fn upkeep(site: &Site, source: SourceId, control: &Control) {
+    let _slots = control.lock_slots();
+    let is_followed = site.promises().followed(source).is_some();
+    let is_masked = site.context().registered(source).is_ok_and(|it| is_masking(&it.facts.profile));
+    let failure = site.context().release_unused_slots(source, is_followed && !is_masked).err();
+    let was_known = std::mem::replace(&mut control.lock().has_undropped_slot, failure.is_some());
+    if let Some(failure) = failure.filter(|_| !was_known) {
+        tracing::warn!(%source, why = failure.chain().join(": "), next = failure.next(), "failed to drop a replication slot");
+    }
+}
+
+impl Followers {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<SourceId, Supervised>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(in crate::daemon) fn control(&self, source: SourceId) -> Arc<Control> {
+        Arc::clone(&self.lock().entry(source).or_default().control)
+    }
+
+    pub(in crate::daemon) fn is_following(&self, source: SourceId) -> bool {
+        self.control(source).lock().is_running
+    }
+
+    pub(in crate::daemon) fn wanting_snapshots(&self) -> BTreeSet<SourceId> {
+        self.lock().iter().filter(|(_, it)| it.control.lock().wants_snapshot()).map(|(source, _)| *source).collect()
+    }
+
+    /// The progress of each journal, for the heartbeat.
+    pub(in crate::daemon) fn reports(&self, context: &JobContext) -> Vec<SourceReport> {
+        self.lock().iter().filter_map(|(source, it)| Some(source_report(*source, &it.observe(context)?))).collect()
+    }
+
+    pub(in crate::daemon) fn problem(&self) -> Option<Problem> {
+        let source = *self.lock().iter().find(|(_, it)| it.control.lock().has_undropped_slot)?.0;
+        Some(Kind::SLOT_NOT_DROPPED.problem(format!("it can't drop an unused replication slot of source {source}")))
+    }
+
+    /// Stops a source's follower and uploader. The supervisor starts them again if its policy requires it.
+    pub(in crate::daemon) async fn release(&self, source: SourceId) {
+        stop_follower(self.control(source), Stop::Suspend).await;
+        let uploader = self.lock().get_mut(&source).and_then(|it| it.uploader.take());
+        if let Some((_, task)) = uploader {
+            task.abort();
+            drop(task.await);
+        }
+    }
+
+    /// Stops all of them when the agent stops. The slots stay.
+    pub(in crate::daemon) async fn stop(&self, context: &JobContext) {
+        let mut all = std::mem::take(&mut *self.lock());
+        all.retain(|_, it| it.uploader.is_some());
+        let stopping: tokio::task::JoinSet<_> =
+            all.values().map(|it| stop_follower(Arc::clone(&it.control), Stop::Suspend)).collect();
+        stopping.join_all().await;
+        for (source, supervised) in all {
+            supervised.observe(context);
+            save_recovery(context, source, &supervised.control);
+            if let Some((_, task)) = supervised.uploader {
+                task.abort();
+                drop(task.await);
+            }
+        }
+    }
+}
