@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""reader.py DEPOT KEY-FILE [MANIFEST-NUMBER [SOURCE-ID]]: prints the records of a snapshot as JSON lines.
+"""reader.py [--journal] DEPOT KEY-FILE [MANIFEST-NUMBER [SOURCE-ID]]: prints the records of a snapshot as JSON lines.
+
+With --journal it prints the journal after that snapshot instead (docs/spec/journal.md).
 
 Written from docs/spec/repository-format.md alone; sections are those of that page. Signatures, chain, seals and ids are
 checked on the way; the first that does not hold ends the run. Short, not fast: packs and classes are held in memory.
@@ -72,6 +74,12 @@ class Profile:
     def labelled(self, label, data):
         message = b"strongroom v1 " + label.encode() + b"\0" + data
         return hashlib.sha256(message).digest() if self.fips else blake3(message).digest()
+    def root(self, data):
+        """The Merkle root of section 3.2."""
+        if not self.fips: return blake3(data).digest()
+        if len(data) <= 65536: return hashlib.sha256(b"\0" + data).digest()
+        left = 1 << (len(data) - 1).bit_length() - 1
+        return hashlib.sha256(b"\1" + self.root(data[:left]) + self.root(data[left:])).digest()
     def unseal(self, key, number, context, data):
         nonce, data = (data[:12], data[12:]) if self.fips else (number.to_bytes(12, "big"), data)
         return AESGCM(key).decrypt(nonce, data, context)
@@ -120,7 +128,7 @@ def open_key_file(text, passphrase):
     need(profile.keyed(key, b"strongroom v1 host key id")[:8] == name, "the key of the key file")
     return profile, doc["key_id"], key
 
-Head = namedtuple("Head", "place own previous restarts added dropped classes root base opened")
+Head = namedtuple("Head", "place own previous restarts added dropped classes root base opened snapshot")
 
 class Depot:
     """A depot's folder (section 2) with its keys (section 4.4) and the objects of its packs by hint (section 8)."""
@@ -128,7 +136,7 @@ class Depot:
         self.folder, self.objects, self.private = folder, {}, {}
         self.profile, service, master = open_key_file(key_file, passphrase)
         form = json.loads((folder / "format").read_text())
-        need(form["format"] == "strongroom depot" and form["version"] == 1 and not form["incompatible"], "format")
+        need(form["format"] == "strongroom depot" and form["version"] == 1 and form["incompatible"] < 2, "format")
         ring = json.loads((folder / "keys" / (form["domain"] + ".keyring")).read_text())
         self.bound = bytes([self.profile.byte]) + bytes.fromhex(form["domain"])
         self.sources = {entry["source"]: entry for entry in ring["sources"]}
@@ -156,8 +164,8 @@ class Depot:
         version, _, _, flags = struct.unpack(">H3I", cursor.take(14))
         need(1 <= version <= newest and flags == self.profile.byte - 1, "an unknown version or feature")
         return version
-    def add_pack(self, pack, size):
-        data = (self.folder / "packs" / pack.hex()[:2] / f"{pack.hex()}.pack").read_bytes()
+    def add_pack(self, pack, size, data=None):
+        data = data or (self.folder / "packs" / pack.hex()[:2] / f"{pack.hex()}.pack").read_bytes()
         cursor = Cursor(data)
         need(len(data) == size and cursor.take(8) == b"SRPACK\r\n", "the size or magic of a pack")
         self.check_version(cursor)
@@ -213,13 +221,15 @@ class Depot:
         context = b"strongroom manifest v1" + raw[:2] + bytes([profile.byte]) + b"".join(names)
         opened = lambda base_json: unzip(profile.unseal(data_key(context), 0, context, body), 64 << 20, base_json)
         place, own = (source, int.from_bytes(sequence, "big")), profile.labelled("manifest head", raw)
-        return Head(place, own, previous, flags[0] & 2, added, dropped, classes, root, base, opened)
+        return Head(place, own, previous, flags[0] & 2, added, dropped, classes, root, base, opened, snapshot)
     def class_set(self, ids): return self.profile.labelled("manifest classes", b"".join(ids))[:16]
+    def signers(self, source):
+        keys = [bytes.fromhex(key) for key in self.sources[source.hex()]["signing_keys"]]
+        return {self.profile.labelled("public key", key)[:8]: key for key in keys}
     def chain(self, source, last):
         """Follows the heads back to a full snapshot: a snapshot's head and body, and the packs that it needs."""
         folder, heads, packs = self.folder / "manifests" / source.hex(), [], {}
-        keys = [bytes.fromhex(key) for key in self.sources[source.hex()]["signing_keys"]]
-        signers = {self.profile.labelled("public key", key)[:8]: key for key in keys}
+        signers = self.signers(source)
         paths = {int(path.stem): path for path in folder.glob("*.manifest")}
         for number in range(last or max(paths, default=1), 0, -1):
             need(number in paths, f"manifest {number} is missing")
@@ -393,7 +403,65 @@ class Class:
             data = blob(data[:32]) if kind > 1 else data
             yield column["name"], None if data is None else value(column["codec"], kind, data)
 
-folder, key_file, *asked = map(Path, sys.argv[1:])
+def segment_parts(depot, base):
+    """The parts of the chain of segments after a snapshot (journal.md, section 4)."""
+    (source, sequence), profile, previous = base.place, depot.profile, bytes(32)
+    for path in sorted((depot.folder / "journal" / source.hex()).glob(f"*-{base.snapshot.hex()}-*.segment")):
+        cursor = Cursor(path.read_bytes())
+        head, signature, pack = cursor.take(138), cursor.take(64), cursor.rest()
+        *names, root, signer = struct.unpack(">8sH16s16sQ8x32s8x32s8s", head)
+        profile.verify(depot.signers(source)[signer], signature, head)
+        need(names == [b"SRJRNL\r\n", 1, source, base.snapshot, sequence, previous], "the chain of segments")
+        need(profile.root(pack[:-32]) == root, "the pack of a segment")
+        depot.objects[bytes(6)], previous = [], profile.labelled("segment head", head)
+        depot.add_pack(pack[22:38], len(pack), pack)
+        yield next(depot.find(bytes(6), BLOB))[1].rest()
+
+def journal_parts(depot, base, blob):
+    """The parts of the interval after a snapshot: absorbed ones, or else segments (journal.md, section 5)."""
+    source, sequence = base.place
+    if (depot.folder / "manifests" / source.hex() / f"{sequence + 1:020}.manifest").exists():
+        _, body, packs = depot.chain(source, sequence + 1)
+        absorbed = json.loads(body["source_position"].get("journal", "{}"))
+        if absorbed.get("base") == base.snapshot.hex():
+            need(absorbed["check"]["result"] != "failed", "a journal that failed its check")
+            for pack, size in packs.items(): depot.add_pack(pack, size)
+            if absorbed["parts"]: return (blob(bytes.fromhex(part["id"])) for part in absorbed["parts"])
+    return segment_parts(depot, base)
+
+def journal_change(cursor, tag, schemas):
+    name, cascades = cursor.sized().decode(), bool(cursor.uint(1))
+    columns = {column["id"]: column for column in schemas[name]["columns"]}
+    def row():
+        cells, at, fields = Cursor(cursor.sized()), 0, {}
+        while cells.at < len(cells.data):
+            at, head = at + cells.varint(), cells.varint()
+            fields[columns[at]["name"]] = value(columns[at]["codec"], head & 3, cells.take(head >> 2))
+        return fields
+    change = {"entry": ("insert", "update", "delete", "truncate")[tag - 4], "class": name, "cascades": cascades}
+    if tag == 6 or tag == 5 and cursor.uint(1): change["old"] = row()
+    if tag < 6: change["fields"] = row()
+    if tag == 5: change["unchanged"] = [columns[at]["name"] for at in cursor.varints()]
+    return change
+
+def journal_entry(cursor, schemas):
+    """Reads one entry (journal.md, section 2)."""
+    number, text, signed = cursor.varint, lambda: cursor.sized().decode(), lambda: unzigzag(varint(cursor.varint()))
+    optional, side = lambda: text() if cursor.uint(1) else None, lambda: [text(), cursor.times(number)]
+    key = lambda: {"child": side(), "parent": side(), "on_delete": cursor.uint(1), "on_update": cursor.uint(1)}
+    match tag := cursor.uint(1):
+        case 1: return {"entry": "start", "uncovered": dict(cursor.times(lambda: (text(), text()))), "keys": cursor.times(key)}
+        case 2: return {"entry": "begin", "id": str(number())}
+        case 3: return {"entry": "begin", "id": "%d:%d" % divmod(number(), 1 << 32)}
+        case 4 | 5 | 6 | 7: return journal_change(cursor, tag, schemas)
+        case 8: return {"entry": "commit", "position": number(), "time_us": signed()}
+        case 9: return {"entry": "mark", "position": number(), "time_us": signed(), "ahead_us": signed(),
+                        "error_us": number(), "sequences": optional()}
+        case 10: return {"entry": "gap", "reason": text(), "class": optional(), "log_lost": bool(cursor.uint(1))}
+    sys.exit("damaged: an unknown journal entry")
+
+wants_journal = sys.argv[1:2] == ["--journal"]
+folder, key_file, *asked = map(Path, sys.argv[1 + wants_journal:])
 depot = Depot(folder, key_file.read_text(), os.environb.get(b"STRONGROOM_PASSPHRASE", b""))
 source = bytes.fromhex(asked[1].name if len(asked) > 1 else next((folder / "manifests").iterdir()).name)
 head, body, packs = depot.chain(source, int(asked[0].name) if asked else None)
@@ -407,7 +475,9 @@ blobs = sorted((blob["role"].encode(), bytes.fromhex(blob["id"])) for blob in bo
 message += varint(len(blobs)) + b"".join(sized(role) + blob for role, blob in blobs)
 need(id_of("snapshot", message) == head.root, "the snapshot root")
 schemas = {schema["name"]: schema for schema in json.loads(blob(bytes.fromhex(body["schemas"])))}
-for entry in classes.values():
+for part in map(Cursor, journal_parts(depot, head, blob)) if wants_journal else []:
+    while part.at < len(part.data): print(json.dumps(journal_entry(part, schemas)))
+for entry in [] if wants_journal else classes.values():
     top, opened = entry["top"], Class(depot, id_of, entry, schemas[entry["name"]])
     for record in opened.records(top["level"], bytes.fromhex(top["id"]), entry["records"]) if top else []:
         print(json.dumps({"class": entry["name"], "fields": dict(opened.fields(record, blob))}))

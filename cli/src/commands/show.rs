@@ -8,7 +8,9 @@ use strongroom_backup::anomaly::{self, Anomaly, Comparison};
 use strongroom_backup::scan::{self, Scan};
 use strongroom_connector::server_clock::ServerClock;
 use strongroom_core::id::{ClassRoot, HeadHash};
-use strongroom_core::manifest::{BlobEntry, ClassEntry, Finding, IntegrationState, ManifestBody, Severity};
+use strongroom_core::manifest::{
+    AbsorbedJournal, BlobEntry, ClassEntry, Finding, IntegrationState, JournalCheck, ManifestBody, Severity,
+};
 use strongroom_model::failure::Failure;
 use strongroom_operations::list::{self, SnapshotDetails, SnapshotFacts};
 use strongroom_operations::suspect::{self, Assessment, SuspectChange};
@@ -40,6 +42,9 @@ pub(crate) struct Manifest<'a> {
     position: &'a BTreeMap<String, String>,
     /// How the source was read. Snapshots of earlier releases do not record it.
     scan: Option<Scan>,
+    /// The journal before the snapshot, for a continuous source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    journal: Option<Journal>,
     host: &'a str,
     tags: &'a [String],
     packs_needed: Option<u64>,
@@ -77,6 +82,37 @@ impl<'a> From<&'a ClassEntry> for Class<'a> {
     }
 }
 
+#[derive(Serialize, schemars::JsonSchema)]
+struct Journal {
+    /// The number of the snapshot at which it starts.
+    base_sequence: u64,
+    /// Its size before compression.
+    bytes: u64,
+    /// The comparison of its replay with this snapshot: `passed`, `unchecked` or `failed`.
+    check: &'static str,
+    /// Why the check did not pass.
+    reason: Option<String>,
+}
+
+impl From<AbsorbedJournal> for Journal {
+    fn from(journal: AbsorbedJournal) -> Self {
+        let (check, reason) = match journal.check {
+            JournalCheck::Passed => ("passed", None),
+            JournalCheck::Unchecked(reason) => ("unchecked", journal.gap.or(Some(reason))),
+            JournalCheck::Failed(reason) => ("failed", Some(reason)),
+        };
+        let bytes = journal.parts.iter().map(|part| part.bytes).fold(0, u64::saturating_add);
+        Self { base_sequence: journal.base_sequence, bytes, check, reason }
+    }
+}
+
+impl Journal {
+    fn text(&self) -> String {
+        let reason = self.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+        format!("{} since number {}; replay {}{reason}", text::size(self.bytes), self.base_sequence, self.check)
+    }
+}
+
 /// Shows a snapshot.
 pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
     let app = &app.reading(&options.stored);
@@ -86,6 +122,8 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
     body.source_position.remove(anomaly::MANIFEST_KEY);
     let scan = Scan::of(&body);
     body.source_position.remove(scan::MANIFEST_KEY);
+    let journal = body.journal().map(Journal::from);
+    body.source_position.remove(AbsorbedJournal::MANIFEST_KEY);
     let change = if anomalies.is_empty() { None } else { suspect::changes(app, &[facts.snapshot])?.pop() };
     let document = Manifest {
         facts,
@@ -99,6 +137,7 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
         environment: &body.environment,
         position: &body.source_position,
         scan,
+        journal,
         host: &body.host,
         tags: &body.tags,
         packs_needed,
@@ -147,6 +186,7 @@ fn show(output: &Output, manifest: &Manifest<'_>, body: &ManifestBody) {
         lines.push(("tags", body.tags.join(", ")));
     }
     lines.extend(manifest.scan.iter().flat_map(Scan::lines));
+    lines.extend(manifest.journal.iter().map(|journal| ("journal", journal.text())));
     let mut position = body.source_position.clone();
     lines.extend(ServerClock::take(&mut position).map(|clock| ("server clock", clock_text(clock))));
     for (name, value) in lines.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(position) {

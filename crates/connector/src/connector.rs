@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use crate::checks::Checks;
 use crate::export::SqlWriter;
 use crate::live::LiveTarget;
+use crate::log::TransactionLog;
 use crate::redact::redact_url;
 use crate::sandbox::Sandboxes;
 use crate::sequence::Sequence;
@@ -90,6 +91,12 @@ pub trait Connector: Send + Sync {
     fn live_target(&self, url: &str, _options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
         let error = SourceError::engine(Code::Usage, self.redact(url), "it does not support partial restore");
         Err(error.advise("Restore the full snapshot into an empty target, and copy what you need from there."))
+    }
+
+    /// The transaction log of the source at a URL, for continuous protection.
+    fn transaction_log(&self, url: &str, _options: &ConnectOptions) -> Result<Box<dyn TransactionLog>, SourceError> {
+        let error = SourceError::engine(Code::Usage, self.redact(url), "it does not support continuous protection");
+        Err(error.advise("Take snapshots more often instead: `strongroom schedule set NAME --every 5m`."))
     }
 
     /// The throwaway targets of drills. Without them, a drill needs a target that the operator provides.

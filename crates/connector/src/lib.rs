@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  Registry ── URL ──► Connector ─┬─► Source ──► ConsistentView ──► rows, native blobs     backup, drift, inspect
+//!                                 ├─► TransactionLog ──► LogReader                         continuous protection
 //!                                 ├─► Target ──► Load                                      full restore
 //!                                 ├─► LiveTarget ──► LiveSession                           partial restore
 //!                                 └─► Sandboxes                                            drills
@@ -14,6 +15,7 @@ mod registry;
 pub mod redact;
 pub mod source;
 pub mod changes;
+pub mod log;
 pub mod target;
 pub mod live;
 pub mod sandbox;

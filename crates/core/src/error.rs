@@ -226,6 +226,12 @@ codes! {
     SourceTestFailed = 124, exit 26, "Correct what the failed check names. If the server is set up correctly, send the report to the maintainers of Strongroom.";
     /// Some checks of a source could not run.
     SourceTestIncomplete = 125, exit 3, "Provide what each of those checks needs, then run `strongroom source test NAME` again.";
+    /// The server is not set up for continuous protection.
+    ContinuousNotReady = 126, exit 1, "Apply each listed setting or grant, then run `strongroom source set NAME --continuous` again.";
+    /// The journal does not cover the requested point.
+    JournalGap = 127, exit 1, "Choose one of the nearest points that the message names; `strongroom log SOURCE` lists transactions and gaps.";
+    /// The journal does not match the source's snapshots.
+    JournalMismatch = 128, exit 26, "Restore a snapshot instead; snapshots don't depend on the journal. Check whether a session writes without logging.";
 }
 
 impl fmt::Display for Code {

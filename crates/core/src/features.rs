@@ -37,8 +37,10 @@ impl FeatureLevel {
     pub const DAMAGE: Self = Self(10);
     /// Delta manifests, and the removal of collected snapshots' manifests. Depots and agents must support it too.
     pub const COMPACT_HISTORY: Self = Self(11);
+    /// Continuous sources: their policy, grants and journal segments. Depots and agents must support it too.
+    pub const CONTINUOUS: Self = Self(12);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::COMPACT_HISTORY;
+    pub const SUPPORTED: Self = Self::CONTINUOUS;
 }
 
 impl fmt::Display for FeatureLevel {

@@ -26,6 +26,7 @@ const RANKS: &[&[&str]] = &[
         "strongroom-residency",
         "strongroom-access",
         "strongroom-masking",
+        "strongroom-journal",
     ],
     &["strongroom-host", "strongroom-connector", "strongroom-sample"],
     &["strongroom-model"],

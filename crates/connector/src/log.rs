@@ -1,0 +1,98 @@
+//! Follows a server's transaction log, for continuous protection.
+//!
+//! ```text
+//!   check ──► create ──► snapshot ──► follow ──► next, request_mark, acknowledge …          remove
+//!               ▲            ▲                     │
+//!               └─ log lost ─┴──────── gap ────────┘
+//! ```
+//!
+//! An error is temporary: the caller follows again from its last durable position. Anything that following again would
+//! not resolve is an [`Entry::Gap`].
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use strongroom_core::id::SourceId;
+use strongroom_core::record::ClassSchema;
+use strongroom_journal::{Coverage, Entry, Gap, Position};
+
+use crate::source::{Finding, SourceError};
+
+/// A setting or grant that the server lacks.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+pub struct Prerequisite {
+    /// What was found and what is needed. It names no class.
+    pub problem: String,
+    /// The statement or step that corrects it.
+    pub remedy: String,
+}
+
+/// Whether a server's log can be followed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Readiness {
+    /// Everything that prevents it.
+    pub missing: Vec<Prerequisite>,
+    /// What will cause gaps or is not covered. The subject is the name of the class, if there is one.
+    pub findings: Vec<Finding>,
+}
+
+/// Where following starts.
+#[derive(Clone, Debug)]
+pub struct FollowOptions {
+    /// The source, which names the slot.
+    pub source: SourceId,
+    /// The base snapshot's [`crate::source::SourceMetadata::position`], against which the reader checks the server's
+    /// identity and catalog. Transactions that this snapshot contains are skipped, even those that would cause a gap.
+    pub base: BTreeMap<String, String>,
+    /// The schemas of the classes that the base snapshot captured, by name. Changes to other classes are dropped.
+    pub schemas: BTreeMap<String, ClassSchema>,
+    /// The position of the last durable commit or mark, which is at least the last acknowledged one. No transaction is
+    /// returned twice. With `None`, the reader starts at the base snapshot, and the caller guarantees that this was taken
+    /// after [`TransactionLog::create`] and after the last acknowledgement.
+    pub resume: Option<Position>,
+}
+
+/// The result of [`TransactionLog::follow`].
+pub enum Following {
+    /// The log is being read.
+    Reader(Box<dyn LogReader>),
+    /// The log can't continue this base snapshot.
+    Gap(Gap),
+}
+
+/// The transaction log of one database. Each method opens its own connection, and none waits indefinitely.
+pub trait TransactionLog: Send + Sync {
+    /// Checks the server's settings and the user's grants, without changing anything.
+    fn check(&self, source: SourceId) -> Result<Readiness, SourceError>;
+
+    /// Makes the server retain its log from now on. It replaces the source's slot if there is one.
+    fn create(&self, source: SourceId) -> Result<(), SourceError>;
+
+    /// Starts reading.
+    fn follow(&self, options: &FollowOptions) -> Result<Following, SourceError>;
+
+    /// Drops the source's slot, if there is one.
+    fn remove(&self, source: SourceId) -> Result<(), SourceError>;
+}
+
+/// A connection that streams committed transactions in commit order.
+pub trait LogReader: Send {
+    /// What the log leaves out of the base snapshot's classes.
+    fn coverage(&self) -> Coverage;
+
+    /// Returns the next entry, or `None` if there is none within about `timeout`.
+    ///
+    /// It returns no [`Entry::Start`], and no transaction without changes. It must not be called after a gap or an
+    /// error, either of which can interrupt a transaction.
+    fn next(&mut self, timeout: Duration) -> Result<Option<Entry>, SourceError>;
+
+    /// Notes the server's time and the end of its log, and replaces any pending request.
+    ///
+    /// Once [`Self::next`] has returned every transaction that was committed before this call, it samples the catalog
+    /// and the sequences between two transactions, in a view that contains all transactions that it has returned. It
+    /// then returns an [`Entry::Mark`], or a gap if the catalog has changed. This also happens on an idle server.
+    fn request_mark(&mut self) -> Result<(), SourceError>;
+
+    /// Lets the server discard its log up to the position of a commit or mark that is durable.
+    fn acknowledge(&mut self, position: Position) -> Result<(), SourceError>;
+}

@@ -1,0 +1,64 @@
+//! What a manifest's body records about the journal before its snapshot.
+
+use serde::{Deserialize, Serialize};
+
+use super::{ManifestBody, ManifestError};
+use crate::id::{BlobId, SnapshotId};
+use crate::time::WallTime;
+
+/// The interval of the journal that a snapshot has absorbed. Its blobs are not part of the snapshot root.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AbsorbedJournal {
+    /// The snapshot over which the interval is replayed.
+    pub base: SnapshotId,
+    /// That snapshot's sequence number.
+    pub base_sequence: u64,
+    /// The interval's entries, in order.
+    pub parts: Vec<JournalPart>,
+    /// The corrected time of its last mark.
+    pub until: Option<WallTime>,
+    /// Why the interval does not reach this snapshot.
+    pub gap: Option<String>,
+    /// The result of comparing its replay with this snapshot.
+    pub check: JournalCheck,
+}
+
+impl AbsorbedJournal {
+    /// The entry of a manifest's `source_position` that holds it as JSON.
+    pub const MANIFEST_KEY: &str = "journal";
+}
+
+impl ManifestBody {
+    /// The interval that this snapshot has absorbed. One that can't be parsed counts as missing, and so as a gap.
+    pub fn journal(&self) -> Option<AbsorbedJournal> {
+        serde_json::from_str(self.source_position.get(AbsorbedJournal::MANIFEST_KEY)?).ok()
+    }
+
+    /// Records the interval that this snapshot absorbs.
+    pub fn set_journal(&mut self, journal: &AbsorbedJournal) -> Result<(), ManifestError> {
+        let json = serde_json::to_string(journal).map_err(ManifestError::Encoding)?;
+        self.source_position.insert(AbsorbedJournal::MANIFEST_KEY.to_owned(), json);
+        Ok(())
+    }
+}
+
+/// A blob that holds whole journal entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JournalPart {
+    /// The blob.
+    pub id: BlobId,
+    /// Its length.
+    pub bytes: u64,
+}
+
+/// The result of replaying an interval and comparing it with the next snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", tag = "result", content = "reason")]
+pub enum JournalCheck {
+    /// All covered classes are equal.
+    Passed,
+    /// They could not be compared, for example because the interval ends in a gap.
+    Unchecked(String),
+    /// They differ. The whole interval is a gap, in its segments too.
+    Failed(String),
+}
