@@ -200,11 +200,10 @@ impl<'a> Plan<'a> {
         for (sequence, replaces) in &self.manifests {
             let bytes = depot.backend().read_manifest(*id, *sequence).attempt(what)?;
             if *replaces {
-                files.repair_manifest(*id, *sequence, &bytes)
+                files.repair_manifest(*id, *sequence, &bytes).attempt(what)?;
             } else {
-                files.put_manifest(*id, *sequence, &bytes)
+                target.put_manifest(&bytes).attempt(what)?;
             }
-            .attempt(what)?;
         }
         Ok(())
     }

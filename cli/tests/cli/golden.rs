@@ -6,11 +6,16 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 
 use rusqlite::Connection;
 use serde_json::{Value, json};
 use strongroom_core::digest::Profile;
+use strongroom_core::manifest::Predecessor;
 use strongroom_core::merkle::merkle_root;
+use strongroom_depot::Depot;
+use strongroom_depot::backend::DirectoryBackend;
+use strongroom_platform::disk::RealDisk;
 use strongroom_testkit::postgres::clusters;
 
 use crate::harness::{Place, Ran, files_below};
@@ -178,6 +183,18 @@ fn the_generator_of_golden_repositories_makes_what_can_be_read() {
     }
 }
 
+#[test]
+fn the_library_reads_a_delta_manifest_with_its_bases() {
+    let disk = Arc::new(RealDisk::open(folder().join("delta-manifests/blake3/depot")).unwrap());
+    let depot = Depot::open(Arc::new(DirectoryBackend::new(disk))).unwrap();
+    let keyring = depot.read_keyring().unwrap().unwrap();
+    let source = keyring.sources().next().unwrap();
+    let manifest =
+        depot.read_manifest(source, 7).unwrap().verify(keyring.signers(source), Predecessor::Unchecked).unwrap();
+    assert!(manifest.head().bases().len() > 1);
+    assert_eq!(manifest.missing_base(), None);
+}
+
 /// Releases before pieces kept each large object of PostgreSQL in one record.
 #[test]
 fn large_objects_in_one_record_each_are_restored_and_exported() {
@@ -202,7 +219,7 @@ fn large_objects_in_one_record_each_are_restored_and_exported() {
 }
 
 /// The Python that has what the reader needs, or why there is none.
-fn python() -> Result<PathBuf, String> {
+pub(crate) fn python() -> Result<PathBuf, String> {
     let python = std::env::var_os("STRONGROOM_READER_PYTHON").map_or_else(|| "python3".into(), PathBuf::from);
     let imports = "import blake3, zstandard; from cryptography.hazmat.primitives.kdf.argon2 import Argon2id";
     let tried = Command::new(&python).args(["-c", imports]).output();

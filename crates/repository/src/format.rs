@@ -6,7 +6,7 @@
 //! ```
 //!
 //! As in packs, there are three sets of feature flags: those that any program may ignore, those that a read-only
-//! program may ignore, and mandatory ones. The file is written once, when the depot is created.
+//! program may ignore, and mandatory ones. The file is written when the depot is created, and replaced to set a flag.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::digest::Profile;
@@ -15,6 +15,7 @@ use strongroom_core::id::DomainId;
 
 const FORMAT: &str = "strongroom depot";
 const VERSION: u64 = 1;
+const INCOMPATIBLE_DELTA_MANIFESTS: u32 = 1;
 
 /// The content of the `format` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +80,25 @@ struct Document {
     incompatible: u32,
 }
 
+impl Document {
+    fn to_json(&self) -> Result<Vec<u8>, FormatError> {
+        let mut json = serde_json::to_vec_pretty(self).map_err(|_| FormatError::Damaged)?;
+        json.push(b'\n');
+        Ok(json)
+    }
+}
+
+/// The file with the flag for delta manifests. `None` if it has the flag already, or is not valid.
+pub(crate) fn with_delta_manifests(json: &[u8]) -> Option<Vec<u8>> {
+    DepotFormat::from_json(json).ok()?;
+    let document: Document = serde_json::from_slice(json).ok()?;
+    let incompatible = document.incompatible | INCOMPATIBLE_DELTA_MANIFESTS;
+    if incompatible == document.incompatible {
+        return None;
+    }
+    Document { incompatible, ..document }.to_json().ok()
+}
+
 impl DepotFormat {
     /// The file's content.
     pub fn to_json(&self) -> Result<Vec<u8>, FormatError> {
@@ -91,9 +111,7 @@ impl DepotFormat {
             read_only: 0,
             incompatible: 0,
         };
-        let mut json = serde_json::to_vec_pretty(&document).map_err(|_| FormatError::Damaged)?;
-        json.push(b'\n');
-        Ok(json)
+        document.to_json()
     }
 
     /// Reads the file's content. Unknown read-only flags are refused too: the caller may write to the depot.
@@ -106,7 +124,7 @@ impl DepotFormat {
             return Err(FormatError::UnknownVersion { found: envelope.version });
         }
         let document: Document = serde_json::from_slice(json).map_err(|_| FormatError::Damaged)?;
-        let unknown = document.read_only | document.incompatible;
+        let unknown = document.read_only | (document.incompatible & !INCOMPATIBLE_DELTA_MANIFESTS);
         if unknown != 0 {
             return Err(FormatError::UnknownFeature { flags: unknown });
         }

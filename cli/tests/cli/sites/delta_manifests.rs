@@ -43,11 +43,15 @@ fn a_room_writes_small_manifests_and_leaves_a_corrupt_base_behind() {
     run("init").done();
     place.run(&["source", "add", "cmdb", &place.url("cmdb.db")]).done();
     run("backup cmdb").done();
+    let excludes_older_releases =
+        || std::fs::read_to_string(depot.join("format")).unwrap().contains("\"incompatible\": 1");
+    assert!(!excludes_older_releases());
     for change in ["UPDATE kind_1 SET name = 'changed'; CREATE TABLE added (id INTEGER PRIMARY KEY)", ""] {
         place.change("cmdb.db", change);
         run("backup cmdb").done();
         assert!(newest_bytes(&depot) <= SMALL_BYTES);
     }
+    assert!(excludes_older_releases());
     assert_eq!(place.json(&["snapshots"])[2]["classes"], 41);
     assert!(!run("drift cmdb").done().out.contains("kind_"));
     run("verify").done();

@@ -35,6 +35,7 @@ pub struct UnverifiedManifest {
     signed: Vec<u8>,
     signature: Vec<u8>,
     body: Vec<u8>,
+    bases: Vec<Self>,
 }
 
 impl UnverifiedManifest {
@@ -50,7 +51,13 @@ impl UnverifiedManifest {
         if head.body_bytes != reader.remaining() as u64 {
             return Err(ManifestError::Damaged { what: "length of the body" });
         }
-        Ok(Self { head, signed, signature, body: reader.rest().to_vec() })
+        Ok(Self { head, signed, signature, body: reader.rest().to_vec(), bases: Vec::new() })
+    }
+
+    /// Adds the bases of a delta manifest, the oldest first. [`Self::verify`] links those that are valid.
+    #[must_use]
+    pub fn with_bases(self, bases: Vec<Self>) -> Self {
+        Self { bases, ..self }
     }
 
     /// What the head claims, to find the keys to check it with.
@@ -81,7 +88,14 @@ impl UnverifiedManifest {
         let context = context(version(delta.is_some()), scope, *source, *snapshot, *sequence);
         let body = Arc::new(SealedBody { key: key.clone(), context, bytes: self.body });
         let bases = self.head.bases().last().map_or_else(|| Ok(Vec::new()), |base| Err(*base));
-        Ok(VerifiedManifest { head: self.head, hash, body, bases })
+        let mut earlier = Vec::new();
+        for mut base in self.bases.into_iter().filter_map(|base| base.verify(signers, Predecessor::Unchecked).ok()) {
+            base.link_base(&earlier);
+            earlier.push(base);
+        }
+        let mut manifest = VerifiedManifest { head: self.head, hash, body, bases };
+        manifest.link_base(&earlier);
+        Ok(manifest)
     }
 }
 
