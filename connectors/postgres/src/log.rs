@@ -53,7 +53,8 @@ impl PostgresLog {
     fn connect(&self) -> Result<Session, SourceError> {
         let mut session = Session::open(&self.endpoint, Side::Source)?;
         session.set_response_timeout(RESPONSE_TIMEOUT);
-        session.batch(&format!("SET lock_timeout TO {}; SET statement_timeout TO '1min'", self.lock_wait.as_millis()))?;
+        session
+            .batch(&format!("SET lock_timeout TO {}; SET statement_timeout TO '1min'", self.lock_wait.as_millis()))?;
         Ok(session)
     }
 }

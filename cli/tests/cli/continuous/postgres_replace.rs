@@ -12,7 +12,7 @@ mod slow {
         for database in Database::postgres("a_cluster_resumes_its_journal_after_each_swap", SCRIPT) {
             let it = Continuous::cluster(database);
             let admin = |sql: &str| it.database.query("postgres", sql);
-            it.run(&format!("restore cmdb@latest --to {} --replace", it.database.url("cmdb"))).done();
+            it.run(&format!("restore cmdb@latest --to {} --replace --yes", it.database.url("cmdb"))).done();
             it.sync();
             assert_eq!(admin(SLOTS), "cmdb");
 

@@ -80,7 +80,8 @@ impl Monitor {
         classes: BTreeMap<u32, String>,
     ) -> Result<Self, Stop> {
         let view = View::read(&mut session)?;
-        let mut monitor = Self { session, slot, stamp, classes, view, altered: BTreeMap::new(), unconfirmed: Vec::new() };
+        let mut monitor =
+            Self { session, slot, stamp, classes, view, altered: BTreeMap::new(), unconfirmed: Vec::new() };
         monitor.read_table_versions()?;
         monitor.session.batch(&format!("COMMIT; {SETTINGS}"))?;
         Ok(monitor)

@@ -130,7 +130,9 @@ fn try_plugin(session: &mut Session) -> Result<Option<Prerequisite>, SourceError
     let remedy = match refusal.state {
         Some(SqlState::LOCK_NOT_AVAILABLE | SqlState::QUERY_CANCELED) => return Ok(None),
         Some(SqlState::UNDEFINED_FILE) => "Install PostgreSQL's contrib package on the server.",
-        Some(SqlState::INSUFFICIENT_PRIVILEGE) => "Add test_decoding to output_plugin_libraries, then reload the server.",
+        Some(SqlState::INSUFFICIENT_PRIVILEGE) => {
+            "Add test_decoding to output_plugin_libraries, then reload the server."
+        }
         _ => return Err(refusal.error),
     };
     let problem = format!("the plugin test_decoding can't be loaded: {}", without_subject(refusal.error));

@@ -145,6 +145,7 @@ fn stop(subject: &str, error: &WireError) -> Stop {
 }
 
 fn lost(subject: &str, cause: &dyn std::error::Error) -> SourceError {
-    SourceError::engine(Code::SourceLost, subject, format!("the replication connection failed: {cause}"))
-        .advise("The agent reconnects by itself. If this repeats, run `strongroom source set NAME --continuous --plan`.")
+    SourceError::engine(Code::SourceLost, subject, format!("the replication connection failed: {cause}")).advise(
+        "The agent reconnects by itself. If this repeats, run `strongroom source set NAME --continuous --plan`.",
+    )
 }

@@ -224,7 +224,11 @@ impl ChangeEncoder {
             RowChange::Delete(Some(old)) if table.is_identified => {
                 Operation::Delete { old: self.row(session, table, &table.arrange(old)?)? }
             }
-            _ => return Err(table.gap("a row was updated or deleted in a table without a usable replica identity").into()),
+            _ => {
+                return Err(table
+                    .gap("a row was updated or deleted in a table without a usable replica identity")
+                    .into());
+            }
         };
         Ok(table.change(operation))
     }

@@ -307,7 +307,9 @@ fn the_log_is_followed_over_tls_with_each_password_method() {
             ("md5", "md5", "prefer"),
             ("password", "md5", "prefer"),
         ] {
-            server.cluster.configure(&format!("password_encryption = '{stored}'"), &format!("hostssl all all all {method}"));
+            server
+                .cluster
+                .configure(&format!("password_encryption = '{stored}'"), &format!("hostssl all all all {method}"));
             server.cluster.psql(&database, "ALTER ROLE postgres PASSWORD 'word'");
             let query = format!("{}&channel_binding={binding}", root("verify-full", &authority.file()));
             let mut follower = Follower::start(&server.url("postgres:word", "localhost", &database, &query));

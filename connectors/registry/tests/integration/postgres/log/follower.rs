@@ -141,7 +141,8 @@ impl Follower {
             Operation::Truncate => rows.clear(),
             Operation::Update { old, row, unchanged } => {
                 let kept = take(rows, old.as_ref().unwrap_or(row)).only(|column| unchanged.contains(&column));
-                let mut cells: Vec<_> = Cells::new(row).chain(Cells::new(kept.as_bytes())).map(Result::unwrap).collect();
+                let mut cells: Vec<_> =
+                    Cells::new(row).chain(Cells::new(kept.as_bytes())).map(Result::unwrap).collect();
                 cells.sort_by_key(|cell| cell.column);
                 let (mut merged, mut previous) = (Vec::new(), ColumnId(0));
                 for cell in cells {

@@ -56,7 +56,10 @@ fn the_slot_retains_no_wal_and_delays_no_commit_or_shutdown() {
         let pid = cluster.query(&database, "SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'");
         assert_eq!(log.check(SOURCE).unwrap().missing, []);
         let error = log.create(SOURCE).unwrap_err();
-        assert!(error.code() == Code::SourceLocked && error.to_string().contains(&format!("process {pid} ")), "{error}");
+        assert!(
+            error.code() == Code::SourceLocked && error.to_string().contains(&format!("process {pid} ")),
+            "{error}"
+        );
         assert_eq!(cluster.query("postgres", SLOTS), "");
         drop(writer);
 
@@ -66,7 +69,8 @@ fn the_slot_retains_no_wal_and_delays_no_commit_or_shutdown() {
         strongroom_testkit::wait::until("the slot to release the WAL", || {
             let position = follower.catch_up().unwrap().position;
             follower.reader().acknowledge(position).unwrap();
-            cluster.query("postgres", &format!("CHECKPOINT; SELECT restart_lsn > '{end}' FROM pg_replication_slots")) == "t"
+            cluster.query("postgres", &format!("CHECKPOINT; SELECT restart_lsn > '{end}' FROM pg_replication_slots"))
+                == "t"
         });
 
         // The server shuts down although this transaction is never acknowledged.
