@@ -106,7 +106,13 @@ fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan
         None => format!("{verb} the changes of {source} between {before} ({from}) and {after} ({to}), in {target}:"),
     });
     if let Some(point) = &subject.point {
-        show_findings(output, &point.caveats(), true);
+        let mut caveats = point.caveats();
+        for caveat in &mut caveats {
+            if let Some(reason) = point.from_base_snapshot.get(&caveat.subject) {
+                caveat.message = format!("is left as it is, because its changes are not in the journal: {reason}");
+            }
+        }
+        show_findings(output, &caveats, true);
     }
     let mut table = Table::new(&["class", "action", "field", "#records"]);
     let shown = if output.verbose > 0 { usize::MAX } else { FIELDS_SHOWN_MAX };
