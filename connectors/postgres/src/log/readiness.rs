@@ -33,7 +33,7 @@ const WAL_LEVEL: Rule = Rule {
 const BOUNDED_WAL: Rule = Rule {
     is_broken: "current_setting('max_slot_wal_keep_size') = '-1'",
     problem: "'max_slot_wal_keep_size is unlimited, so WAL could fill the disk while the agent is stopped'",
-    remedy: "'ALTER SYSTEM SET max_slot_wal_keep_size = ''10GB''; SELECT pg_reload_conf();'",
+    remedy: "'ALTER SYSTEM SET max_slot_wal_keep_size = ''10GB''; -- then run SELECT pg_reload_conf();'",
 };
 
 /// The reader's `application_name` is the slot's name.
