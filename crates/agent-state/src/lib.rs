@@ -8,6 +8,7 @@ pub mod folder;
 pub mod history;
 pub mod standby;
 pub mod slots;
+mod recovery_point;
 mod source_settings;
 pub mod report;
 mod codes;

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_core::id::SourceId;
+use strongroom_host::problems::{Kind, Problem};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::disk::durable_replace;
 
@@ -16,6 +17,11 @@ const RECORD_BYTES_MAX: u64 = 1 << 20;
 
 /// Drops a source's slot on the server of a login.
 pub type DropSlot<'a> = &'a dyn Fn(&RegisteredSource) -> Result<(), Failure>;
+
+/// The statement with which an administrator drops a source's slot. Only PostgreSQL has slots.
+pub fn drop_statement(source: SourceId) -> String {
+    format!("SELECT pg_drop_replication_slot('strongroom_{source}');")
+}
 
 impl AgentFolder {
     /// The directory of a source's open journal interval.
@@ -43,6 +49,14 @@ impl AgentFolder {
     /// The sources that have a slot.
     pub fn sources_with_slots(&self) -> BTreeSet<SourceId> {
         self.slot_files().map(|(source, _)| source).collect()
+    }
+
+    /// The problem of a source whose slot is no longer used.
+    pub fn slot_problem(&self, id: SourceId) -> Problem {
+        let mut files = self.slot_files().filter(|(source, _)| *source == id);
+        let name = files.find_map(|(_, file)| self.slot_login(id, &file).ok()?).map_or(id.to_string(), |it| it.name);
+        let statement = drop_statement(id);
+        Kind::SLOT_NOT_DROPPED.problem(format!("an unused replication slot of {name} is not dropped yet (`{statement}`)"))
     }
 
     /// Drops the slots at a source's former URLs.
@@ -79,7 +93,9 @@ impl AgentFolder {
             });
             if let Err(failure) = dropped {
                 result = Err(failure.advise(format!(
-                    "It is retried while the agent runs, and with each backup. If the server or the slot no longer exists, delete {}",
+                    "It is retried while the agent runs, and with each backup. To drop it yourself, run `{}`. If the \
+                     server no longer exists, delete {}",
+                    drop_statement(id),
                     self.path().join(&file).display()
                 )));
             } else {

@@ -11,7 +11,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
 use strongroom_host::CorrectedClock;
-use strongroom_host::problems::{Kind, Problem};
+use strongroom_host::problems::Problem;
 use strongroom_host::residency::source_report;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::clock::{MonotonicTime, pause};
@@ -278,9 +278,9 @@ impl Followers {
         self.lock().iter().filter_map(|(source, it)| Some(source_report(*source, &it.observe(context)?))).collect()
     }
 
-    pub(in crate::daemon) fn problem(&self) -> Option<Problem> {
+    pub(in crate::daemon) fn problem(&self, context: &JobContext) -> Option<Problem> {
         let source = *self.lock().iter().find(|(_, it)| it.control.lock().has_undropped_slot)?.0;
-        Some(Kind::SLOT_NOT_DROPPED.problem(format!("it can't drop an unused replication slot of source {source}")))
+        Some(context.folder.slot_problem(source))
     }
 
     /// Stops a source's follower and uploader. The supervisor starts them again if its policy requires it.

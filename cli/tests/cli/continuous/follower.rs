@@ -81,6 +81,7 @@ mod slow {
             it.database.query("postgres", "ALTER ROLE reader NOLOGIN");
             let removed = it.run("source rm cmdb --yes").done();
             assert!(removed.err.contains("still retains WAL"), "{}", removed.err);
+            status_shows(&it, "pg_drop_replication_slot");
             it.running = Some(Running::again(&it.place));
             status_shows(&it, "slot_not_dropped");
             it.database.query("postgres", "ALTER ROLE reader LOGIN");
@@ -108,6 +109,48 @@ mod slow {
             assert_eq!(names_before(&it, &last), "first spool volume");
             it.run("source rm cmdb --yes").done();
             wait_for(&it.place, "the slot to be dropped", || slots(&it).is_empty());
+        }
+    }
+
+    #[test]
+    fn a_move_hands_over_the_slot_and_an_incomplete_base_is_reported() {
+        for database in Database::postgres("a_move_hands_over_the_slot", SCRIPT).take(1) {
+            let mut it = Continuous::cluster(database);
+            it.site.as_mut().unwrap().enrol_agent("a2");
+            let grants = "GRANT SELECT ON ci, ci_id_seq, session TO reader";
+            it.database.query("cmdb", &format!("CREATE ROLE reader LOGIN REPLICATION; {grants}"));
+            let Database::Postgres(server) = &it.database else { unreachable!() };
+            let url = server.url_as("reader", "cmdb");
+            it.run(&format!("source move cmdb --yes --agent a2 --no-restore --url {url}")).done();
+            wait_for(&it.place, "a1 to let go", || files_below(&it.place.path("a1/sources/slots")).is_empty());
+            it.sync();
+            insert(&it, "moved");
+            backup_passes_its_check(&it);
+            assert_eq!(slots(&it), "cmdb");
+
+            it.database.query("cmdb", "REVOKE SELECT ON session FROM reader");
+            it.run("backup cmdb").ended_with(3);
+            status_shows(&it, "the newest snapshot is incomplete");
+            it.database.query("cmdb", grants);
+            it.run("backup cmdb").done();
+            it.sync();
+        }
+    }
+
+    #[test]
+    fn an_unlogged_mysql_write_fails_the_check() {
+        let script = "CREATE TABLE ci (id int AUTO_INCREMENT PRIMARY KEY, name text)";
+        for database in Database::mysql("an_unlogged_mysql_write_fails_the_check", script) {
+            let it = Continuous::up(database);
+            insert(&it, "first");
+            backup_passes_its_check(&it);
+            it.database.query("cmdb", "SET sql_log_bin = 0; UPDATE ci SET name = 'hidden'");
+            let last = insert(&it, "last");
+            it.run("backup cmdb --full").done();
+            assert_eq!(it.json("show cmdb@latest")["journal"]["check"], "failed");
+            status_shows(&it, "journal_mismatch");
+            let refused = it.run(&format!("restore cmdb --before {last} --to {}", it.database.url("back")));
+            assert_ne!(refused.code, Some(0), "{}", refused.out);
         }
     }
 

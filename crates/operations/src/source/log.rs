@@ -5,12 +5,15 @@ use strongroom_backup::backup::{log_readiness, masked_refusal};
 use strongroom_backup::profile::is_masking;
 use strongroom_connector::log::{Readiness, TransactionLog};
 use strongroom_core::id::SourceId;
+use strongroom_host::problems::Kind;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_proto::common::v1::JobKind;
 
 use super::inspect::{Login, is_for_agent};
 use crate::Client;
+use crate::coordinator::{Coordinator, rows};
+use crate::finding::Finding;
 use crate::remote::{Need, RemoteJob};
 
 /// Checks the server of a registered source, from the host of its agent.
@@ -55,7 +58,9 @@ pub fn policy_changed(client: &Client, name: &str, id: SourceId, is_followed: bo
         let applied =
             RemoteJob::new(client, name, JobKind::Policy).and_then(|mut job| job.run::<(), ()>(&what, Need::Optional));
         warn_of(client, applied.map(drop));
-    } else if !is_followed {
+    }
+    // If a running agent has failed to drop the slot, this attempt reports the cause.
+    if !is_followed {
         release(client, id);
     }
 }
@@ -87,4 +92,17 @@ fn warn_of(client: &Client, result: Result<(), Failure>) {
     if let Err(failure) = result {
         client.warn(text::shown(&format!("{}. {}", failure.chain().join(": "), failure.next())));
     }
+}
+
+/// The findings for the unused slots of a stopped room. A running agent reports its own.
+pub(crate) fn unused_slots(client: &Client, coordinator: &mut Coordinator) -> Result<Vec<Finding>, Failure> {
+    let agent = if client.has_scheduler() { None } else { client.local_agent().ok().flatten() };
+    let Some(agent) = agent.filter(|agent| !agent.sources_with_slots().is_empty()) else { return Ok(Vec::new()) };
+    let mut unused = agent.sources_with_slots();
+    for row in coordinator.sources()?.values().filter(|row| rows::is_continuous(row) && !row.is_paused) {
+        unused.remove(&rows::id_of(row)?);
+    }
+    let (kind, next) = (Kind::SLOT_NOT_DROPPED.name, "Run `strongroom up` while the server is reachable.");
+    let finding = |id| Finding::attention(kind, format!("slot strongroom_{id}"), agent.slot_problem(id).message, next);
+    Ok(unused.into_iter().map(finding).collect())
 }
