@@ -11,7 +11,9 @@ const SCRIPT: &str = "CREATE TABLE site (id int AUTO_INCREMENT PRIMARY KEY, seri
         FOREIGN KEY (host) REFERENCES device (id) ON DELETE CASCADE);
     CREATE TABLE note (serial int, FOREIGN KEY (serial) REFERENCES site (serial) ON DELETE CASCADE ON UPDATE SET NULL);
     INSERT INTO site VALUES (1, 1), (2, 2), (3, 3), (4, 4), (5, 5); INSERT INTO rack SELECT id, 1 FROM site;
-    INSERT INTO device SELECT id, id, 1, NULL FROM site; INSERT INTO note SELECT serial FROM site, rack";
+    INSERT INTO device SELECT id, id, 1, NULL FROM site; INSERT INTO note SELECT serial FROM site, rack;
+    CREATE TABLE cmdb (id int) PARTITION BY LIST (id) (PARTITION p VALUES IN (1));
+    CREATE VIEW listed AS SELECT id `table` FROM site; CREATE PROCEDURE purge_notes() DELETE FROM cmdb.note";
 
 const WRITES: &str =
     "DELETE FROM site WHERE id = 1; REPLACE INTO site VALUES (2, 2); UPDATE site SET id = 30 WHERE id = 3;
@@ -34,6 +36,11 @@ fn cascades_and_counters_are_restored_in_a_cluster() {
         it.run(&format!("restore cmdb --before {mistake} --to {}", it.database.url("back"))).done();
         assert_eq!(it.database.query("back", ROWS), expected);
         assert_eq!(it.database.query("back", "INSERT INTO site VALUES (); SELECT LAST_INSERT_ID()"), "100");
+
+        // A restore beside the source leaves its journal intact.
+        it.sync();
+        let log = it.run("log cmdb").done().out;
+        assert!(!log.contains("binlog has"), "{log}");
 
         // The agent's own connection is not a replica.
         let plan = it.run(&format!("restore cmdb@latest --replace --plan --to {}", it.database.url("back"))).done();

@@ -130,7 +130,7 @@ impl Encoding {
             Self::Time(digits) => times::time(bytes, *digits, out)?,
             Self::Json => json::decode(bytes, out)?,
             Self::Enum(members) => {
-                out.extend_from_slice(members.get(usize::try_from(little_endian(bytes)).ok()?)?.as_ref()?)
+                out.extend_from_slice(members.get(usize::try_from(little_endian(bytes)).ok()?)?.as_ref()?);
             }
             Self::Set { members, comma } => {
                 let bits = little_endian(bytes);

@@ -1,7 +1,7 @@
 //! Decides whether a logged statement may have changed a database.
 
 use super::{Gap, STATEMENT, XA};
-use crate::lexer::{Token, tokens};
+use crate::lexer::{Token, TokenKind, tokens};
 
 /// The first words of statements that change no application data.
 const HARMLESS: [&str; 12] = [
@@ -21,6 +21,9 @@ const HARMLESS: [&str; 12] = [
 
 /// Statements that change only the objects that they name. Others can reach any table through a trigger or a view.
 const DDL: [&str; 7] = ["CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE", "OPTIMIZE", "REPAIR"];
+
+/// The first of these words in DDL is the kind of its object.
+const OBJECTS: [&str; 8] = ["DATABASE", "SCHEMA", "TABLE", "VIEW", "TRIGGER", "FUNCTION", "PROCEDURE", "EVENT"];
 
 /// How much of a statement is searched for its first words.
 const HEAD_BYTES: usize = 4096;
@@ -59,11 +62,20 @@ pub(crate) fn check(sql: &[u8], default: &[u8], database: &str) -> Result<Effect
     let Some(verb) = DDL.into_iter().find(|verb| starts_with(&head, verb)) else {
         return Err(Gap::new(if starts_with(&head, "XA") { XA } else { STATEMENT }));
     };
-    // The query of CREATE TABLE … SELECT can call a function that writes.
-    let has_query = verb == "CREATE" && mentions(sql, "TABLE") && (mentions(sql, "SELECT") || mentions(sql, "VALUES"));
+    let object = head.iter().find_map(|token| OBJECTS.into_iter().find(|object| is_keyword(token, object)));
+    let is_concerned = match (verb, object) {
+        (_, None | Some("DATABASE" | "SCHEMA")) => mentions(sql, database) || has_query(sql),
+        ("CREATE", Some("TABLE")) => qualifies(sql, database) || has_query(sql),
+        // Only the name matters, because a body does not run yet.
+        ("CREATE", _) => {
+            let body = head.iter().find(|token| ["(", "AS", "EACH"].iter().any(|word| token.is(word)));
+            qualifies(body.and_then(|body| sql.get(..body.start)).unwrap_or(sql), database)
+        }
+        _ => qualifies(sql, database),
+    };
     // Other names depend on the statement's character set and quotes.
     let is_searchable = database.is_ascii() && !database.contains(['`', '"', ']']);
-    if has_query || !is_searchable || default.eq_ignore_ascii_case(database.as_bytes()) || mentions(sql, database) {
+    if is_concerned || !is_searchable || default.eq_ignore_ascii_case(database.as_bytes()) {
         return Err(Gap(format!("the binlog has DDL ({verb}) that may concern the database")));
     }
     Ok(Effect::Standalone)
@@ -73,11 +85,42 @@ fn starts_with(tokens: &[Token<'_>], words: &str) -> bool {
     words.split(' ').enumerate().all(|(at, word)| tokens.get(at).is_some_and(|token| token.is(word)))
 }
 
-/// Whether a word ends with `name`. Strings and comments count, because their extent depends on the SQL mode.
-fn mentions(sql: &[u8], name: &str) -> bool {
-    let continues = |at: usize| sql.get(at).is_some_and(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
-    let mut windows = sql.windows(name.len().max(1)).enumerate();
-    windows.any(|(at, window)| window.eq_ignore_ascii_case(name.as_bytes()) && !continues(at + name.len()))
+/// The text after each occurrence of a word. Strings and comments count, because their extent depends on the SQL mode.
+fn after_each<'s>(sql: &'s [u8], word: &'s str) -> impl Iterator<Item = &'s [u8]> {
+    (0..sql.len()).filter_map(move |at| {
+        let (before, rest) = sql.split_at_checked(at)?;
+        let (found, after) = rest.split_at_checked(word.len())?;
+        // A digit before it may end the number of a version comment.
+        let is_part = before.last().is_some_and(|byte| byte.is_ascii_alphabetic() || *byte == b'_')
+            || after.first().is_some_and(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
+        (!is_part && found.eq_ignore_ascii_case(word.as_bytes())).then_some(after)
+    })
+}
+
+fn mentions(sql: &[u8], word: &str) -> bool {
+    after_each(sql, word).next().is_some()
+}
+
+fn is_keyword(token: &Token<'_>, word: &str) -> bool {
+    token.kind == TokenKind::Word && token.text().trim_start_matches(char::is_numeric).eq_ignore_ascii_case(word)
+}
+
+/// Whether a database's name precedes a dot, or a comment that may hide one.
+fn qualifies(sql: &[u8], database: &str) -> bool {
+    let is_significant = |byte: &&u8| byte.is_ascii_graphic() && !b"`\"]".contains(byte);
+    after_each(sql, database).filter_map(|rest| rest.iter().find(is_significant)).any(|next| b"./*-#".contains(next))
+}
+
+/// Whether this may be `CREATE TABLE … SELECT`, whose query can call a function that writes.
+fn has_query(sql: &[u8]) -> bool {
+    // With these, the extent of quotes depends on the session.
+    if std::str::from_utf8(sql).ok().is_none_or(|text| text.contains("\\'") || text.contains("\\\"")) {
+        return mentions(sql, "SELECT") || mentions(sql, "VALUES");
+    }
+    let tokens = tokens(sql);
+    tokens.iter().zip(tokens.iter().skip(1)).any(|(token, next)| {
+        is_keyword(token, "SELECT") || (is_keyword(token, "VALUES") && !next.is("LESS") && !next.is("IN"))
+    })
 }
 
 #[cfg(test)]
@@ -99,6 +142,16 @@ mod tests {
             ("other", "UPDATE t SET a = 1", false),
             ("other", "SET STATEMENT sql_mode = '' FOR DELETE FROM t", false),
             ("other", "XA COMMIT X'78',X'',1", false),
+            ("other", "DROP DATABASE `cmdb`", false),
+            ("other", "DROP DATABASE old_cmdb", true),
+            ("other", "DROP TABLE t, `cmdb` /* */ . t", false),
+            ("other", "CREATE TABLE cmdb (cmdb int, `values` int) COMMENT 'select from cmdb'", true),
+            ("other", "CREATE TABLE t (a int) PARTITION BY LIST (a) (PARTITION p VALUES IN (1))", true),
+            ("other", "CREATE /*!50000TABLE*/ event AS VALUES (f())", false),
+            ("other", "CREATE TABLE t (a int COMMENT '\\') SELECT f()", false),
+            ("other", "CREATE VIEW v AS SELECT `table` FROM cmdb.t", true),
+            ("other", "CREATE DEFINER=`a`@`%` PROCEDURE cmdb.p() DO 1", false),
+            ("other", "CREATE INDEX event ON cmdb.t (a)", false),
             ("", "", false),
         ] {
             assert_eq!(check(sql.as_bytes(), default.as_bytes(), "cmdb").is_ok(), passes, "{sql}");

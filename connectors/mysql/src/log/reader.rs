@@ -9,7 +9,7 @@ use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
-use strongroom_journal::{Coverage, Entry, Gap, Mark, Position};
+use strongroom_journal::{Coverage, Entry, Gap, Mark, Position, TransactionId};
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use super::base::Base;
@@ -196,7 +196,8 @@ impl BinlogReader {
             let before = WallTime(began.0 - 1).min(self.times.reached(self.log.position.numbered()));
             self.mark(before.max(self.times.latest));
         }
-        self.transactions.entries.push_back(Entry::Gap(gap));
+        let reason = format!("at {}, {}", TransactionId::Binlog(self.transactions.boundary), gap.reason);
+        self.transactions.entries.push_back(Entry::Gap(Gap { reason, ..gap }));
     }
 
     fn lose(&mut self, cause: binlog::Gap) {
