@@ -23,6 +23,7 @@
 //! here survives a change of leaders; agents say again what they are at work on.
 
 mod decide;
+mod journal;
 mod presence;
 mod replacement;
 mod roll;

@@ -20,6 +20,7 @@ pub mod dial;
 pub mod engine;
 pub mod enrolment;
 pub mod forward;
+pub(crate) mod journals;
 pub mod listen;
 pub mod liveness;
 mod problems;

@@ -20,6 +20,7 @@ use super::clock::MemberClock;
 use crate::member::Member;
 use crate::scheduler::{Forecast, Outlook};
 use crate::server::certifier::Certifier;
+use crate::server::journals::Observation;
 use crate::server::liveness::HostLiveness;
 use crate::server::open::OpenConnections;
 use crate::server::{Engine, Running};
@@ -125,8 +126,12 @@ impl Health for Pages {
         let told = told(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow(), self.clock.wall());
         let mut sources = Vec::new();
         for some in told.chunks(PLACED_AT_ONCE).map(<[_]>::to_vec) {
-            let depots = self.liveness.depots();
-            sources.extend(self.look(move |member| placed(member.machine().rows(), some, &depots)).await.ok_or(STUCK)?);
+            let (depots, journals, wall) = (self.liveness.depots(), self.liveness.journals(), self.clock.wall());
+            let read = move |member: &Member| {
+                let (rows, cluster_ms) = (member.machine().rows(), member.machine().stamp().accrued_ms);
+                placed(rows, some, Observation { cluster_ms, wall, depots: &depots, view: Some(&journals) })
+            };
+            sources.extend(self.look(read).await.ok_or(STUCK)?);
             if sources.len() >= SOURCES_MAX {
                 break;
             }

@@ -7,6 +7,7 @@ use strongroom_core::id::{AgentId, HostGroup, RunId, SourceId};
 use strongroom_core::schedule::{Caps, Now, Plan, RunRequest, SourceView, StartReason, StartRun as Planned, plan};
 use strongroom_core::time::AccruedMs;
 
+use super::journal::JournalRequests;
 use super::presence::{Attendance, Presence};
 use super::replacement::Replacements;
 use super::roll::Roll;
@@ -39,6 +40,7 @@ pub struct Scheduler {
     pub roll: Roll,
     presence: Presence,
     replacements: Replacements,
+    journals: JournalRequests,
 }
 
 /// What is to be done.
@@ -93,12 +95,18 @@ impl Scheduler {
             roll: Roll::default(),
             presence: Presence::new(now.accrued),
             replacements: Replacements::default(),
+            journals: JournalRequests::default(),
         }
     }
 
     /// Sets the sources whose newest snapshot has no intact copy.
     pub fn set_damaged(&mut self, sources: BTreeSet<SourceId>) {
         self.replacements.needed = sources;
+    }
+
+    /// Sets the sources whose journals need a snapshot, each with the agent that reports it.
+    pub fn set_journal_requests(&mut self, requests: BTreeSet<(AgentId, SourceId)>) {
+        self.journals.wanted = requests;
     }
 
     /// Decides. Nothing, as long as some source was not read yet.
@@ -116,6 +124,7 @@ impl Scheduler {
         commands.truncate(COMMANDS_MAX);
         for (source, _) in commands.iter().filter(|(_, command)| matches!(command, Command::StartRun(_))) {
             self.replacements.note_start(*source, now);
+            self.journals.note_start(*source, now);
         }
         // A source that is to be read again may have changed since: nobody is told of it before.
         let orders = if self.roll.is_fresh() { self.orders(attendance) } else { Vec::new() };
@@ -141,7 +150,9 @@ impl Scheduler {
             planned.view.not_before = (!is_there).then(|| now.accrued.after(PUT_OFF_MS));
             let asked = planned.asked.filter(|_| is_there && planned.running.is_none());
             planned.view.request = asked.map(|(_, plan)| RunRequest { is_forced: plan.cause == RunCause::Forced });
-            if is_there && planned.running.is_none() && self.replacements.is_due(&planned.view, now) {
+            let is_due =
+                self.replacements.is_due(&planned.view, now) || self.journals.is_due(planned.agent, &planned.view, now);
+            if is_there && planned.running.is_none() && is_due {
                 planned.view.request.get_or_insert(RunRequest { is_forced: false });
             }
             if !is_there {
@@ -178,7 +189,7 @@ impl Scheduler {
         let (run, cause) = match (planned.reason, source.asked) {
             (StartReason::First | StartReason::Slot | StartReason::CatchUp, _) => (next, RunCause::Schedule),
             (StartReason::Manual, Some((run, asked))) => (run, asked.cause),
-            // The replacement of a damaged snapshot. As a retry, it would wait for the rest of its recovery set.
+            // A run after damage or a journal gap. As a retry, it would wait for the rest of its recovery set.
             (StartReason::Manual, None) if source.view.set().is_some() => (next, RunCause::Manual),
             (StartReason::Retry | StartReason::Manual, _) => (next, RunCause::Retry),
         };

@@ -178,11 +178,8 @@ impl OperatorService {
                 return denied.map_err(|_| access::forbidden());
             }
             keys::require_proof(&request.command, &proof)?;
-            if level == FeatureLevel::DAMAGE {
-                features::ensure_implicitly(&self.engine, self.members.as_deref(), level).await?;
-            } else {
-                features::ensure(&self.engine, self.members.as_deref(), level).await?;
-            }
+            features::ensure_for_operator(&self.engine, self.members.as_deref(), self.foresight.liveness(), level)
+                .await?;
         }
         self.expire_in_stopped_room(&peer, request.command.action()).await?;
         if request.command.action() == "totp.verify" {
@@ -287,7 +284,8 @@ impl OperatorService {
     async fn moment(&self) -> Result<rows::Moment, Failure> {
         let time = super::retention::now(&self.engine, self.stopped_room.as_ref()).await?;
         let wall = self.clock.as_ref().map_or(time.wall, |clock| clock.wall());
-        Ok(rows::Moment { ms: time.cluster_ms, wall, time, depots: self.foresight.depot_conditions() })
+        let journals = self.foresight.liveness().map(super::liveness::HostLiveness::journals);
+        Ok(rows::Moment { ms: time.cluster_ms, wall, time, journals, depots: self.foresight.depot_conditions() })
     }
 
     async fn retention(&self, request: GetRetentionRequest, peer: PeerIdentity) -> Result<Vec<u8>, Failure> {
@@ -353,7 +351,10 @@ impl OperatorService {
         // Whoever does not lead is told so here; what comes after it is the leader's own memory.
         let (source, look) = (request.source.clone(), move |rows: &_, _: &_| outlook::asked(rows, &request));
         let after = scopes::read(&self.engine, peer.clone(), "outlook.show", source, look).await?;
-        let page = self.foresight.page(&after, now_ms);
+        let mut page = self.foresight.page(&after, now_ms);
+        if let Some(liveness) = self.foresight.liveness().filter(|_| after.is_first()) {
+            page.outdated_hosts = features::outdated_hosts(&self.engine, liveness).await?;
+        }
         let visible = self.engine.inspect(move |member| scopes::outlook(member.machine().rows(), &peer, page));
         visible.await.map_err(not_asked)?.map(get_outlook_reply::Result::Outlook)
     }

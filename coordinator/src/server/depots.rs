@@ -259,7 +259,14 @@ fn judge_upload(
         return Ok(Err(rejected("not-yours", "the source is not assigned to this agent")));
     }
     let live = query::epoch(rows, &source)?.unwrap_or_default();
-    if (live.live, live.epoch) != (Some(upload), epoch) {
+    let is_current = if (upload, epoch) == (UploadId([0; 16]), 0) {
+        // The source's assignment is the journal's grant, so a move fences it and a snapshot does not. It does not depend on
+        // the policy, so that the spool drains after the option is turned off.
+        query::source_moves(rows, &source)?.and_then(|it| it.current).is_none_or(|it| it.is_adopted)
+    } else {
+        (live.live, live.epoch) == (Some(upload), epoch)
+    };
+    if !is_current {
         return Ok(Err(rejected("fenced", "the upload is not the current upload of its source")));
     }
     if depot.state == DepotState::Lost || !residency::is_compliant(rows, source, id, depot)? {

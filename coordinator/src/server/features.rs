@@ -14,16 +14,22 @@ use strongroom_proto::peers::v1::neighbours_client::NeighboursClient;
 use super::asking::{ask, look, of_the_group};
 use super::engine::Engine;
 use super::failure::{member_row, not_asked, rejected};
+use super::liveness::HostLiveness;
 use super::peers::Links;
 use crate::id::MemberId;
 use crate::state::cluster::features::{EnableFeatures, enabled};
 use crate::state::host_levels::HostLevels;
 use crate::state::placement::would_delete_copies;
+use crate::state::query;
 
 /// How long one member may take to report its level.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a backup waits for a level to be enabled.
 const ENABLE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a request waits for agents and depots to report their levels to a new leader.
+const HOSTS_TIMEOUT: Duration = Duration::from_secs(6);
+/// After this time in a term, `status` names the hosts that have not reported a level.
+const UNREPORTED_AFTER: Duration = Duration::from_mins(10);
 
 /// Makes sure that `level` is enabled. `links` reaches the other members; a room has none.
 pub(super) async fn ensure(engine: &Engine, links: Option<&Links>, level: FeatureLevel) -> Result<(), Failure> {
@@ -59,6 +65,58 @@ pub(super) async fn ensure_implicitly(
         return Err(rejected("member-too-old", &message));
     }
     ensure(engine, links, level).await
+}
+
+/// The same for an operator's request. A stopped room has no `liveness`.
+pub(super) async fn ensure_for_operator(
+    engine: &Engine,
+    links: Option<&Links>,
+    liveness: Option<&HostLiveness>,
+    level: FeatureLevel,
+) -> Result<(), Failure> {
+    if level == FeatureLevel::CONTINUOUS && local_level(engine).await? < level {
+        require_current_hosts(engine, liveness).await?;
+    }
+    if [FeatureLevel::DAMAGE, FeatureLevel::CONTINUOUS].contains(&level) {
+        ensure_implicitly(engine, links, level).await
+    } else {
+        ensure(engine, links, level).await
+    }
+}
+
+async fn require_current_hosts(engine: &Engine, liveness: Option<&HostLiveness>) -> Result<(), Failure> {
+    loop {
+        let levels = liveness.map(HostLiveness::levels);
+        let outdated = look(engine, move |rows| {
+            // A stopped room's own agent and depot are this program.
+            let is_alone = query::agents(rows, None, 2)?.rows.len() < 2 && query::depots(rows, None, 2)?.rows.len() < 2;
+            if levels.is_none() && is_alone {
+                return Ok(Ok(Vec::new()));
+            }
+            levels.unwrap_or_default().outdated_hosts(rows, enabled(rows)?).map(Ok)
+        });
+        let outdated = outdated.await?.join(", ");
+        if outdated.is_empty() {
+            return Ok(());
+        }
+        if liveness.is_none_or(|it| it.term_age() > HOSTS_TIMEOUT) {
+            let level = FeatureLevel::CONTINUOUS;
+            let message = format!(
+                "continuous protection needs feature level {level}, which these hosts have not reported: {outdated}"
+            );
+            return Err(rejected("host-too-old", &message));
+        }
+        strongroom_platform::clock::pause(ENABLE_TIMEOUT).await;
+    }
+}
+
+/// The agents and depots that hold back a feature level.
+pub(super) async fn outdated_hosts(engine: &Engine, liveness: &HostLiveness) -> Result<Vec<String>, Failure> {
+    let assumed =
+        if liveness.term_age() > UNREPORTED_AFTER { local_level(engine).await? } else { FeatureLevel::SUPPORTED };
+    let levels = liveness.levels();
+    let hosts = engine.inspect(move |member| levels.outdated_hosts(member.machine().rows(), assumed));
+    hosts.await.map_err(not_asked)?.map_err(|error| super::failure::unreadable(&error))
 }
 
 /// Whether a backup may write a delta manifest. Enables the level for it once all hosts support it.

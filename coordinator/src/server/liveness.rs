@@ -9,10 +9,12 @@ use strongroom_core::id::{AgentId, DepotId};
 use strongroom_failover::detector::{Assessment, Detector, Signal, unheard};
 use strongroom_host::problems::{Problem, bounded};
 use strongroom_platform::clock::{Clock, MonotonicTime};
+use strongroom_proto::depots::v1::JournalTip;
 use strongroom_proto::operators::v1 as wire;
 use tokio::sync::watch;
 
 use super::agents::AgentLinks;
+use super::journals::JournalView;
 use crate::raft::{Role, Standing};
 use crate::state::host_levels::HostLevels;
 use crate::state::placement::DepotConditions;
@@ -24,6 +26,7 @@ const AGENT_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 pub struct HostLiveness {
     clock: Arc<dyn Clock>,
     term: Mutex<Term>,
+    links: Arc<AgentLinks>,
 }
 
 /// The memory of one term.
@@ -59,7 +62,11 @@ impl HostLiveness {
     pub fn start(clock: Arc<dyn Clock>, mut status: watch::Receiver<Standing>, agents: Arc<AgentLinks>) -> Arc<Self> {
         let term_of = |status: &Standing| (status.term, status.role);
         let mut known = term_of(&status.borrow());
-        let liveness = Arc::new(Self { term: Mutex::new(Term::new(clock.monotonic(), known.1)), clock });
+        let liveness = Arc::new(Self {
+            term: Mutex::new(Term::new(clock.monotonic(), known.1)),
+            clock,
+            links: Arc::clone(&agents),
+        });
         let own = Arc::clone(&liveness);
         tokio::spawn(async move {
             loop {
@@ -123,6 +130,21 @@ impl HostLiveness {
 
     pub(super) fn set_agent_level(&self, agent: AgentId, level: FeatureLevel) {
         self.term().0.levels.agents.insert(agent, level);
+    }
+
+    pub(super) fn set_journal_tips(&self, depot: DepotId, tips: &[JournalTip]) {
+        self.links.journals(|it| it.note_depot(depot, tips));
+    }
+
+    /// What hosts have reported of journals.
+    pub(crate) fn journals(&self) -> JournalView {
+        let (reports, term_started) = (self.links.journals(|it| it.clone()), self.term().0.started);
+        JournalView { reports, now: self.clock.monotonic(), term_started }
+    }
+
+    /// The time since this term began.
+    pub(super) fn term_age(&self) -> Duration {
+        self.term().1
     }
 
     /// The feature levels that hosts have reported in this term.

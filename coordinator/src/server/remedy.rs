@@ -58,6 +58,7 @@ const REMEDIES: &[(&str, &str)] = &[
         "host-group-full",
         "Wait for a run on the same host to finish, or raise the limit with `strongroom schedule cap`.",
     ),
+    ("host-too-old", "Upgrade and start the listed hosts, or remove them; then repeat the command."),
     ("identity-taken", "Use the operator who has this identity, or enrol the new operator with a separate key."),
     ("incomplete", "See what is missing with `strongroom show`, correct the cause in the source, then back up again."),
     ("last-operator", "Add another operator first with `strongroom operator add`."),

@@ -187,6 +187,7 @@ impl SchedulerLoop {
         let (stamp, damaged) = read.await?;
         reign.scheduler.set_damaged(damaged.map_err(|_| Missed::NotNow)?);
         let monotonic = self.clock.monotonic();
+        reign.scheduler.set_journal_requests(self.links.journals(|it| it.requests(monotonic)));
         let accrued = reign.time.read(AccruedMs(stamp.accrued_ms), monotonic);
         let now = Now { accrued, wall: self.clock.wall() };
         let decided = reign.scheduler.decide(now, &attendance, &self.caps);

@@ -26,29 +26,34 @@ impl HostLevels {
     /// A host that runs an older release, as `depot NAME` or `agent NAME`. Until the level is enabled, a host whose
     /// release is unknown counts as older.
     pub fn outdated_host(&self, rows: &Rows) -> Result<Option<String>, Unreadable> {
-        let assumed = enabled(rows)?;
+        Ok(self.outdated_hosts(rows, enabled(rows)?)?.into_iter().next())
+    }
+
+    /// All such hosts, if those whose release is unknown support the level `assumed`.
+    pub fn outdated_hosts(&self, rows: &Rows, assumed: FeatureLevel) -> Result<Vec<String>, Unreadable> {
+        let mut hosts = Vec::new();
         let is_outdated = |level: Option<&FeatureLevel>| level.copied().unwrap_or(assumed) < LEVEL;
         if assumed >= LEVEL && self.depots.values().chain(self.agents.values()).all(|level| *level >= LEVEL) {
-            return Ok(None);
+            return Ok(hosts);
         }
         let mut next = Some(None::<DepotId>);
         while let Some(after) = next {
             let page = query::depots(rows, after.as_ref(), PAGE_ROWS_MAX)?;
-            let mut in_use = page.rows.iter().filter(|(_, row)| row.state != DepotState::Lost);
-            if let Some((_, row)) = in_use.find(|(id, _)| is_outdated(self.depots.get(id))) {
-                return Ok(Some(format!("depot {}", row.name)));
+            let in_use = page.rows.iter().filter(|(_, row)| row.state != DepotState::Lost);
+            for (_, row) in in_use.filter(|(id, _)| is_outdated(self.depots.get(id))) {
+                hosts.push(format!("depot {}", row.name));
             }
             next = page.rows.last().filter(|_| page.has_more).map(|(id, _)| Some(*id));
         }
         let mut next = Some(None::<AgentId>);
         while let Some(after) = next {
             let page = query::agents(rows, after.as_ref(), PAGE_ROWS_MAX)?;
-            let mut in_use = page.rows.iter().filter(|(_, row)| row.state == AgentState::Active);
-            if let Some((_, row)) = in_use.find(|(id, _)| is_outdated(self.agents.get(id))) {
-                return Ok(Some(format!("agent {}", row.name)));
+            let in_use = page.rows.iter().filter(|(_, row)| row.state == AgentState::Active);
+            for (_, row) in in_use.filter(|(id, _)| is_outdated(self.agents.get(id))) {
+                hosts.push(format!("agent {}", row.name));
             }
             next = page.rows.last().filter(|_| page.has_more).map(|(id, _)| Some(*id));
         }
-        Ok(None)
+        Ok(hosts)
     }
 }

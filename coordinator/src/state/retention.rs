@@ -147,6 +147,7 @@ pub fn order(
         lock_days_min: (!is_forbidden && (state.is_active || !state.holds.is_empty())).then_some(days_min),
         prunes_manifests: pruning::is_enabled(rows)?,
         unproven: rows.get::<Pruned>(&source)?.filter(|_| role != Role::Erased).unwrap_or_default().unproven,
+        journal: tables::journal::obsolete_bases(rows, &state)?,
         reported: state.reports.into_iter().find(|(by, ..)| *by == depot).map(|(_, report, _)| report),
     })
 }

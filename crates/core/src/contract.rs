@@ -14,6 +14,7 @@ mod bounds;
 mod labels;
 mod calendar;
 mod check;
+mod continuous;
 mod defaults;
 mod error;
 mod groups;
@@ -31,8 +32,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-pub use bounds::{COPIES_MAX, FULL_EVERY_DAYS_DEFAULT, JURISDICTIONS_MAX};
-pub use calendar::{Blackout, Cadence, Calendar, Every, Span, Window};
+pub use bounds::{
+    CONTINUOUS_RPO_S_DEFAULT, CONTINUOUS_RPO_S_MIN, COPIES_MAX, FULL_EVERY_DAYS_DEFAULT, JURISDICTIONS_MAX,
+};
+pub use calendar::{Blackout, Cadence, Calendar, Every, Snapshots, Span, Window};
 pub use defaults::{DefaultScope, ResidencyDefault};
 pub use error::ContractError;
 pub use groups::{GROUPS_AS_OF, built_in_group};
@@ -52,7 +55,8 @@ pub const QUOTA_REACHED: &str = "the source has reached the quota of its backup 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Contract {
-    /// Recovery point objective (RPO): the maximum acceptable data loss, in seconds, from 60 to 366 days. Required.
+    /// Recovery point objective (RPO): the maximum acceptable data loss, in seconds, from 60 (15 with a continuous
+    /// cadence) to 366 days. Required.
     pub rpo_s: u64,
     /// Recovery time objective (RTO): the maximum acceptable duration of a restore, in seconds, from 60 to 92 days.
     /// `failover plan` and `simulate` compare their estimates with it. Required.
@@ -66,7 +70,7 @@ pub struct Contract {
     pub copies: u8,
     /// Number of regions over which the copies are spread, at most `copies`. Required.
     pub regions: u8,
-    /// The schedule: a fixed interval or times of day. Required.
+    /// The schedule: a fixed interval or times of day, optionally with a journal in between. Required.
     pub cadence: Cadence,
     /// Weekly windows in which runs may start, at most 32. Default: none, so runs may start at any time.
     #[serde(default)]

@@ -40,7 +40,7 @@ pub fn recoverable_until(state: &SourceState, history: &[Entry]) -> Result<WallT
     if state.pause.is_some() {
         return Err(Unbounded::Paused);
     }
-    let (now, rpo_ms) = (state.expiry.now.wall, policy.rpo_s.saturating_mul(1_000));
+    let (now, rpo_ms) = (state.expiry.now.wall, policy.snapshot_rpo_s().saturating_mul(1_000));
     let chain_end = if state.expiry.is_removed {
         if policy.retention.last > 0 && horizon_ms(policy, 0) == u64::from(policy.retention.days_min) * DAY_MS {
             (policy.retention.days_max > 0).then_some(()).ok_or(Unbounded::NoPeriod)?;
@@ -52,6 +52,8 @@ pub fn recoverable_until(state: &SourceState, history: &[Entry]) -> Result<WallT
         let end = later(start, u64::from(policy.chain_days()) * DAY_MS);
         later(if end < now { later(now, u64::from(policy.chain_days()) * DAY_MS) } else { end }, rpo_ms)
     };
+    // The recovery window keeps one more snapshot.
+    let chain_end = if policy.is_continuous() { later(chain_end, rpo_ms) } else { chain_end };
     Ok(later(chain_end, horizon_ms(policy, rpo_ms).saturating_add(state.expiry.trash_ms)))
 }
 

@@ -15,6 +15,7 @@ pub mod forecast;
 pub mod guard;
 pub mod holds;
 pub mod integrity;
+pub mod journal;
 pub mod order;
 pub mod presets;
 pub mod rules;

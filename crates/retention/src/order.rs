@@ -50,6 +50,8 @@ pub struct Order {
     pub prunes_manifests: bool,
     /// The snapshots that a recovered cluster counts as collected only because one depot reported that.
     pub unproven: Sequences,
+    /// The base snapshots whose journal segments are to be deleted. It changes without a new version.
+    pub journal: Sequences,
 }
 
 impl Order {
@@ -63,6 +65,7 @@ impl Order {
     /// delete history.
     pub fn spare(&mut self, held: &Sequences) {
         let (spared, Tombstones { forgotten, collected }) = (self.unproven.within(held), &self.tombstones);
+        self.journal = self.journal.without(&spared);
         self.tombstones = Tombstones { forgotten: forgotten.without(&spared), collected: collected.without(&spared) };
     }
 }

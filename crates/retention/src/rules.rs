@@ -19,7 +19,7 @@ use strongroom_core::contract::Retention;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::time::WallTime;
 
-use crate::holds::Hold;
+use crate::holds::{Hold, Scope};
 use crate::{DAY_MS, HOUR_MS, elapsed_ms};
 
 /// A snapshot, as the catalog knows it.
@@ -56,7 +56,7 @@ pub enum Reason {
     FutureTime,
     /// Forgotten: it is older than `days_max`.
     DaysMax,
-    /// Kept: it is younger than `days_min`, or the policy has no rule but `days_max`.
+    /// Kept: it or the journal after it is younger than `days_min`, or the policy has no rule but `days_max`.
     Age,
     /// Kept: it is among the `last` snapshots.
     Last,
@@ -158,6 +158,28 @@ impl Rules<'_> {
         }
         reasons.reverse();
         reasons
+    }
+
+    /// Also keeps what point-in-time recovery needs: the snapshot before those that are younger than `days_min`, and
+    /// those on both sides of a held period.
+    pub(crate) fn keep_recovery_window(&self, snapshots: &[Entry], reasons: &mut [Reason]) {
+        let times = self.corrected_times(snapshots);
+        let all = snapshots.iter().zip(times).zip(reasons);
+        let mut complete = all.filter(|((entry, _), _)| entry.is_complete).map(|((_, time), reason)| (time, reason));
+        let Some((mut start, mut before)) = complete.next() else { return };
+        for (end, after) in complete {
+            if *before == Reason::NoRule && elapsed_ms(end, self.now) / DAY_MS < self.retention.days_min.into() {
+                *before = Reason::Age;
+            }
+            let overlaps = |hold: &Hold| match hold.scope {
+                Scope::Period { from, until } => from.is_none_or(|it| it < end) && until.is_none_or(|it| it > start),
+                Scope::Source | Scope::Snapshot(_) => false,
+            };
+            if self.holds.iter().any(overlaps) {
+                (*before, *after) = (Reason::Hold, Reason::Hold);
+            }
+            (start, before) = (end, after);
+        }
     }
 
     fn is_future(&self, time: WallTime) -> bool {

@@ -2,7 +2,7 @@
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use serde::{Deserialize, Serialize};
-use strongroom_core::contract::{Cadence, Contract};
+use strongroom_core::contract::{Contract, Snapshots};
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::time::WallTime;
 
@@ -51,13 +51,16 @@ impl SourceState {
         let Some(policy) = &self.policy else { return Vec::new() };
         let forgotten = self.deletions.tombstones().forgotten;
         let retained: Vec<Entry> = history.iter().copied().filter(|it| !forgotten.contains(it.sequence)).collect();
-        let zone = match &policy.cadence {
-            Cadence::Calendar(calendar) => calendar.zone.resolve(zones).unwrap_or(TimeZone::UTC),
-            Cadence::Every(_) => TimeZone::UTC,
+        let zone = match policy.cadence.snapshots() {
+            Snapshots::Calendar(calendar) => calendar.zone.resolve(zones).unwrap_or(TimeZone::UTC),
+            Snapshots::Every(_) => TimeZone::UTC,
         };
         let is_removed = self.expiry.is_removed;
-        let reasons =
-            Rules { retention: policy.retention, zone: &zone, holds: &self.holds, is_removed, now }.decide(&retained);
+        let rules = Rules { retention: policy.retention, zone: &zone, holds: &self.holds, is_removed, now };
+        let mut reasons = rules.decide(&retained);
+        if policy.is_continuous() {
+            rules.keep_recovery_window(&retained, &mut reasons);
+        }
         let spare = |(entry, reason): (Entry, Reason)| {
             (
                 entry,

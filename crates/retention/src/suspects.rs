@@ -118,11 +118,15 @@ pub struct ComparisonReport {
     /// While an audit's incident is open: the first and last sequence number of the snapshots that may lack changes.
     #[serde(default, deserialize_with = "appended")]
     pub missed_changes: Option<(u64, u64)>,
+    /// The journal before it, if the journal continues from this snapshot.
+    #[serde(default, deserialize_with = "appended")]
+    pub journal: Option<crate::journal::IntervalReport>,
 }
 
 /// Reads a field before which older entries of the coordinator's log end.
-#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
-fn appended<'de, D: serde::Deserializer<'de>, T: Deserialize<'de> + Default>(deserializer: D) -> Result<T, D::Error> {
+pub fn appended<'de, D: serde::Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
     Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
@@ -338,6 +342,15 @@ pub enum LastGood {
     Missing,
 }
 
+/// The snapshots whose data may be out of date.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StaleMarks {
+    /// Those whose backups could not confirm that their data is current and complete.
+    pub unconfirmed: Sequences,
+    /// Those that may lack changes, according to an audit.
+    pub may_lack_changes: Sequences,
+}
+
 /// A source's findings, as the coordinator lists them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -386,6 +399,7 @@ mod tests {
             is_unconfirmed: false,
             login_expires: None,
             missed_changes: None,
+            journal: None,
         };
         for new in state.unknown(&report).numbers() {
             state.add(new, Some(new - 1));

@@ -3,11 +3,12 @@
 //! Owns the names, which dashboards rely on: they grow and are never given another meaning. All come from one look at the
 //! member, so that they fit together.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_host::health::Page;
+use strongroom_retention::journal::JournalState;
 
 use super::sources::OfSource;
 use crate::id::MemberId;
@@ -175,8 +176,11 @@ impl Reading {
         self.put("strongroom_sources_unattended", unattended, outlook.unattended.len() as u64);
         let unplannable = "Sources whose backup policy can't be scheduled with this host's time zone data.";
         self.put("strongroom_sources_unplannable", unplannable, outlook.unplannable.len() as u64);
-        self.put("strongroom_sources_in_debt", "Sources with an overdue snapshot.", plan.debts.len() as u64);
-        let help = "Seconds by which the newest protected snapshot exceeds the RPO, for the most overdue sources.";
+        let stalled =
+            around.sources.iter().filter(|it| it.journal.is_some() && it.debt_s.is_some()).map(|it| it.source);
+        let overdue: BTreeSet<_> = plan.debts.iter().map(|it| it.source).chain(stalled).collect();
+        self.put("strongroom_sources_in_debt", "Sources with an overdue snapshot or journal.", overdue.len() as u64);
+        let help = "Seconds by which the newest recovery point exceeds the RPO, for the most overdue sources.";
         self.put_of_sources("strongroom_rpo_debt_seconds", help, &around.sources, |it| it.debt_s);
     }
 
@@ -197,6 +201,12 @@ impl Reading {
         of("strongroom_copies_required", "Copies that the backup policy requires.", |it| Some(it.copies?.1));
         let suspect = "Suspect snapshots that are neither accepted nor repaired.";
         of("strongroom_suspect_snapshots", suspect, |it| it.suspect_snapshots);
+        let lag = "Age of a continuous source's newest confirmed recovery point.";
+        of("strongroom_journal_lag_seconds", lag, |it| Some(it.journal.as_ref()?.lag_ms? / 1_000));
+        let following = "1 if the journal has no open gap and meets the RPO.";
+        of("strongroom_journal_following", following, |it| {
+            Some((it.journal.as_ref()?.state == JournalState::Following).into())
+        });
     }
 
     fn put_of_sources(
@@ -265,8 +275,6 @@ const fn counted(counter: Counter) -> Option<(&'static str, &'static str, &'stat
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use strongroom_core::id::SourceId;
     use strongroom_core::schedule::{Debt, Plan};
     use strongroom_core::time::{AccruedMs, WallTime};
@@ -298,6 +306,7 @@ mod tests {
             counts: Some(BackupCounts { attempts: 3, successes: 2, failures: 1 }),
             last_success: Some(WallTime(1_700_000_000_900_000)),
             debt_s: Some(60),
+            journal: None,
             copies: Some((1, 2)),
             suspect_snapshots: Some(2),
         };

@@ -8,11 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::{SourceView, Standing};
 use strongroom_core::time::WallTime;
+use strongroom_retention::journal::JournalStatus;
 
 use crate::scheduler::{Forecast, Outlook};
 use crate::server::engine::BackupCounts;
+use crate::server::journals::Observation;
 use crate::state::catalog::retention::suspects;
-use crate::state::placement::{DepotConditions, snapshot_holders};
+use crate::state::placement::snapshot_holders;
 use crate::state::{Rows, query};
 
 /// Sources that are told one by one. Those of a larger installation are in the numbers of all.
@@ -40,13 +42,15 @@ pub(super) struct OfSource {
     pub(super) copies: Option<(u64, u64)>,
     /// Its suspect snapshots that are neither accepted nor repaired, for a leader.
     pub(super) suspect_snapshots: Option<u64>,
+    /// Its journal, for a leader. [`told`] only marks that it has one.
+    pub(super) journal: Option<JournalStatus>,
 }
 
 /// By how much a source exceeds its RPO by the wall clock. The scheduler's debt omits the time that the cluster was off.
 fn wall_clock_debt_s(view: &SourceView, now: WallTime) -> Option<u64> {
     let newest = view.last_success.filter(|_| view.standing != Standing::Disabled)?;
     let age_s = u64::try_from(now.0.saturating_sub(newest.cut_wall.0) / 1_000_000).ok()?;
-    age_s.checked_sub(view.terms.contract().rpo_s).filter(|debt_s| *debt_s > 0)
+    age_s.checked_sub(view.terms.contract().snapshot_rpo_s()).filter(|debt_s| *debt_s > 0)
 }
 
 /// What may be told, without places: those in debt first.
@@ -76,6 +80,11 @@ pub(super) fn told(
         last_success: success(&source),
         debt_s: debts.get(&source).copied(),
         copies: None,
+        journal: forecast
+            .views
+            .get(&source)
+            .filter(|it| it.terms.contract().is_continuous())
+            .map(|_| JournalStatus::default()),
         suspect_snapshots: forecast.views.contains_key(&source).then_some(0),
         site: String::new(),
         region: String::new(),
@@ -84,7 +93,8 @@ pub(super) fn told(
 }
 
 /// The same with the places that the rows know. Of a source that is gone nothing is told any more.
-pub(super) fn placed(rows: &Rows, told: Vec<OfSource>, depots: &DepotConditions) -> Vec<OfSource> {
+pub(super) fn placed(rows: &Rows, told: Vec<OfSource>, now: Observation<'_>) -> Vec<OfSource> {
+    let depots = now.depots;
     let place = |it: OfSource| {
         let row = query::source(rows, &it.source).ok().flatten()?;
         let site = query::agent(rows, &row.facts.agent).ok().flatten().map(|agent| agent.site);
@@ -95,7 +105,18 @@ pub(super) fn placed(rows: &Rows, told: Vec<OfSource>, depots: &DepotConditions)
         let reachable = holders.map(|all| all.iter().filter(|depot| depots.of(depot).is_reachable()).count() as u64);
         let copies = reachable.map(|copies| (copies, row.terms.copies.into()));
         let findings = it.suspect_snapshots.and_then(|_| suspects::state(rows, it.source).ok());
-        Some(OfSource { site, region, copies, suspect_snapshots: findings.map(|it| it.open().count()), ..it })
+        let policy = it.journal.as_ref().and_then(|_| query::contract(rows, &it.source).ok()?);
+        let journal = policy.and_then(|policy| now.status(rows, it.source, &row, policy.contract()).ok()?);
+        let debt_s = journal.as_ref().map_or(it.debt_s, |it| (it.debt_ms > 0).then(|| it.debt_ms.div_ceil(1_000)));
+        Some(OfSource {
+            site,
+            region,
+            copies,
+            journal,
+            debt_s,
+            suspect_snapshots: findings.map(|it| it.open().count()),
+            ..it
+        })
     };
     told.into_iter().filter_map(place).collect()
 }

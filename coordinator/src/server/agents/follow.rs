@@ -120,7 +120,10 @@ impl Follower {
             match message {
                 Some(Said::Progress(progress)) => self.progress(&progress).await?,
                 Some(Said::Ended(ended)) => self.ended(ended).await?,
-                Some(Said::Alive(alive)) => self.links.note_health(self.key, &alive),
+                Some(Said::Alive(alive)) => {
+                    self.links.note_health(self.key, &alive);
+                    self.links.journals(|it| it.note_agent(self.agent, &alive.journals, self.clock.monotonic()));
+                }
                 Some(Said::Job(answer)) => self.links.answer(self.key, answer),
                 None => {}
                 Some(Said::Hello(_)) => {
@@ -160,7 +163,10 @@ impl Follower {
         let source = self.source_of(run).await?;
         let told = match source {
             None => refused(run, true, "not-yours", "the run does not belong to this agent"),
-            Some(_) => self.finish(run, outcome).await?,
+            Some(source) => {
+                self.links.journals(|it| it.clear_request(self.agent, source));
+                self.finish(run, outcome).await?
+            }
         };
         self.reported.remove(&run);
         let is_over = !matches!(&told, Message::EndRefused(it) if !it.is_over);

@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::scheduler::{Attendance, Attending, Order};
+use crate::server::journals::JournalReports;
 use crate::state::schedule::runs::RunCause;
 
 /// Orders that may wait for one agent to read them.
@@ -37,6 +38,7 @@ struct Inner {
     next: u64,
     links: BTreeMap<AgentId, Link>,
     touched: BTreeSet<SourceId>,
+    journals: JournalReports,
 }
 
 struct Link {
@@ -130,6 +132,11 @@ impl AgentLinks {
     /// Records an agent's clock offset and problems.
     pub(super) fn note_health(&self, key: LinkKey, alive: &Alive) {
         self.with(key, |link| (link.clock, link.problems) = (alive.clock, bounded(&alive.problems)));
+    }
+
+    /// Reads or changes the reports on journals, which outlast the streams.
+    pub(in crate::server) fn journals<T>(&self, act: impl FnOnce(&mut JournalReports) -> T) -> T {
+        act(&mut self.inner().journals)
     }
 
     /// Says something to an agent. False if it can't be said.

@@ -74,6 +74,10 @@ impl Foresight {
         conditions(self.liveness.as_ref())
     }
 
+    pub(super) fn liveness(&self) -> Option<&HostLiveness> {
+        self.liveness.as_deref()
+    }
+
     /// What was planned last.
     pub fn outlook(&self) -> Arc<Outlook> {
         Arc::clone(&self.outlook.borrow())
@@ -104,6 +108,7 @@ impl Foresight {
             agents,
             depots,
             agent_health,
+            outdated_hosts: Vec::new(),
         }
     }
 }
@@ -128,7 +133,7 @@ pub(super) fn asked(rows: &Rows, request: &wire::GetOutlookRequest) -> Result<As
 }
 
 impl Asked {
-    const fn is_first(&self) -> bool {
+    pub(super) const fn is_first(&self) -> bool {
         matches!(self, Self::Page { after: None, .. })
     }
 

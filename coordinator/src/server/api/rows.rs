@@ -32,6 +32,8 @@ pub(super) struct Moment {
     /// This member's wall clock, which also advances while nothing commits.
     pub(super) wall: WallTime,
     pub(super) depots: DepotConditions,
+    /// `None` in a stopped room.
+    pub(super) journals: Option<crate::server::journals::JournalView>,
 }
 
 impl Moment {

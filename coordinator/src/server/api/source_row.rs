@@ -2,10 +2,12 @@
 
 use strongroom_core::id::{RunId, SourceId};
 use strongroom_proto::operators::v1 as wire;
+use strongroom_retention::journal::{JournalState, JournalStatus};
 
 use super::commands::TAGS;
 use super::rows::{Moment, depot_names, places};
 use super::words;
+use crate::server::journals::Observation;
 use crate::state::placement::damage::{impact, needs_full_backup};
 use crate::state::placement::{Placement, forbidden_holders, is_protected, is_protected_now};
 use crate::state::registry::contracts::ContractDocument;
@@ -51,7 +53,12 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         unprotected_ms = lacks_copies.then(|| now.age_ms(newest.committed_ms, newest.committed_wall));
     }
     let debt_ms = ages.restorable_ms.unwrap_or(now.ms.saturating_sub(row.created_ms)).saturating_sub(rpo_ms);
+    let observation =
+        Observation { cluster_ms: now.ms, wall: now.wall, depots: &now.depots, view: now.journals.as_ref() };
+    let journal = policy.map(|policy| observation.status(rows, id, row, policy)).transpose()?.flatten();
+    let debt_ms = journal.as_ref().map_or(debt_ms, |it| it.debt_ms);
     Ok(wire::SourceRow {
+        journal: journal.and_then(|it| serde_json::to_vec(&it).ok()).unwrap_or_default(),
         owner: policy.and_then(|it| Some(it.owner.as_ref()?.as_str().to_owned())).unwrap_or_default(),
         set: policy.and_then(|it| Some(it.set.as_ref()?.name.as_str().to_owned())).unwrap_or_default(),
         set_order: policy.and_then(|it| it.set.as_ref()).map_or(0, |set| set.order.into()),
@@ -111,11 +118,19 @@ pub(super) fn removed(
         facts: Some(facts(&row.facts)),
         created_ms: row.created_ms,
         removed_ms: row.retired_ms,
+        journal: former_journal(rows, id)?,
         move_state: None,
         retention: super::retention::summary(rows, id, now.time)?,
         suspects: super::retention::findings(rows, id, now.time)?,
         ..moves(rows, id, row.retired_ms)?
     })
+}
+
+/// The history of a removed source's journal, which reports need.
+fn former_journal(rows: &Rows, id: SourceId) -> Result<Vec<u8>, Unreadable> {
+    let history = crate::state::catalog::retention::journal::history(rows, id)?;
+    let status = JournalStatus { state: JournalState::Stopped, history, ..JournalStatus::default() };
+    Ok(status.history.enabled.and_then(|_| serde_json::to_vec(&status).ok()).unwrap_or_default())
 }
 
 /// A row with only the id and the moves.

@@ -33,6 +33,7 @@ impl DepotService {
         }
         liveness.set_damaged_files(depot, beat.damaged_files);
         liveness.set_depot_level(depot, FeatureLevel(beat.feature_level));
+        liveness.set_journal_tips(depot, &beat.journals);
         liveness.set_problems(depot, &beat.problems);
         let needs_verification = match beat.verification() {
             Verification::Unspecified => has_returned,

@@ -97,6 +97,7 @@ tags! {
     PRUNED_HISTORY = 210;
     AUDIT_BLOCKS = 220;
     AUDIT_INDEXED = 221;
+    JOURNALS = 222;
 }
 
 /// Declares tables: name, tag, key and value.

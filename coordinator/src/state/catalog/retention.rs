@@ -5,6 +5,7 @@
 
 mod change;
 mod depots;
+pub mod journal;
 pub mod pruning;
 pub mod suspects;
 pub(crate) mod tracking;

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use strongroom_core::contract::{Contract, JURISDICTIONS_MAX};
 use strongroom_core::id::SourceId;
+use strongroom_retention::journal::History;
 
 use crate::state::base::context::Context;
 use crate::state::base::outcome::{Fault, Refusal};
@@ -31,6 +32,23 @@ pub(crate) const JURISDICTION_ROWS_MAX: usize = 2 * JURISDICTIONS_MAX;
 tables! {
     /// The contract of each source.
     Contracts = CONTRACTS: SourceId => ContractDocument;
+    /// The journal of each source whose policy was ever continuous.
+    Journals = JOURNALS: SourceId => History;
+}
+
+/// Stores a source's policy, and restarts its journal if the policy becomes continuous.
+pub(super) fn store(cx: &mut Context<'_>, source: SourceId, document: &ContractDocument) -> Result<(), Fault> {
+    let before = cx.change.get::<Contracts>(&source)?.map(|it| it.contract);
+    if document.contract.is_continuous() && !before.as_ref().is_some_and(Contract::is_continuous) {
+        let history = History {
+            enabled: Some((cx.now_ms, cx.wall)),
+            former_rpo_s: before.as_ref().unwrap_or(&document.contract).snapshot_rpo_s(),
+            started: None,
+            ..cx.change.get::<Journals>(&source)?.unwrap_or_default()
+        };
+        cx.put::<Journals>(&source, &history)?;
+    }
+    cx.put::<Contracts>(&source, document)
 }
 
 /// Bytes that are no contract, or a contract that is too long to be kept.

@@ -145,7 +145,7 @@ impl Effect for RegisterSource {
         policy_changes(cx, self.source, self.facts.name.as_str(), None, self.contract.contract())?;
         cx.count_up(Counter::Sources)?;
         cx.put::<SourceNames>(&self.facts.name, &self.source)?;
-        cx.put::<Contracts>(&self.source, &self.contract)?;
+        super::contracts::store(cx, self.source, &self.contract)?;
         let facts = self.facts.clone();
         let row =
             SourceRow { facts, terms, terms_version: 0, is_paused: false, created_ms: cx.now_ms, is_disabled: false };
@@ -171,7 +171,7 @@ impl Effect for SetContract {
         let before = cx.change.get::<Contracts>(&self.source)?;
         let before = before.as_ref().map(ContractDocument::contract);
         policy_changes(cx, self.source, row.facts.name.as_str(), before, self.contract.contract())?;
-        cx.put::<Contracts>(&self.source, &self.contract)?;
+        super::contracts::store(cx, self.source, &self.contract)?;
         let terms_version = row.terms_version.saturating_add(1);
         cx.put::<Sources>(&self.source, &SourceRow { terms, terms_version, ..row })?;
         Ok(Answer::Applied)

@@ -1,6 +1,6 @@
 //! What the state machine guarantees about deletion, for any proposer.
 
-use strongroom_core::contract::{Contract, Retention};
+use strongroom_core::contract::{Cadence, Contract, Retention};
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::DepotId;
 use strongroom_core::receipt::manifest_entry;
@@ -85,6 +85,7 @@ fn both_sides_of_a_suspect_change_are_kept_until_it_is_accepted() {
             is_unconfirmed: false,
             login_expires: None,
             missed_changes: None,
+            journal: None,
         };
         ReportComparison { source, report }
     };
@@ -212,4 +213,30 @@ fn a_depot_can_skip_snapshots_only_during_a_recovery_and_no_other_depot_deletes_
     world.upload(1, 1);
     push(&mut world, 8);
     assert_eq!(world.refused(skip(12)), Refusal::Fenced(1));
+}
+
+#[test]
+fn absorbed_segments_are_deleted_after_the_trash_period_and_never_under_a_hold() {
+    let (mut world, source) = (active(), source_id(1));
+    let mut policy = promise(2, 2, &["de"]).contract().clone();
+    policy.cadence = Cadence::new(policy.cadence.snapshots(), true);
+    world.done(SetContract { source, contract: ContractDocument::new(policy).unwrap() });
+    for (number, is_absorbed) in [(1_u8, false), (2, true), (3, false), (4, true)] {
+        let report = serde_json::json!({
+            "snapshot": snapshot_id(1, number.into()), "sequence": number, "is_compared": true, "open": [], "repaired": [],
+            "broken_references": 0, "journal": {"is_absorbed": is_absorbed, "is_mismatch": false, "gaps": [], "breaches": []},
+        });
+        world.done(ReportComparison { source, report: serde_json::from_str(&report.to_string()).unwrap() });
+        run(&mut world, number);
+    }
+    let ordered = |world: &World, later_ms: u64| -> Vec<u64> {
+        let rows = world.machine.rows();
+        let now = retention::now(rows, world.now_ms + later_ms, world.machine.stamp().wall, false).unwrap();
+        let order = retention::order(rows, source, DepotId([1; 16]), now, &DepotConditions::default()).unwrap();
+        order.journal.numbers().collect()
+    };
+    assert_eq!((ordered(&world, 0), ordered(&world, 60_000)), (vec![], vec![1, 3]));
+    let reason = HoldReason::try_from("case 7".to_owned()).unwrap();
+    world.done(change(Change::AddHold { id: 1, scope: Scope::Snapshot(4), reason }));
+    assert!(ordered(&world, 60_000).is_empty());
 }

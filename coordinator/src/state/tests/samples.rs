@@ -70,14 +70,7 @@ pub(super) fn all() -> Vec<Command> {
             .into(),
             crate::state::cluster::features::EnableFeatures { level: strongroom_core::features::FeatureLevel(1) }
                 .into(),
-            crate::state::audit::restores::ReportRestore {
-                restore: strongroom_core::id::RestoreId([3; 16]),
-                source: crate::state::base::text::SourceName::new("cmdb").unwrap(),
-                snapshot: strongroom_core::id::SnapshotId([4; 16]),
-                kind: crate::state::audit::restores::RestoreKind::Partial,
-                failed: 54,
-            }
-            .into(),
+            restore().into(),
             crate::state::audit::restores::ReadRemovedSource { source: source_id(1), depot: DepotId([1; 16]) }.into(),
         ],
         failover(),
@@ -87,8 +80,24 @@ pub(super) fn all() -> Vec<Command> {
         drills(),
         damage(),
         pruning(),
+        vec![point_restore()],
     ]
     .concat()
+}
+
+fn restore() -> crate::state::audit::restores::ReportRestore {
+    crate::state::audit::restores::ReportRestore {
+        restore: strongroom_core::id::RestoreId([3; 16]),
+        source: crate::state::base::text::SourceName::new("cmdb").unwrap(),
+        snapshot: strongroom_core::id::SnapshotId([4; 16]),
+        kind: crate::state::audit::restores::RestoreKind::Partial,
+        failed: 54,
+    }
+}
+
+fn point_restore() -> Command {
+    let transaction = strongroom_model::names::TransactionName::new("7").unwrap();
+    crate::state::audit::restores::ReportPointRestore { report: restore(), transaction, committed: WallTime(1) }.into()
 }
 
 fn pruning() -> Vec<Command> {
@@ -101,7 +110,7 @@ fn pruning() -> Vec<Command> {
 fn damage() -> Vec<Command> {
     use strongroom_retention::Sequences;
     use strongroom_retention::integrity::DamageReport;
-    use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport, Suspects};
+    use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport, StaleMarks, Suspects};
 
     use crate::state::catalog::damage::{ReportDamage, RequestCheck};
     use crate::state::catalog::retention::suspects::{AcceptSnapshot, ImportFindings, ReportComparison, WatchRestore};
@@ -121,6 +130,7 @@ fn damage() -> Vec<Command> {
         is_unconfirmed: true,
         login_expires: None,
         missed_changes: None,
+        journal: None,
     };
     let mut findings = Suspects::default();
     for sequence in [4, 6, 9] {
@@ -142,7 +152,7 @@ fn damage() -> Vec<Command> {
             target: None,
         }
         .into(),
-        ImportFindings { source, findings }.into(),
+        ImportFindings { source, findings, stale: StaleMarks::default() }.into(),
     ]
 }
 

@@ -7,6 +7,12 @@ const DAY_S: u64 = 24 * 60 * 60;
 /// Below a minute no run would end before the next is due.
 pub(super) const RPO_S: (u64, u64) = (60, 366 * DAY_S);
 
+/// The shortest RPO with a journal. A segment and a heartbeat may each be five seconds old.
+pub const CONTINUOUS_RPO_S_MIN: u64 = 15;
+
+/// The default RPO with a journal. An election or an agent's restart does not breach it.
+pub const CONTINUOUS_RPO_S_DEFAULT: u64 = 60;
+
 /// A minute is less than any restore takes; after a quarter of a year nobody waits for one.
 pub(super) const RTO_S: (u64, u64) = (60, 92 * DAY_S);
 

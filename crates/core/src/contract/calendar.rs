@@ -19,6 +19,18 @@ pub enum Cadence {
     Every(Every),
     /// Run at fixed times of day.
     Calendar(Calendar),
+    /// Keep a journal of all transactions, and take snapshots on this schedule.
+    Continuous(Snapshots),
+}
+
+/// When snapshots are taken.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Snapshots {
+    /// At a fixed interval.
+    Every(Every),
+    /// At fixed times of day.
+    Calendar(Calendar),
 }
 
 /// A fixed interval, counted from the Unix epoch.

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use super::bounds;
-use super::calendar::{Blackout, Cadence, Calendar, Span, Window};
+use super::calendar::{Blackout, Cadence, Calendar, Snapshots, Span, Window};
 use super::openings::{Openings, Week, once};
 use super::rhythm::{DAY_S, Rhythm, Slots};
 use super::{Contract, ContractError, ResidencyDefault, Retention, Terms, Weekday, ZoneName};
@@ -36,9 +36,9 @@ impl Contract {
     pub fn check_bounds(&self) -> Result<(), ContractError> {
         self.check_numbers()?;
         self.check_places()?;
-        match &self.cadence {
-            Cadence::Every(every) => within("cadence.every.minutes", every.minutes, bounds::EVERY_MINUTES)?,
-            Cadence::Calendar(calendar) => filled("cadence.calendar.at", calendar.at.len(), bounds::SLOTS_MAX)?,
+        match self.cadence.snapshots() {
+            Snapshots::Every(every) => within("cadence.every.minutes", every.minutes, bounds::EVERY_MINUTES)?,
+            Snapshots::Calendar(calendar) => filled("cadence.calendar.at", calendar.at.len(), bounds::SLOTS_MAX)?,
         }
         at_most("windows", self.windows.len(), bounds::WINDOWS_MAX)?;
         at_most("blackouts", self.blackouts.len(), bounds::BLACKOUTS_MAX)
@@ -46,7 +46,8 @@ impl Contract {
 
     fn check_numbers(&self) -> Result<(), ContractError> {
         let (kept, retries) = (&self.retention, &self.retries);
-        within("rpo_s", self.rpo_s, bounds::RPO_S)?;
+        let shortest_s = if self.is_continuous() { bounds::CONTINUOUS_RPO_S_MIN } else { bounds::RPO_S.0 };
+        within("rpo_s", self.rpo_s, (shortest_s, bounds::RPO_S.1))?;
         within("rto_s", self.rto_s, bounds::RTO_S)?;
         within("retention.last", kept.last, bounds::LAST)?;
         within("retention.hourly", kept.hourly, bounds::HOURLY)?;
@@ -88,7 +89,7 @@ impl Contract {
     fn check_rhythm(&self, rhythm: &Rhythm) -> Result<(), ContractError> {
         let (least, most) = rhythm.gaps_s();
         let (least, gap_s) = (seconds(least), seconds(most));
-        if gap_s > self.rpo_s {
+        if gap_s > self.rpo_s && !self.is_continuous() {
             return Err(ContractError::CadenceBeyondRpo { gap_s, rpo_s: self.rpo_s });
         }
         if u64::from(self.jitter_s) >= least {
@@ -121,7 +122,7 @@ impl Contract {
             if closed >= FORTNIGHT_DAYS * DAY_S {
                 return Err(ContractError::NeverOpen);
             }
-            if seconds(closed) > self.rpo_s {
+            if seconds(closed) > self.rpo_s && !self.is_continuous() {
                 return Err(ContractError::ClosedBeyondRpo { closed_s: seconds(closed), rpo_s: self.rpo_s });
             }
         }
@@ -144,10 +145,10 @@ impl Cadence {
         Ok(self.rhythm(zones)?.next(now_s))
     }
 
-    fn rhythm(&self, zones: &TimeZoneDatabase) -> Result<Rhythm, ContractError> {
-        match self {
-            Self::Every(every) => Ok(Rhythm::Every { step_s: i64::from(every.minutes) * 60 }),
-            Self::Calendar(calendar) => Ok(Rhythm::Calendar(slots(calendar, zones)?)),
+    pub(super) fn rhythm(&self, zones: &TimeZoneDatabase) -> Result<Rhythm, ContractError> {
+        match &self.snapshots() {
+            Snapshots::Every(every) => Ok(Rhythm::Every { step_s: i64::from(every.minutes) * 60 }),
+            Snapshots::Calendar(calendar) => Ok(Rhythm::Calendar(slots(calendar, zones)?)),
         }
     }
 }

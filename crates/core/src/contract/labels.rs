@@ -89,7 +89,9 @@ impl Contract {
     /// The lowest feature level that has all fields that are set.
     pub fn feature_level(&self) -> FeatureLevel {
         let Retention { last, hourly, days_max, .. } = self.retention;
-        if !self.forbidden.is_empty() || !self.restore_in.is_empty() || !self.defaults.is_empty() {
+        if self.is_continuous() {
+            FeatureLevel::CONTINUOUS
+        } else if !self.forbidden.is_empty() || !self.restore_in.is_empty() || !self.defaults.is_empty() {
             FeatureLevel::RESIDENCY
         } else if last > 0 || hourly > 0 || days_max > 0 || self.full_every_days.is_some() || self.quota_bytes.is_some()
         {
@@ -110,6 +112,9 @@ impl Contract {
     /// The policy without the fields that a program of this level would reject.
     #[must_use]
     pub fn limited_to(mut self, level: FeatureLevel) -> Self {
+        if level < FeatureLevel::CONTINUOUS {
+            self = self.without_journal();
+        }
         if level < FeatureLevel::RESIDENCY {
             (self.forbidden, self.restore_in, self.defaults) = Default::default();
         }

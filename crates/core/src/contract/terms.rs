@@ -52,7 +52,7 @@ impl Terms {
         &self.openings
     }
 
-    pub(crate) const fn rpo_ms(&self) -> u64 {
-        self.contract.rpo_s.saturating_mul(1000)
+    pub(crate) fn rpo_ms(&self) -> u64 {
+        self.contract.snapshot_rpo_s().saturating_mul(1000)
     }
 }

@@ -141,7 +141,7 @@ pub(super) fn debt(view: &SourceView, now: &Now) -> Option<Debt> {
     (rpo_debt_s > 0 && view.standing != Standing::Disabled).then(|| Debt {
         source: view.source,
         rpo_debt_s,
-        rpo_s: view.terms.contract().rpo_s,
+        rpo_s: view.terms.contract().snapshot_rpo_s(),
         failures: view.failures,
         is_unprotected: view.last_success.is_none(),
     })

@@ -9,8 +9,8 @@ use strongroom_core::time::WallTime;
 use strongroom_retention::Sequences;
 use strongroom_retention::guard::Now;
 use strongroom_retention::suspects::{
-    ComparisonContext, ComparisonReport, LISTED_MAX, LastGood, OpenFinding, SEQUENCES_MAX, SuspectSummary, Suspects,
-    WatchedRestore,
+    ComparisonContext, ComparisonReport, LISTED_MAX, LastGood, OpenFinding, SEQUENCES_MAX, StaleMarks, SuspectSummary,
+    Suspects, WatchedRestore,
 };
 
 use super::{Findings, Forgotten, SEARCHED_MAX, Tracked, newest, snapshot_at};
@@ -77,6 +77,9 @@ pub struct ImportFindings {
     pub source: SourceId,
     /// Its findings after an earlier backup.
     pub findings: Suspects,
+    /// Its snapshots that may be out of date.
+    #[serde(default, deserialize_with = "strongroom_retention::suspects::appended")]
+    pub stale: StaleMarks,
 }
 
 impl Effect for ImportFindings {
@@ -93,6 +96,16 @@ impl Effect for ImportFindings {
         let reported = self.findings.reported();
         if known < reported && reported <= newest(&cx.change, self.source)? {
             cx.put::<Findings>(&self.source, &self.findings)?;
+        }
+        let committed = Sequences::range(1, newest(&cx.change, self.source)?);
+        if !self.stale.unconfirmed.is_empty() {
+            let known = cx.change.get::<Unconfirmed>(&self.source)?.unwrap_or_default();
+            cx.put::<Unconfirmed>(&self.source, &known.union(&self.stale.unconfirmed.within(&committed)))?;
+        }
+        if !self.stale.may_lack_changes.is_empty() {
+            let (is_open, known) = cx.change.get::<MissedChanges>(&self.source)?.unwrap_or_default();
+            let all = known.union(&self.stale.may_lack_changes.within(&committed));
+            cx.put::<MissedChanges>(&self.source, &(is_open, all))?;
         }
         Ok(Answer::Applied)
     }
@@ -204,6 +217,7 @@ fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> 
     if report.sequence <= findings.reported() {
         return Ok(false);
     }
+    super::journal::record(cx, source, report)?;
     for sequence in findings.unknown(report).without(&tombstones.forgotten).numbers() {
         findings.add(sequence, baseline(&cx.change, source, sequence)?);
     }

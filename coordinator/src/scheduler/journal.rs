@@ -1,0 +1,37 @@
+//! Decides when a source gets a run out of turn, because its journal needs a new base snapshot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use strongroom_core::id::{AgentId, SourceId};
+use strongroom_core::schedule::{Now, SourceView};
+use strongroom_core::time::AccruedMs;
+
+/// The pause between such runs.
+const PAUSE_MS: u64 = 60_000;
+/// Each failed run doubles the pause, up to this many times.
+const DOUBLINGS_MAX: u32 = 4;
+
+#[derive(Debug, Default)]
+pub(super) struct JournalRequests {
+    pub(super) wanted: BTreeSet<(AgentId, SourceId)>,
+    /// The latest such run of each source.
+    started: BTreeMap<SourceId, AccruedMs>,
+}
+
+impl JournalRequests {
+    /// Whether a source is to run now. Like a scheduled run, it respects a pause, the windows and the blackouts.
+    pub(super) fn is_due(&self, agent: AgentId, view: &SourceView, now: Now) -> bool {
+        let pause_ms = PAUSE_MS << view.failures.min(DOUBLINGS_MAX);
+        self.wanted.contains(&(agent, view.source))
+            && view.terms.contract().is_continuous()
+            && view.may_run_at(&now)
+            && self.started.get(&view.source).is_none_or(|at| now.accrued.since(*at) >= pause_ms)
+    }
+
+    /// Notes that a run of a source is proposed.
+    pub(super) fn note_start(&mut self, source: SourceId, now: Now) {
+        if self.wanted.iter().any(|(_, wanted)| *wanted == source) {
+            self.started.insert(source, now.accrued);
+        }
+    }
+}

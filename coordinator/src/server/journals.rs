@@ -1,0 +1,265 @@
+//! Combines the heartbeats of agents and depots with the catalog into the status of a source's journal.
+//!
+//! Heartbeats stay in memory. A confirmed recovery point remains true after its agent has gone, so the last report is
+//! kept and only grows older. A new leader has none, and reports the journal as unknown until agents had time to connect.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use strongroom_core::contract::Contract;
+use strongroom_core::id::{AgentId, DepotId, SourceId};
+use strongroom_core::time::WallTime;
+use strongroom_platform::clock::MonotonicTime;
+use strongroom_proto::common::v1::SourceReport;
+use strongroom_proto::depots::v1::JournalTip;
+use strongroom_retention::elapsed_ms;
+use strongroom_retention::journal::{History, JournalState, JournalStatus, Progress, Span, Tip};
+
+use crate::scheduler::AGENT_AWAY_MS;
+use crate::state::catalog::retention::journal;
+use crate::state::placement::{DepotConditions, Placement, is_protected, is_protected_now, snapshot_holders};
+use crate::state::registry::sources::SourceRow;
+use crate::state::{Rows, Unreadable, query, retention};
+
+/// The most journals in one heartbeat.
+const JOURNALS_MAX: usize = 4_096;
+/// The size limit of one journal's report.
+const REPORT_BYTES_MAX: usize = 8 << 10;
+/// The newest snapshots among which a protected one is looked for.
+const SNAPSHOTS_SEARCHED_MAX: usize = 64;
+
+fn ms_since(now: MonotonicTime, then: MonotonicTime) -> u64 {
+    u64::try_from(now.since(then).as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The last reports of all hosts. A copy shares them.
+#[derive(Clone, Default)]
+pub(crate) struct JournalReports {
+    agents: BTreeMap<AgentId, (MonotonicTime, Arc<BTreeMap<SourceId, Progress>>)>,
+    /// The agents whose last heartbeat had no journal, so that their reports are out of date.
+    idle: BTreeSet<AgentId>,
+    depots: BTreeMap<DepotId, Arc<BTreeMap<SourceId, Tip>>>,
+}
+
+impl JournalReports {
+    pub(super) fn note_agent(&mut self, agent: AgentId, reports: &[SourceReport], now: MonotonicTime) {
+        let read = |it: &SourceReport| {
+            let source = SourceId(it.source.as_slice().try_into().ok()?);
+            let mut progress: Progress = serde_json::from_slice(&it.report).ok()?;
+            // An agent that has restarted may not know what was confirmed.
+            if let Some((_, earlier)) =
+                self.progress(agent, source, now).filter(|_| progress.confirmed_age_ms.is_none())
+            {
+                (progress.confirmed_age_ms, progress.unbroken_since) =
+                    (earlier.confirmed_age_ms, earlier.unbroken_since);
+                progress.tip = earlier.tip;
+            }
+            Some((source, progress))
+        };
+        let bounded = reports.iter().take(JOURNALS_MAX).filter(|it| it.report.len() <= REPORT_BYTES_MAX);
+        let journals: BTreeMap<_, _> = bounded.filter_map(read).collect();
+        if journals.is_empty() {
+            self.idle.extend(self.agents.contains_key(&agent).then_some(agent));
+        } else {
+            self.idle.remove(&agent);
+            self.agents.insert(agent, (now, Arc::new(journals)));
+        }
+    }
+
+    pub(super) fn note_depot(&mut self, depot: DepotId, tips: &[JournalTip]) {
+        let read = |it: &JournalTip| {
+            Some((
+                SourceId(it.source.as_slice().try_into().ok()?),
+                Tip { depot, base: it.base, until: WallTime(it.until_us) },
+            ))
+        };
+        self.depots.insert(depot, Arc::new(tips.iter().take(JOURNALS_MAX).filter_map(read).collect()));
+    }
+
+    /// The age of an agent's last report on a source, and that report as of now.
+    fn progress(&self, agent: AgentId, source: SourceId, now: MonotonicTime) -> Option<(u64, Progress)> {
+        let (heard, journals) = self.agents.get(&agent)?;
+        let (ago_ms, progress) = (ms_since(now, *heard), journals.get(&source)?);
+        let confirmed_age_ms = progress.confirmed_age_ms.map(|age_ms| age_ms.saturating_add(ago_ms));
+        let ago_ms = if self.idle.contains(&agent) { u64::MAX } else { ago_ms };
+        Some((ago_ms, Progress { confirmed_age_ms, ..progress.clone() }))
+    }
+
+    /// Drops a request that a run may have met. The next heartbeat repeats it otherwise.
+    pub(super) fn clear_request(&mut self, agent: AgentId, source: SourceId) {
+        if let Some(progress) = self.agents.get_mut(&agent).and_then(|(_, all)| Arc::make_mut(all).get_mut(&source)) {
+            progress.wants_snapshot = false;
+        }
+    }
+
+    /// The sources for which agents request a snapshot.
+    pub(super) fn requests(&self, now: MonotonicTime) -> BTreeSet<(AgentId, SourceId)> {
+        let mut requests = BTreeSet::new();
+        for (agent, (_, journals)) in self.agents.iter().filter(|(_, it)| ms_since(now, it.0) < AGENT_AWAY_MS) {
+            requests.extend(journals.iter().filter(|(_, it)| it.wants_snapshot).map(|(source, _)| (*agent, *source)));
+        }
+        requests
+    }
+}
+
+/// A leader's reports at one moment.
+pub(crate) struct JournalView {
+    pub(super) reports: JournalReports,
+    pub(super) now: MonotonicTime,
+    pub(super) term_started: MonotonicTime,
+}
+
+/// What the status of a journal depends on, apart from the rows.
+#[derive(Clone, Copy)]
+pub(crate) struct Observation<'a> {
+    pub(crate) cluster_ms: u64,
+    pub(crate) wall: WallTime,
+    pub(crate) depots: &'a DepotConditions,
+    /// `None` in a stopped room.
+    pub(crate) view: Option<&'a JournalView>,
+}
+
+impl Observation<'_> {
+    fn age_ms(&self, cluster_ms: u64, wall: WallTime) -> u64 {
+        self.cluster_ms.saturating_sub(cluster_ms).max(elapsed_ms(wall, self.wall))
+    }
+
+    /// The sequence number and age of the newest complete snapshot that has all its copies, one of them reachable.
+    fn base(&self, rows: &Rows, source: SourceId) -> Result<Option<(u64, u64)>, Unreadable> {
+        let forgotten = retention::tombstones(rows, source)?.forgotten;
+        for (id, row) in query::snapshots(rows, source, None, SNAPSHOTS_SEARCHED_MAX)?.rows {
+            if row.facts.is_complete
+                && !forgotten.contains(row.facts.sequence)
+                && (is_protected(rows, &id, &row)? || is_protected_now(rows, &id, &row, self.depots)?)
+                && snapshot_holders(rows, &id, &row)?.iter().any(|it| self.depots.of(it).is_reachable())
+            {
+                return Ok(Some((row.facts.sequence, self.age_ms(row.cut_ms, retention::taken(rows, &row)?))));
+            }
+        }
+        Ok(None)
+    }
+
+    /// `heard_ago_ms` is the age of `progress`.
+    fn state(&self, history: &History, heard_ago_ms: Option<u64>, progress: &Progress) -> JournalState {
+        let Some(view) = self.view else { return JournalState::Stopped };
+        let is_current = heard_ago_ms.is_some_and(|ago_ms| ago_ms < AGENT_AWAY_MS);
+        let is_new_leader = ms_since(view.now, view.term_started) < AGENT_AWAY_MS;
+        if is_current && progress.failure.is_some() {
+            JournalState::Stalled
+        } else if history.started.is_none() {
+            JournalState::Starting
+        } else if is_current && (progress.gap_since.is_some() || progress.wants_snapshot) {
+            JournalState::Gap
+        } else if is_new_leader && (!is_current || progress.confirmed_age_ms.is_none()) {
+            JournalState::Unknown
+        } else if is_current {
+            JournalState::Following
+        } else if history.started.is_some_and(|(_, at)| elapsed_ms(at, self.wall) < AGENT_AWAY_MS) {
+            JournalState::Starting
+        } else {
+            JournalState::Stopped
+        }
+    }
+
+    /// The status of a source's journal, if its policy is continuous.
+    pub(crate) fn status(
+        &self,
+        rows: &Rows,
+        source: SourceId,
+        row: &SourceRow,
+        policy: &Contract,
+    ) -> Result<Option<JournalStatus>, Unreadable> {
+        if !policy.is_continuous() {
+            return Ok(None);
+        }
+        let history =
+            History { absorbed: strongroom_retention::Sequences::default(), ..journal::history(rows, source)? };
+        let (heard_ago_ms, progress) =
+            self.view.and_then(|it| it.reports.progress(row.facts.agent, source, it.now)).unzip();
+        let (mut progress, base) = (progress.unwrap_or_default(), self.base(rows, source)?);
+        // The agent counts the depots that confirm, but does not know their regions.
+        let spread = Placement::read(rows, source, row, self.depots)?.available();
+        if spread.copies >= policy.copies.into() && spread.regions < policy.regions.into() {
+            progress.confirmed_age_ms = None;
+            "its depots are in fewer regions than the policy requires".clone_into(&mut progress.reason);
+        }
+        let lag_ms = base.map(|(sequence, age_ms)| {
+            progress
+                .confirmed_age_ms
+                .filter(|_| sequence >= progress.unbroken_since)
+                .map_or(age_ms, |it| it.min(age_ms))
+        });
+        let is_stopped = row.is_paused || row.is_disabled;
+        let state = if is_stopped { JournalState::Stopped } else { self.state(&history, heard_ago_ms, &progress) };
+        let enabled_s = history.enabled.map_or(0, |(ms, wall)| self.age_ms(ms, wall) / 1_000);
+        let limit_s = match state {
+            JournalState::Starting if enabled_s < policy.snapshot_rpo_s() => history.former_rpo_s,
+            JournalState::Unknown => policy.snapshot_rpo_s(),
+            _ => policy.rpo_s,
+        };
+        let beyond = |age_ms: Option<u64>, limit_s: u64| {
+            let age_ms = age_ms.unwrap_or(self.cluster_ms.saturating_sub(row.created_ms));
+            if row.is_disabled { 0 } else { age_ms.saturating_sub(limit_s.saturating_mul(1_000)) }
+        };
+        let debt_ms = beyond(lag_ms, limit_s);
+        let ago = |ms: u64| WallTime(self.wall.0.saturating_sub_unsigned(ms.saturating_mul(1_000)));
+        // An age omits the heartbeat's delay, so the reader's own time limits it.
+        let confirmed = progress.confirmed_age_ms.map(ago).map(|at| progress.tip.map_or(at, |(.., read)| at.min(read)));
+        let until = if lag_ms == progress.confirmed_age_ms { confirmed } else { lag_ms.map(ago) };
+        let window = journal::window_start(rows, source, &history)?.zip(until);
+        let is_unreported = base.is_some_and(|(sequence, _)| sequence > history.reported);
+        let history =
+            History { unlisted_until: is_unreported.then_some(self.wall).or(history.unlisted_until), ..history };
+        let depots = self.view.into_iter().flat_map(|it| it.reports.depots.values());
+        Ok(Some(JournalStatus {
+            state: if state == JournalState::Following && debt_ms > 0 { JournalState::Stalled } else { state },
+            window: window.map(|(from, until)| Span { from: from.min(until), until }),
+            lag_ms,
+            confirmed,
+            debt_ms,
+            snapshot_debt_ms: beyond(base.map(|(_, age_ms)| age_ms), policy.snapshot_rpo_s()),
+            tips: depots.filter_map(|tips| tips.get(&source).copied()).collect(),
+            history,
+            progress,
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const AGENT: AgentId = AgentId([1; 16]);
+    const SOURCE: SourceId = SourceId([2; 16]);
+
+    fn at(seconds: u64) -> MonotonicTime {
+        MonotonicTime::from_nanos(seconds * 1_000_000_000)
+    }
+
+    #[test]
+    fn a_confirmed_point_ages_and_outlasts_a_restart_of_its_agent() {
+        let report = |json: &str| [SourceReport { source: SOURCE.0.to_vec(), report: json.into() }];
+        let mut reports = JournalReports::default();
+        reports.note_agent(AGENT, &report(r#"{"confirmed_age_ms": 2000}"#), at(10));
+        reports.note_agent(AGENT, &[], at(15));
+        assert!(reports.progress(AGENT, SOURCE, at(15)).unwrap().0 > AGENT_AWAY_MS);
+        reports.note_agent(AGENT, &report(r#"{"wants_snapshot": true}"#), at(20));
+        assert_eq!(reports.progress(AGENT, SOURCE, at(21)).unwrap().1.confirmed_age_ms, Some(13_000));
+        assert!(reports.progress(AgentId([3; 16]), SOURCE, at(21)).is_none());
+        assert_eq!([21, 60].map(|it| reports.requests(at(it)).len()), [1, 0]);
+        reports.clear_request(AGENT, SOURCE);
+        assert!(reports.requests(at(21)).is_empty());
+    }
+
+    #[test]
+    fn a_silent_agent_is_unknown_only_to_a_new_leader() {
+        let history = History { started: Some((1, WallTime(0))), ..History::default() };
+        let states = [5, 25].map(|seconds| {
+            let view = JournalView { reports: JournalReports::default(), now: at(seconds), term_started: at(0) };
+            let depots = &DepotConditions::default();
+            let observation = Observation { cluster_ms: 0, wall: WallTime(1 << 40), depots, view: Some(&view) };
+            observation.state(&history, None, &Progress::default())
+        });
+        assert_eq!(states, [JournalState::Unknown, JournalState::Stopped]);
+    }
+}

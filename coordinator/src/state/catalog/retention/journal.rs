@@ -1,0 +1,76 @@
+//! Records what each snapshot reports of the journal before it, and decides which segments depots may delete.
+
+use strongroom_core::id::SourceId;
+use strongroom_core::time::WallTime;
+use strongroom_retention::Sequences;
+use strongroom_retention::journal::{BREACH_ACTION, History, Span};
+use strongroom_retention::state::SourceState;
+use strongroom_retention::suspects::ComparisonReport;
+
+use super::{Forgotten, SEARCHED_MAX, SnapshotTimes, snapshot_at};
+use crate::state::base::context::Context;
+use crate::state::base::outcome::Fault;
+use crate::state::base::rows::{Lookup, Rows, Unreadable};
+use crate::state::catalog::damage::DamagedCopies;
+use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
+use crate::state::registry::contracts::{Contracts, Journals};
+
+/// The history of a source's journal.
+pub fn history(rows: &Rows, source: SourceId) -> Result<History, Unreadable> {
+    Ok(rows.get::<Journals>(&source)?.unwrap_or_default())
+}
+
+fn taken(rows: &impl Lookup, source: SourceId, sequence: u64) -> Result<Option<WallTime>, Unreadable> {
+    let in_row = snapshot_at(rows, source, sequence)?.map(|(_, row)| row.cut_wall());
+    Ok(rows.row::<SnapshotTimes>(&(source, sequence))?.or(in_row))
+}
+
+/// Applies the first report on a committed snapshot.
+pub(super) fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> Result<(), Fault> {
+    let Some(mut history) = cx.change.get::<Journals>(&source)? else { return Ok(()) };
+    let Some(policy) = cx.change.get::<Contracts>(&source)?.filter(|it| it.contract().is_continuous()) else {
+        return Ok(());
+    };
+    let (sequence, journal) = (report.sequence, report.journal.as_ref());
+    let until = taken(&cx.change, source, sequence)?.unwrap_or(cx.wall);
+    let from = taken(&cx.change, source, sequence.saturating_sub(1))?.unwrap_or(until);
+    for breach in history.apply(sequence, Span { from, until }, journal, policy.contract().rpo_s) {
+        cx.audit((BREACH_ACTION, format!("{source} {} {}", breach.from, breach.until)));
+    }
+    if journal.is_some_and(|it| it.is_mismatch) {
+        cx.audit(("journal.mismatch", format!("{source} number {sequence}")));
+    }
+    history.absorbed = history.absorbed.without(&cx.change.get::<Forgotten>(&source)?.unwrap_or_default().collected);
+    cx.put::<Journals>(&source, &history)
+}
+
+/// The time of the oldest snapshot that the journal follows, and after which none is forgotten.
+pub fn window_start(rows: &Rows, source: SourceId, history: &History) -> Result<Option<WallTime>, Unreadable> {
+    let Some((first, _)) = history.started.and(history.followed) else { return Ok(None) };
+    let forgotten = rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones().forgotten;
+    taken(rows, source, first.max(forgotten.last().unwrap_or(0).saturating_add(1)))
+}
+
+/// The base snapshots whose segments are to be deleted: the collected ones, and those whose successor has absorbed them,
+/// is protected and intact, and is older than the trash period. Any hold keeps the latter.
+pub fn obsolete_bases(rows: &Rows, state: &SourceState) -> Result<Sequences, Unreadable> {
+    let (source, collected) = (state.source, &state.deletions.collected);
+    let mut absorbed = history(rows, source)?.absorbed;
+    if absorbed.is_empty() || !state.is_active || state.pause.is_some() || !state.holds.is_empty() {
+        return Ok(collected.clone());
+    }
+    for (_, copy) in rows.get::<DamagedCopies>(&source)?.unwrap_or_default() {
+        absorbed = absorbed.without(&copy.affected);
+    }
+    let pending = rows.list::<PendingSnapshots>(source.as_bytes(), None, PENDING_MAX)?;
+    let absorbed = absorbed.without(&pending.into_iter().map(|(key, _)| key.1).collect());
+    for sequence in absorbed.numbers().rev().take(SEARCHED_MAX) {
+        let protected_ms = snapshot_at(rows, source, sequence)?.and_then(|(_, row)| row.protected_ms);
+        if protected_ms.is_some_and(|ms| state.expiry.now.cluster_ms.saturating_sub(ms) >= state.expiry.trash_ms) {
+            let due = absorbed.within(&Sequences::range(2, sequence));
+            let bases: Vec<_> = due.ranges().iter().map(|(first, last)| (first - 1, last - 1)).collect();
+            return Ok(collected.union(&bases.into()));
+        }
+    }
+    Ok(collected.clone())
+}
