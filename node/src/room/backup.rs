@@ -50,7 +50,7 @@ pub fn backup(
     let (outcome, early_findings) = take(client, room, source, request, run, set)?;
     // The snapshot is committed and stored, even if the rest fails.
     let finished = room.open_coordinator().and_then(|mut coordinator| {
-        let findings = suspects::state(coordinator.rows(), source.facts.id).attempt(state_unreadable)?;
+        let findings = suspects::summary(coordinator.rows(), source.facts.id, None).attempt(state_unreadable)?;
         Ok((coordinator.finish_run(run, outcome.snapshot)?, findings))
     });
     if let Ok((_, findings)) = &finished
@@ -74,7 +74,7 @@ pub fn backup(
         details: outcome.details(),
         duration_ms,
         protected,
-        comparison: findings.assess(outcome.sequence),
+        comparison: findings.state.assess(outcome.sequence),
         places: vec![room.settings().site.clone()],
         interval: None,
         early_findings,
@@ -132,7 +132,7 @@ fn take(
             progress: &progress,
             set,
         };
-        context.take_with(&options, &known, client.scan, &markers, &on_findings)
+        context.take_embedded(&options, &known, client.scan, &markers, &on_findings)
     };
     let (what, rate_limit) =
         (format!("the backup of {name} failed"), limiter(client, context.settings.bandwidth_bytes_s_max));

@@ -20,8 +20,8 @@ use std::path::Path;
 use strongroom_agent_state::registered::RegisteredSource;
 use strongroom_coordinator::daemon::rebuild::mark_uncertified;
 use strongroom_coordinator::server::LocalMember;
-use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::schedule::source_lifecycle::RetireSource;
+use strongroom_coordinator::state::{query, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{HostGroup, SourceId};
 use strongroom_core::seal::VerifyingKey;
@@ -185,7 +185,7 @@ impl Room {
         Ok(notices)
     }
 
-    /// Registers a source and commits its manifests. Returns the number of snapshots.
+    /// Registers a source and commits its manifests. Returns the number of snapshots that are not forgotten.
     fn register_source(
         &self,
         source: &KnownSource,
@@ -243,10 +243,14 @@ impl Room {
             ));
         }
         coordinator.restore_findings(id, newest)?;
+        if is_new {
+            coordinator.end_replayed_pause(id)?;
+        }
         if source.is_retired {
             coordinator.submit(vec![RetireSource { source: source.id }.into()], what)?;
         }
-        Ok(newest)
+        Ok(newest
+            .saturating_sub(retention::tombstones(coordinator.rows(), id).attempt(state_unreadable)?.forgotten.count()))
     }
 
     /// Commits the depot's next manifests of a source. Returns why it stopped before the last one, if it did.

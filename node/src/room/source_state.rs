@@ -23,7 +23,7 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::source::local::RETIRED_FILE;
 use strongroom_platform::disk::durable_replace;
 use strongroom_repository::manifests::RunFacts;
-use strongroom_retention::suspects::Suspects;
+use strongroom_retention::suspects::{StaleMarks, SuspectSummary, Suspects};
 
 use super::Room;
 
@@ -152,14 +152,16 @@ impl Room {
     }
 
     /// Saves a copy of the coordinator's findings about a source.
-    pub(super) fn save_findings(&self, source: SourceId, findings: &Suspects) -> Result<(), Failure> {
+    pub(super) fn save_findings(&self, source: SourceId, summary: &SuspectSummary) -> Result<(), Failure> {
+        let SuspectSummary { state, unconfirmed, may_lack_changes, .. } = summary.clone();
+        let findings = &SavedFindings { findings: state, stale: StaleMarks { unconfirmed, may_lack_changes } };
         let what = || "can't save a copy of the source's suspect snapshots";
         durable_replace(self.disk(), &self.findings_file(source), &serde_json::to_vec(findings).attempt(what)?)
             .attempt(what)
     }
 
     /// That copy, if it can be read. Without it, the agent's reports still name the open findings.
-    pub(super) fn saved_findings(&self, source: SourceId) -> Option<Suspects> {
+    pub(super) fn saved_findings(&self, source: SourceId) -> Option<SavedFindings> {
         serde_json::from_slice(&self.disk().read(&self.findings_file(source), RUNS_BYTES_MAX).ok()?).ok()
     }
 
@@ -178,4 +180,13 @@ impl Room {
     fn runs_file(&self, source: SourceId) -> String {
         format!("{}/runs", self.agent_dir(source))
     }
+}
+
+/// The room's copy of what the coordinator knows about a source's snapshots.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SavedFindings {
+    #[serde(flatten)]
+    pub(super) findings: Suspects,
+    #[serde(default)]
+    pub(super) stale: StaleMarks,
 }

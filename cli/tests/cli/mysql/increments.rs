@@ -38,5 +38,16 @@ fn an_unlogged_write_is_found_by_the_daily_audit_and_reported() {
         assert_prints(&place.run(&["show", "cmdb@latest~3"]).done(), &["unconfirmed", "may lack changes"]);
         let plan = place.run(&["restore", "cmdb@latest~3", "--to", &server.url("other"), "--plan"]);
         assert_prints(&plan, &["may lack changes"]);
+        let rescue = |options: &[&str]| {
+            place.run(&[&["rescue", "--depot=room", "--key=room/keys/room.key"], options].concat()).done()
+        };
+        assert_prints(&rescue(&["--format=jsonl", "--snapshot=cmdb@latest~3"]), &["may lack changes"]);
+        assert!(!rescue(&["--format=jsonl"]).err.contains("may lack"));
+        assert_eq!(rescue(&["--ls"]).out.matches("may lack changes").count(), 1);
+
+        assert_prints(&place.run(&["report", "compliance"]), &["may lack changes"]);
+        std::fs::remove_dir_all(place.room().join("state/coordinator")).unwrap();
+        assert_eq!(place.run(&["verify"]).done().out.matches("may lack changes").count(), 1);
+        assert!(!is_reported());
     }
 }

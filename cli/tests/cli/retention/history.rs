@@ -94,3 +94,20 @@ fn commands_on_recent_snapshots_read_no_manifest_of_older_chains() {
         place.run(command).done();
     }
 }
+
+#[test]
+fn a_rebuild_revives_no_resumed_pause_and_counts_no_deleted_snapshot() {
+    let place = room(&[], "last=2");
+    chains(&place, 4);
+    place.change("cmdb.db", "DELETE FROM ci WHERE id > 20");
+    place.run(&["backup", "cmdb"]);
+    assert!(place.run(&["status"]).out.contains("deletion is paused"));
+    place.run(&["forget", "cmdb", "--resume", "--yes"]).done();
+    place.run(&["gc", "--trash-period", "0s", "--yes"]).done();
+    assert_eq!(sequences(&place), [1, 4, 5]);
+
+    std::fs::remove_dir_all(place.room().join("state/coordinator")).unwrap();
+    let status = place.run(&["status"]);
+    assert!(status.err.contains("1 source, 2 snapshots"), "{}", status.err);
+    assert!(!status.out.contains("deletion is paused"), "{}", status.out);
+}

@@ -8,6 +8,7 @@ use strongroom_coordinator::state::base::bytes::Signature;
 use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
 use strongroom_coordinator::state::catalog::packs::PackDifference;
 use strongroom_coordinator::state::catalog::receipts::RegisterReceipt;
+use strongroom_coordinator::state::catalog::retention::Tracked;
 use strongroom_coordinator::state::catalog::retention::suspects::{ImportFindings, ReportComparison};
 use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
 use strongroom_coordinator::state::catalog::uploads::CloseUpload;
@@ -57,13 +58,22 @@ impl RoomCoordinator<'_> {
     pub(super) fn restore_findings(&mut self, source: SourceId, newest: u64) -> Result<(), Failure> {
         let what = || "can't restore the suspect snapshots";
         let report = spooled_comparison(self.room().agent().disk().as_ref(), source, newest).attempt(what)?;
-        let saved = self.room().saved_findings(source).filter(|it| it.reported() > 0);
-        let import = saved.map(|findings| Command::from(ImportFindings { source, findings }));
+        let saved = self.room().saved_findings(source).filter(|it| it.findings.reported() > 0);
+        let import = saved.map(|it| Command::from(ImportFindings { source, findings: it.findings, stale: it.stale }));
         let repeat = report.map(|report| Command::from(ReportComparison { source, report }));
         let commands: Vec<Command> = import.into_iter().chain(repeat).collect();
         let Some(command) = commands.first() else { return Ok(()) };
         self.submit(vec![EnableFeatures { level: command.feature_level() }.into()], what)?;
         self.submit(commands, what).map(drop)
+    }
+
+    /// Ends a pause of deletions that only the replay of old snapshots has caused.
+    pub(super) fn end_replayed_pause(&mut self, source: SourceId) -> Result<(), Failure> {
+        if self.rows().get::<Tracked>(&source).attempt(state_unreadable)?.and_then(|it| it.guard.paused_by()).is_none()
+        {
+            return Ok(());
+        }
+        self.change_retention(source, Change::Resume, "can't restore the state of retention")
     }
 
     /// Commits the rest of a damaged chain, so that the full snapshot which replaced it can follow. A lost manifest gets an
