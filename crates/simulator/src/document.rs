@@ -179,6 +179,8 @@ pub struct Source {
     pub rpo: Option<Seconds>,
     /// The recovery time objective.
     pub rto: Option<Seconds>,
+    /// Whether a journal is kept between backups.
+    pub continuous: Option<bool>,
     /// The interval between backups.
     pub every: Option<Seconds>,
     /// The priority, from 0 to 100.

@@ -5,6 +5,7 @@
 
 mod backup;
 mod cluster;
+mod continuous;
 mod detection;
 mod journal;
 mod network;
@@ -305,6 +306,7 @@ impl<'a> Simulation<'a> {
         self.journal.close(self.now);
         let (mut measures, mut copies) = (Table::default(), Table::default());
         for key in self.sources.keys() {
+            self.ship_segments(key);
             let after = self.current_copies(key);
             let source = &mut self.sources[key];
             let mut surviving = source.holdings.iter().filter(|it| self.hosts[it.depot].is_running());

@@ -101,6 +101,7 @@ fn of_policy(policy: &Contract) -> Source {
         copies: Some(policy.copies.into()),
         regions: Some(policy.regions.into()),
         rpo: Some(Seconds(policy.rpo_s)),
+        continuous: policy.is_continuous().then_some(true),
         rto: Some(Seconds(policy.rto_s)),
         priority: Some(policy.priority.into()),
         every: policy.validate(jiff::tz::db()).ok().map(|terms| Seconds(terms.longest_gap_s())),

@@ -117,7 +117,7 @@ fn describe(kind: BreachKind, source: &Source, measures: &Measures) -> String {
             )
         }
         BreachKind::Unprotected => "it ends with fewer copies than its policy requires".into(),
-        BreachKind::Rpo if source.every_ms >= source.rpo_ms => format!(
+        BreachKind::Rpo if source.every_ms >= source.rpo_ms && !source.is_continuous => format!(
             "it exceeds its RPO of {} while each backup runs, because its interval is no shorter: set `every` to half of it",
             duration_text(source.rpo_ms)
         ),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_core::contract::{COPIES_MAX, JURISDICTIONS_MAX};
+use strongroom_core::contract::{CONTINUOUS_RPO_S_DEFAULT, CONTINUOUS_RPO_S_MIN, COPIES_MAX, JURISDICTIONS_MAX};
 use strongroom_failover::estimate::Size;
 use strongroom_failover::placement::Spread;
 
@@ -30,6 +30,7 @@ pub(crate) struct Source {
     pub(crate) rpo_ms: u64,
     pub(crate) rto_ms: u64,
     pub(crate) every_ms: u64,
+    pub(crate) is_continuous: bool,
     pub(crate) priority: u8,
     pub(crate) size: Size,
     pub(crate) history_bytes: u64,
@@ -63,9 +64,15 @@ fn source(path: &KeyPath, name: &str, table: &document::Source, topology: &Topol
     let (jurisdictions, countries) = jurisdictions(&path.key("jurisdictions"), table, agent, topology)?;
     let copies = path.key("copies").number(table.copies, 1, 1..=COPIES_MAX.into())?;
     let regions = path.key("regions").number(table.regions, 1, 1..=copies)?;
-    let rpo_s = path.key("rpo").seconds(table.rpo, DAY_S, limits::RPO_S)?;
+    let is_continuous = table.continuous == Some(true);
+    let rpo_s = if is_continuous {
+        path.key("rpo").seconds(table.rpo, CONTINUOUS_RPO_S_DEFAULT, CONTINUOUS_RPO_S_MIN..=*limits::RPO_S.end())?
+    } else {
+        path.key("rpo").seconds(table.rpo, DAY_S, limits::RPO_S)?
+    };
     let half_rpo_s = (rpo_s / 120 * 60).clamp(*limits::EVERY_S.start(), *limits::EVERY_S.end());
-    let every_s = path.key("every").seconds(table.every, table.rpo.map_or(DAY_S, |_| half_rpo_s), limits::EVERY_S)?;
+    let default_s = if is_continuous { 3_600 } else { table.rpo.map_or(DAY_S, |_| half_rpo_s) };
+    let every_s = path.key("every").seconds(table.every, default_s, limits::EVERY_S)?;
     let priority = path.key("priority").number(table.priority, 50, limits::PRIORITY)?;
     let stored_bytes = path.key("size").bytes(table.size, SIZE_DEFAULT, limits::SOURCE_BYTES)?;
     let records = path.key("records").number(table.records, stored_bytes / RECORD_BYTES, limits::RECORDS)?;
@@ -86,6 +93,7 @@ fn source(path: &KeyPath, name: &str, table: &document::Source, topology: &Topol
         rpo_ms: rpo_s * 1_000,
         rto_ms: path.key("rto").seconds(table.rto, DAY_S, limits::RTO_S)? * 1_000,
         every_ms: every_s * 1_000,
+        is_continuous,
         priority: small(priority),
         size: Size { records, stored_bytes },
         history_bytes: path.key("history").bytes(table.history, stored_bytes, limits::SOURCE_BYTES)?.max(stored_bytes),

@@ -20,6 +20,7 @@ impl Simulation<'_> {
             self.sources[key].snapshots.push(Snapshot { uptime_ms, base: 0, total_bytes: source.history_bytes });
             self.sources[key].protected_uptime_ms = uptime_ms;
             self.store_history(key);
+            self.start_segments(key);
         }
         self.request_review();
     }

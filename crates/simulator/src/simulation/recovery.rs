@@ -73,7 +73,7 @@ impl Simulation<'_> {
         };
         let snapshot = |number: usize| plan::Snapshot {
             id: number.to_string(),
-            age: Duration::from_millis(state.age_ms(number, self.now)),
+            age: Duration::from_millis(self.loss_ms(key, number)),
             size: source.size,
             holders: self.holders(key, number).map(names).collect(),
         };
@@ -125,8 +125,9 @@ impl Simulation<'_> {
 
     /// Moves a source to its standby. What the old agent had not sent never enters a depot.
     pub(super) fn on_restored(&mut self, transfer: Transfer) {
+        let loss_ms = self.loss_ms(transfer.source, transfer.last);
         let (now, state) = (self.now, &mut self.sources[transfer.source]);
-        let (loss_ms, first) = (state.age_ms(transfer.last, now), state.snapshots.len());
+        let first = state.snapshots.len();
         state.protect(state.uptime_ms(now), now);
         state.measures.rpo_ms = state.measures.rpo_ms.max(loss_ms);
         (state.measures.data_loss_ms, state.measures.restore_ms) = (Some(loss_ms), Some(now - state.run_at_ms));

@@ -3,6 +3,7 @@
 //! Snapshots are stamped with the *uptime* of the database, which stands still while the database is down. The age of a
 //! snapshot is then the span of changes that it lacks.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use strongroom_failover::plan;
@@ -32,6 +33,17 @@ pub(super) struct Holding {
     pub(super) is_uploading: bool,
     pub(super) is_repairing: bool,
     pub(super) is_queued: bool,
+}
+
+/// Where the journal of a continuous source goes.
+#[derive(Debug, Default)]
+pub(super) struct Segments {
+    /// The depots that receive it now.
+    pub(super) receivers: Vec<HostKey>,
+    /// Whether they meet the policy.
+    pub(super) is_protected: bool,
+    /// The uptime up to which each depot has it.
+    pub(super) held_until: BTreeMap<HostKey, i64>,
 }
 
 /// How long a condition has held.
@@ -105,6 +117,7 @@ pub(super) struct SourceState {
     /// The length of the database's past outages.
     pub(super) downtime_ms: u64,
     pub(super) measures: Measures,
+    pub(super) segments: Segments,
 }
 
 impl SourceState {
@@ -126,6 +139,7 @@ impl SourceState {
             protected_uptime_ms: 0,
             downtime_ms: 0,
             measures: Measures::default(),
+            segments: Segments::default(),
         }
     }
 

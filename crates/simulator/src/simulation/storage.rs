@@ -47,6 +47,7 @@ impl Simulation<'_> {
 
     /// Does what a change of a source's snapshots, copies or targets allows.
     pub(super) fn advance(&mut self, key: SourceKey) {
+        self.ship_segments(key);
         let protected = self.newest_protected(key);
         let state = &mut self.sources[key];
         state.measures.unprotected.set(protected.is_none(), self.now, self.journal.count(Condition::Unprotected));
@@ -157,7 +158,7 @@ impl Simulation<'_> {
         }
     }
 
-    fn accepts(&self, depot: HostKey) -> bool {
+    pub(super) fn accepts(&self, depot: HostKey) -> bool {
         self.hosts[depot].counts() && self.hosts[depot].free_bytes() != Some(0)
     }
 

@@ -206,3 +206,16 @@ fn protection_returns_after_any_faults_end() {
         assert!(report.periods.iter().all(|it| it.until_ms < report.duration_ms), "{text}{report:#?}");
     }
 }
+
+#[test]
+fn a_continuous_source_loses_seconds_unless_its_agent_stopped_earlier() {
+    let measure = |faults: &str| {
+        let report = simulate(&format!("{CLUSTER}standby = \"paris\"\ncontinuous = true\n{faults}"));
+        let cmdb = source(&report, "cmdb");
+        (cmdb.data_loss_ms.map(|it| it.worst), cmdb.rpo_ms.worst)
+    };
+    let region = gone("region", "de", "02:00");
+    assert_eq!(measure(""), (None, 6_000));
+    assert_eq!(measure(&region).0, Some(6_000));
+    assert_eq!(measure(&format!("{}{region}", gone("agent", "berlin", "01:50"))).0, Some(10 * MINUTE + 6_000));
+}
