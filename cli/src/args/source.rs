@@ -53,6 +53,9 @@ pub(crate) struct SourceAdd {
     /// Mask at capture: store pseudonyms and blank secrets, never the original values
     #[arg(long, env = "STRONGROOM_MASK_AT_CAPTURE")]
     pub(crate) mask_at_capture: bool,
+    /// Keep a journal of all transactions between snapshots (PostgreSQL, MySQL, MariaDB)
+    #[arg(long, env = "STRONGROOM_CONTINUOUS", conflicts_with = "mask_at_capture")]
+    pub(crate) continuous: bool,
     /// Product profile: a name, a file, `auto` to detect the product, or `none` to use only the database catalog
     #[arg(long, value_name = "NAME|PATH", default_value = "auto", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: String,
@@ -106,6 +109,12 @@ pub(crate) struct SourceSet {
     /// Store the original values in later snapshots
     #[arg(long, env = "STRONGROOM_NO_MASK_AT_CAPTURE", conflicts_with = "mask_at_capture")]
     pub(crate) no_mask_at_capture: bool,
+    /// Check the server, and keep a journal of all transactions between snapshots (PostgreSQL, MySQL, MariaDB)
+    #[arg(long, env = "STRONGROOM_CONTINUOUS")]
+    pub(crate) continuous: bool,
+    /// Stop the journal, and drop its replication slot
+    #[arg(long, env = "STRONGROOM_NO_CONTINUOUS", conflicts_with = "continuous")]
+    pub(crate) no_continuous: bool,
     /// On the standby's host: URL of the database that a failover restores into
     #[arg(long, value_name = "URL", env = "STRONGROOM_STANDBY_URL", hide_env_values = true)]
     pub(crate) standby_url: Option<String>,

@@ -152,14 +152,20 @@ fn stop(options: &ScheduleStop, app: &App) -> Result<Exit, Failure> {
 }
 
 fn pause(options: &ScheduleOne, is_paused: bool, app: &App) -> Result<Exit, Failure> {
-    let mut schedule = open(&options.source, &options.asked, app)?;
+    let app = &app.at(&options.asked.cluster);
+    let schedule = open(&options.source, &options.asked, app)?;
     let (action, says) =
         if is_paused { ("pause", "only on request") } else { ("resume", "according to its backup policy") };
     app.output.say(format!("{} will run {says} from now on.", schedule.name()));
-    if !options.asked.plan {
-        schedule.set_paused(is_paused)?;
+    if is_paused && strongroom_operations::coordinator::rows::is_continuous(&schedule.row) {
+        app.output.warn("its journal stops too, so the pause will be a gap and will breach the RPO");
     }
-    Ok(ChangeDocument::new(action, &schedule, &options.asked).show(app))
+    let (source, name) = (&schedule.row.source.clone(), &schedule.name().to_owned());
+    if !options.asked.plan {
+        strongroom_operations::source::continuous::set_paused(app, schedule, is_paused)?;
+    }
+    let done = !options.asked.plan;
+    Ok(ChangeDocument { action, source, name, run: None, changes: Vec::new(), residency: None, done }.show(app))
 }
 
 fn cap(options: &ScheduleCap, app: &App) -> Result<Exit, Failure> {

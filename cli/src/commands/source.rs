@@ -36,7 +36,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
     };
     let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
     let (name, output) = (&options.name, &app.output);
-    let addition = Addition::plan(&app, &new, &(&options.terms).into())?;
+    let addition = Addition::plan_with(&app, &new, &(&options.terms).into(), options.continuous)?;
     let thresholds = ThresholdChange::on_this_host(&app, name, &options.thresholds, true)?;
     let zone = TimeZoneChange::on_this_host(&app, name, options.time_zone.as_deref(), true)?;
     let (url, policy) = (&addition.url, summary(&addition.policy));
@@ -96,6 +96,7 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
         terms: &(&options.terms).into(),
         thresholds: &options.thresholds,
         time_zone: options.time_zone.as_deref(),
+        continuous: (options.continuous || options.no_continuous).then_some(options.continuous),
     };
     let change = source::set::set_all(&app, name, &update, (!options.asked.plan).then_some(ask))?;
     if change.changes.is_empty() {
@@ -106,7 +107,18 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
             approve(output, change.residency.as_slice(), true)?;
         } else {
             output.result(format!("Changed {name}. Its history continues, and its next run uses these settings."));
-            if change.has_connection {
+            if options.continuous && app.has_scheduler() {
+                output.say("The journal starts with a new snapshot. To see the recovery window: strongroom status");
+            } else if options.continuous {
+                output.say("The journal is kept only while `strongroom up` is running.");
+            } else if options.no_continuous {
+                output.say(
+                    "The journal has ended, and its recovery points stay until retention forgets their snapshots.",
+                );
+                output.say(
+                    "A PostgreSQL replication slot is dropped with it; `strongroom status` warns while one remains.",
+                );
+            } else if change.has_connection {
                 output.say(format!("To run it now: strongroom backup {name}"));
             } else if !app.has_scheduler() {
                 output.say("Scheduled backups run only while `strongroom up` is running.");

@@ -118,7 +118,8 @@ fn rendered(overview: &Overview, findings: &[Finding]) -> String {
         overview.term,
         text::shown(leader)
     )];
-    let tables = [members(&overview.members, &overview.leader), sources(overview), agents(&overview.agents)];
+    let tables =
+        [members(&overview.members, &overview.leader), sources(overview), journals(overview), agents(&overview.agents)];
     page.extend(tables.iter().filter(|table| !table.is_empty()).map(|table| format!("\n{}", table.render(false))));
     page.push(format!("\n{}\n{}", depots(&overview.depots), audit(overview.audit)));
     page.extend(residency::notice(overview).map(|notice| format!("\n{notice}")));
@@ -144,7 +145,7 @@ fn members(members: &[MemberSeen], leader: &str) -> Table {
 fn sources(overview: &Overview) -> Table {
     let mut table = Table::new(&["source", "#protected", "#RPO", "#overdue", "run", "next"]);
     for it in &overview.sources {
-        let age = it.age_ms.map_or_else(
+        let age = it.age_ms.map(|age_ms| it.journal.as_ref().and_then(|it| it.lag_ms).unwrap_or(age_ms)).map_or_else(
             || if it.unreachable_depots.is_empty() && it.copies_reachable == 0 { "never" } else { "no" }.to_owned(),
             |age_ms| format!("{} ago", rough(age_ms)),
         );
@@ -157,6 +158,22 @@ fn sources(overview: &Overview) -> Table {
             (None, None) => "",
         };
         table.row([&it.name, &age, &rough(it.rpo_ms), &owes, run, &next(it, overview.is_planned)]);
+    }
+    table
+}
+
+fn journals(overview: &Overview) -> Table {
+    let mut table = Table::new(&["source", "journal", "recoverable from", "until", "gaps"]);
+    for (source, it) in overview.sources.iter().filter_map(|source| Some((source, source.journal.as_ref()?))) {
+        let [from, until] =
+            [it.recoverable_from, it.recoverable_until].map(|it| it.map_or_else(|| "-".to_owned(), text::time));
+        let (more, none) = if it.has_more_gaps { ("+", "see `log`") } else { ("", "none") };
+        let gaps = it.gaps.last().map(|last| {
+            let length = last.until.map(|until| format!("for {}", rough(until.0.abs_diff(last.from.0) / 1_000)));
+            let length = length.unwrap_or_else(|| "still open".to_owned());
+            format!("{}{more}, the last from {}, {length}", it.gaps.len(), text::time(last.from))
+        });
+        table.row([source.name.as_str(), it.state.word(), &from, &until, gaps.as_deref().unwrap_or(none)]);
     }
     table
 }

@@ -7,8 +7,8 @@ use strongroom_core::id::{AgentId, SourceId};
 use strongroom_model::failure::Failure;
 use strongroom_notify::routes::RouteChange;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::coordinator::sites::Step;
+use strongroom_operations::coordinator::{Coordinator, rows};
 use strongroom_operations::failover::settings::SettingsReport;
 use strongroom_operations::residency_plan::ResidencyPlan;
 use strongroom_operations::schedule::Schedule;
@@ -64,21 +64,43 @@ impl Action {
             }
             Self::Save(draft) => draft.save(client),
             Self::Register { name, agent, description, policy } => {
-                registration::register(&mut open()?, &name, agent, &description, &policy)
+                registration::register(&mut open()?, &name, agent, &description, &policy)?;
+                if policy.is_continuous() {
+                    source::log::policy_changed(client, &name, description.id, true);
+                    if let Err(failure) = source::continuous::require_ready(client, &name, None) {
+                        client.warn(format!("{}. {}", failure.chain().join(": "), failure.next()));
+                    }
+                }
+                Ok(())
             }
             Self::Connection(name, change) => {
                 change.save()?;
                 if client.is_without_operator() || open()?.source_named(&name)?.is_none() {
                     return Ok(());
                 }
-                change.announce(&mut Schedule::read(open()?, &name)?)
+                let mut schedule = Schedule::read(open()?, &name)?;
+                let id = rows::id_of(&schedule.row)?;
+                change.announce(&mut schedule)?;
+                drop(schedule);
+                source::log::connection_changed(client, id);
+                Ok(())
             }
             Self::Default(change) => open()?.change_residency(&change, "a residency default was not changed"),
             Self::Policy(name, policy, plan) => {
-                Schedule::read(open()?, &name)?.change_policy(client, &policy, plan.as_deref())
+                let mut schedule = Schedule::read(open()?, &name)?;
+                schedule.change_policy(client, &policy, plan.as_deref())?;
+                let (id, was_continuous) = (rows::id_of(&schedule.row)?, rows::is_continuous(&schedule.row));
+                drop(schedule);
+                if was_continuous != policy.is_continuous() {
+                    source::log::policy_changed(client, &name, id, policy.is_continuous());
+                }
+                Ok(())
             }
             Self::RemoveSource(name) => Removal::plan(client, &name)?.apply(client),
-            Self::Forget(folder, source) => registration::forget(&folder, source),
+            Self::Forget(folder, source) => {
+                source::log::release(client, source);
+                registration::forget(&folder, source)
+            }
             Self::StandbyTarget(change) => change.save(),
             Self::TimeZone(change) => change.save(),
             Self::Thresholds(change) => change.save(),

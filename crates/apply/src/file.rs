@@ -199,6 +199,9 @@ pub(super) struct SourceEntry {
     pub(super) copies: Option<u8>,
     /// The number of regions over which they are spread. Default: 1.
     pub(super) regions: Option<u8>,
+    /// Whether to keep a journal between snapshots. It changes the defaults of `rpo` to `1m` and of `every` to `1h`, and adds
+    /// `days_min=7` to that of `keep`. Default: false.
+    pub(super) continuous: Option<bool>,
     /// The recovery point objective, such as `4h`. Default: `1d`.
     pub(super) rpo: Option<String>,
     /// The interval between runs. Default: half of `rpo` if that is given, otherwise `1d`.

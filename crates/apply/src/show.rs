@@ -12,7 +12,7 @@ use strongroom_notify::Destination;
 use strongroom_notify::routes::{Routes, source_webhook_file};
 use strongroom_notify::settings::{Targets, stored_file};
 use strongroom_operations::failover::settings::SettingsUpdate;
-use strongroom_operations::policy::{Terms, fitting_cadence, stored};
+use strongroom_operations::policy::{Terms, fitting_cadence, stored, switched};
 use strongroom_operations::source::connection::derived_host_group;
 use strongroom_operations::source::standby;
 use strongroom_operations::source::time_zone;
@@ -148,8 +148,12 @@ fn policy_entry(policy: &Contract) -> Result<SourceEntry, Failure> {
         own.filter(|own| Some(own) != default)
     }
     let default = stored::contract(constants::LOCAL)?;
-    let (own, default) =
-        (Terms::of(policy), Terms::of(&Contract { cadence: fitting_cadence(policy.rpo_s), ..default }));
+    let default = if policy.is_continuous() {
+        switched(default, true)
+    } else {
+        Contract { cadence: fitting_cadence(policy.rpo_s), ..default }
+    };
+    let (own, default) = (Terms::of(policy), Terms::of(&default));
     let list = |texts: Vec<String>| (!texts.is_empty()).then_some(Texts::Many(texts));
     Ok(SourceEntry {
         owner: own.owner,
@@ -161,6 +165,7 @@ fn policy_entry(policy: &Contract) -> Result<SourceEntry, Failure> {
         restore_in: list(own.restore_in),
         copies: own.copies,
         regions: differing(own.regions, default.regions.as_ref()),
+        continuous: policy.is_continuous().then_some(true),
         rpo: own.rpo,
         every: differing(own.every, default.every.as_ref()),
         at: own.at,

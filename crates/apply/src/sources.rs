@@ -18,12 +18,12 @@ use strongroom_operations::policy::{self, Context, format};
 use strongroom_operations::residency::defaults;
 use strongroom_operations::residency_plan::ResidencyPlan;
 use strongroom_operations::schedule::validate;
-use strongroom_operations::source::NewSource;
 use strongroom_operations::source::connection::{Connection, ConnectionChange, ConnectionUpdate};
 use strongroom_operations::source::registration::{self, DepotKeyring, Draft, describe};
 use strongroom_operations::source::standby::TargetChange;
 use strongroom_operations::source::thresholds::{self, ThresholdChange};
 use strongroom_operations::source::time_zone::{self, TimeZoneChange};
+use strongroom_operations::source::{NewSource, continuous};
 use strongroom_operations::{Client, profiles, secret};
 use strongroom_proto::common::v1::{JobKind, JobRequest};
 use strongroom_proto::operators::v1::{AgentRow, SourceRow};
@@ -147,6 +147,10 @@ impl<'a> Planner<'a> {
 
     /// Validates an entry's thresholds and time zone, and plans them if the agent in `folder` has the source or is its standby.
     fn host_settings(&mut self, folder: Option<&AgentFolder>, name: &str, entry: &SourceEntry) -> Result<(), Failure> {
+        if let Some(profile) = entry.profile.as_ref().filter(|_| entry.continuous == Some(true)) {
+            continuous::require_unmasked(name, profile)
+                .map_err(|failure| self.file.at(&["sources", name, "continuous"], failure))?;
+        }
         let rules = entry.thresholds.as_ref().map(Texts::to_vec).unwrap_or_default();
         thresholds::parse(&rules).map_err(|failure| self.file.at(&["sources", name, "thresholds"], failure))?;
         let change = folder.map(|folder| ThresholdChange::plan(folder, name, &rules)).transpose()?;
@@ -253,6 +257,7 @@ impl<'a> Planner<'a> {
             let is_settled = current.as_ref().is_none_or(|(row, _)| row.move_state.is_none());
             let local = local.as_mut().filter(|local| is_settled && local.folder.agent().to_string() == agent.agent);
             let details = Details::of(self.file, name, entry, &agent.name);
+            let (is_new, was_continuous) = (current.is_none(), current.as_ref().is_some_and(|it| it.1.is_continuous()));
             let planned = match current {
                 Some(current) => self
                     .existing(&details, &current.0, local)
@@ -263,6 +268,10 @@ impl<'a> Planner<'a> {
                     .and_then(|()| self.register(details, &agent, policy, local)),
             };
             planned.map_err(|failure| self.file.at(&["sources", name], failure))?;
+            if entry.continuous == Some(true) && !was_continuous {
+                self.check_server(name, is_new)
+                    .map_err(|failure| self.file.at(&["sources", name, "continuous"], failure))?;
+            }
         }
         if !self.additions.is_empty() {
             self.plan.actions.push(Action::Add(std::mem::take(&mut self.additions)));
@@ -283,6 +292,21 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
+    /// Checks the server of a source that becomes continuous, with the connection details that the plan gives it. That of
+    /// a new source on another host is checked after its registration.
+    fn check_server(&self, name: &str, is_new: bool) -> Result<(), Failure> {
+        let added = self.additions.last().filter(|(details, _)| details.name == name);
+        let added = added.map(|(details, _)| Connection::of_new(self.client, &details.as_new()?)).transpose()?;
+        let changed = self.plan.actions.iter().find_map(|action| match action {
+            Action::Connection(source, change) if source == name => Some(change.connection()),
+            _ => None,
+        });
+        match added.or(changed) {
+            None if is_new => Ok(()),
+            connection => continuous::require_ready(self.client, name, connection.as_ref()),
+        }
+    }
+
     /// The validated policy of an entry: the defaults, with its settings.
     fn policy(
         &mut self,
@@ -297,6 +321,7 @@ impl<'a> Planner<'a> {
             return Err(file.at(&["sources", name, "at"], failure));
         }
         let default = stored::contract(topology.jurisdiction_of_site(site).unwrap_or_default())?;
+        let default = policy::switched(default, entry.continuous == Some(true));
         let context = Context { places: &topology.places, now: self.client.clock.wall() };
         let policy = policy::initial(default, &terms, context).map_err(|bad| {
             let failure = Failure::new(Code::Usage, bad.problem).advise("Correct the value as the message says.");

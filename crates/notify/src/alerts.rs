@@ -13,13 +13,14 @@ use strongroom_operations::finding::Finding;
 use strongroom_operations::status::damage::NEWEST_DAMAGED;
 use strongroom_operations::status::drills::DRILL_FAILED;
 use strongroom_operations::status::findings::{CHANGES_MISSED, LOGIN_EXPIRING, RPO_BREACHED, RUN_FAILED};
+use strongroom_operations::status::journal::{JOURNAL_INTERRUPTED, JOURNAL_MISMATCH, JournalState};
 use strongroom_operations::status::model::{Overview, SourceSeen};
 use strongroom_operations::status::quorum::CLUSTER_STALLED;
 use strongroom_operations::status::retention::{DELETION_PAUSED, is_paused_by_suspect};
 use strongroom_operations::suspect::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT};
 
 /// The kinds of finding that are reported at once.
-const IMMEDIATE: [&str; 7] = [
+const IMMEDIATE: [&str; 8] = [
     RUN_FAILED,
     DRILL_FAILED,
     Kind::VOLUME_FULL.name,
@@ -27,6 +28,7 @@ const IMMEDIATE: [&str; 7] = [
     REFERENCES_BROKEN,
     LOGIN_EXPIRING,
     CHANGES_MISSED,
+    JOURNAL_MISMATCH,
 ];
 /// How long any other problem must last to be reported. Restarts and elections take less.
 const GRACE_US: i64 = 30_000_000;
@@ -190,10 +192,24 @@ fn key(finding: &Finding) -> String {
     format!("{} {}", finding.kind, finding.about)
 }
 
+/// Whether an alert about a journal stays open without its finding: a new leader does not know of a breach yet, and an
+/// interruption that became a breach is not over.
+fn is_journal_in_doubt(key: &str, sources: &[SourceSeen]) -> bool {
+    let Some((kind, about)) = key.split_once(' ') else { return false };
+    let journal = source_of(about, sources).filter(|it| !it.disabled).and_then(|it| it.journal.as_ref());
+    journal.is_some_and(|it| match kind {
+        RPO_BREACHED => it.state == JournalState::Unknown,
+        JOURNAL_INTERRUPTED => it.state != JournalState::Following,
+        _ => false,
+    })
+}
+
 impl Alerts {
     /// The events that follow from a complete status.
     pub(super) fn observe(&mut self, findings: &[Finding], sources: &[SourceSeen], now: WallTime) -> Vec<Event> {
-        let over = self.0.extract_if(.., |known, _| findings.iter().all(|finding| key(finding) != *known));
+        let over = self.0.extract_if(.., |known, _| {
+            findings.iter().all(|finding| key(finding) != *known) && !is_journal_in_doubt(known, sources)
+        });
         let recovered = |event: Event| {
             let message = match event.event.as_str() {
                 RUN_FAILED => "its last run no longer counts as failed".to_owned(),
@@ -204,6 +220,9 @@ impl Alerts {
                 }
                 _ if event.kind.as_deref() == Some(REFERENCES_BROKEN) => {
                     "its references were repaired, or the week of checks after the restore is over".to_owned()
+                }
+                _ if event.kind.as_deref() == Some(JOURNAL_MISMATCH) => {
+                    "its journal has no new mismatch; the gap remains".to_owned()
                 }
                 _ => format!("no longer true: {}", event.message),
             };

@@ -60,6 +60,7 @@ impl Sample {
             let values = [
                 ("protected", Some(it.protected.into())),
                 ("snapshot_age_seconds", it.age_ms.map(|ms| ms / 1_000)),
+                ("journal_lag_seconds", it.journal.as_ref().and_then(|it| it.lag_ms).map(|ms| ms / 1_000)),
                 ("rpo_seconds", Some(it.rpo_ms / 1_000)),
                 ("rpo_debt_seconds", Some(it.debt_ms.div_ceil(1_000))),
                 ("consecutive_failures", Some(it.failures.into())),

@@ -10,7 +10,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 pub use parse::Text;
-use strongroom_core::contract::{Cadence, Contract, ContractError, Every, Jurisdiction, Label, Owner, SetMembership};
+use strongroom_core::contract::{
+    CONTINUOUS_RPO_S_DEFAULT, Cadence, Contract, ContractError, Every, Jurisdiction, Label, Owner, Retention,
+    SetMembership, Snapshots,
+};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_host::settings::plain_message;
@@ -25,6 +28,10 @@ use crate::coordinator::sites::Places;
 const FILE_BYTES_MAX: u64 = 256 * 1024;
 /// The longest interval that a policy may have.
 const EVERY_MINUTES_MAX: u64 = 28 * 24 * 60;
+/// The default interval between the snapshots of a continuous source.
+const CONTINUOUS_EVERY_MINUTES: u32 = 60;
+/// Its default recovery window.
+const RECOVERY_WINDOW_DAYS: u32 = 7;
 
 /// Changes to a policy, as the command line writes them. What is not given stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -114,13 +121,37 @@ pub fn fitting_cadence(rpo_s: u64) -> Cadence {
     Cadence::Every(Every { minutes: u32::try_from((rpo_s / 120).clamp(1, EVERY_MINUTES_MAX)).unwrap_or(1) })
 }
 
+/// Turns continuous protection on, with its default RPO, interval and recovery window, or off.
+pub fn switched(mut policy: Contract, is_continuous: bool) -> Contract {
+    if policy.is_continuous() == is_continuous {
+        return policy;
+    }
+    if !is_continuous {
+        return policy.without_journal();
+    }
+    let mut snapshots = policy.cadence.snapshots();
+    if let Snapshots::Every(every) = &mut snapshots {
+        every.minutes = every.minutes.min(CONTINUOUS_EVERY_MINUTES);
+    }
+    if !has_recovery_window(policy.retention) {
+        let days_max = Some(policy.retention.days_max).filter(|days| *days > 0).unwrap_or(u32::MAX);
+        policy.retention.days_min = RECOVERY_WINDOW_DAYS.min(days_max);
+    }
+    Contract { rpo_s: CONTINUOUS_RPO_S_DEFAULT, cadence: Cadence::Continuous(snapshots), ..policy }
+}
+
+/// Whether every snapshot is kept for some days. A lone `days_max` does that too.
+pub(crate) fn has_recovery_window(kept: Retention) -> bool {
+    kept.days_min > 0 || kept == Retention { days_max: kept.days_max, ..Retention::default() }
+}
+
 /// The default policy in a jurisdiction, with `terms` applied. An RPO without a schedule gets the fitting one.
 pub fn initial(default: Contract, terms: &Terms, context: Context<'_>) -> Result<Contract, BadValue> {
     let mut policy = changed(default, terms, context)?;
     if terms.jurisdictions.is_empty() {
         policy = policy.with_defaults(&context.places.defaults, true);
     }
-    if terms.rpo.is_some() && terms.every.is_none() && terms.at.is_none() {
+    if terms.rpo.is_some() && terms.every.is_none() && terms.at.is_none() && !policy.is_continuous() {
         policy.cadence = fitting_cadence(policy.rpo_s);
     }
     Ok(policy)
@@ -238,10 +269,12 @@ fn label(option: &'static str, text: &str) -> Option<Result<Label, BadValue>> {
 /// Applies the schedule options.
 fn timed(mut contract: Contract, terms: &Terms, now: WallTime) -> Result<Contract, BadValue> {
     if let Some(text) = &terms.every {
-        contract.cadence = Cadence::Every(Every { minutes: Text::of("every", text).minutes()? });
+        let every = Every { minutes: Text::of("every", text).minutes()? };
+        contract.cadence = Cadence::new(Snapshots::Every(every), contract.is_continuous());
     }
     if let Some(text) = &terms.at {
-        contract.cadence = Cadence::Calendar(Text::of("at", text).calendar()?);
+        contract.cadence =
+            Cadence::new(Snapshots::Calendar(Text::of("at", text).calendar()?), contract.is_continuous());
     }
     if !terms.window.is_empty() {
         contract.windows = list("window", &terms.window, Text::window)?;
@@ -307,6 +340,9 @@ pub(crate) fn checked(contract: &Contract) -> Result<(), Failure> {
     contract.validate(jiff::tz::db()).map(drop).map_err(|error| {
         let next = match &error {
             ContractError::CadenceBeyondRpo { .. } => "Run more often (`every` or `at`), or allow a longer `rpo`.",
+            ContractError::OutOfBounds { key, found, least, .. } if key == "rpo_s" && found < least => {
+                "Give an RPO of at least 1m, or of at least 15s with `strongroom source set NAME --continuous`."
+            }
             _ => "Correct the key that the message names.",
         };
         refuse(error).advise(next)

@@ -100,6 +100,22 @@ impl Schedule {
         whole: Option<Contract>,
         terms: &policy::Terms,
     ) -> Result<PolicyChange, Failure> {
+        let was_continuous = self.policy()?.is_continuous();
+        if whole.as_ref().is_some_and(|it| it.is_continuous() != was_continuous) {
+            let (state, option) = if was_continuous { ("off", "--no-continuous") } else { ("on", "--continuous") };
+            let failure = Failure::new(Code::Usage, format!("a policy file can't turn continuous protection {state}"));
+            return Err(failure.advise(format!("First run: strongroom source set {} {option}", self.name())));
+        }
+        self.plan_any_policy(client, whole, terms)
+    }
+
+    /// The same for a caller that checks the server and releases the slot if continuous protection is switched.
+    pub(crate) fn plan_any_policy(
+        &mut self,
+        client: &Client,
+        whole: Option<Contract>,
+        terms: &policy::Terms,
+    ) -> Result<PolicyChange, Failure> {
         let (before, mut topology) = (self.policy()?, Topology::read(&mut self.coordinator)?);
         let context = policy::Context { places: &topology.places, now: client.clock.wall() };
         let after = policy::changed(whole.unwrap_or_else(|| before.clone()), terms, context)?;
@@ -206,6 +222,11 @@ pub fn validate(client: &Client, name: &str, policy: &Contract, topology: &mut T
         topology.places.record(step);
     }
     check_standby(client, name, policy, topology)?;
+    if policy.is_continuous() && !policy::has_recovery_window(policy.retention) {
+        client.warn(format!(
+            "{name} keeps its journal for only about a day: add days_min to its retention, such as days_min=7"
+        ));
+    }
     if let Some(shortfall) = topology.shortfall(policy) {
         client.warn(format!("the backup policy of {name} can't be met yet: {shortfall}"));
     }

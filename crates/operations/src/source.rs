@@ -3,7 +3,9 @@
 pub mod access;
 pub mod add;
 pub mod connection;
+pub mod continuous;
 pub mod inspect;
+pub mod log;
 pub mod kubernetes;
 pub mod remove;
 pub mod set;

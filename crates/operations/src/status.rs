@@ -8,6 +8,7 @@ pub mod findings;
 pub mod gather;
 pub mod hosts;
 mod issuers;
+pub mod journal;
 pub mod model;
 pub mod notifications;
 pub mod quorum;
@@ -54,10 +55,12 @@ pub fn evaluate(
     histories: Option<&Histories<'_>>,
 ) -> Result<(model::Overview, Vec<finding::Finding>), Failure> {
     let mut findings = quorum::findings(coordinator, client.clock.as_ref())?;
-    let (overview, host_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
+    let (mut overview, host_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
+    journal::add_saved_progress(client, &mut overview);
     findings.extend(findings::judge(&overview).into_iter().chain(host_findings));
     findings.extend(notifications::findings(coordinator, &overview.members)?);
     findings.extend(issuers::findings(coordinator, &overview));
+    findings.extend(crate::source::log::unused_slots(client, coordinator)?);
     let sources: Vec<_> = overview.sources.iter().map(|it| (it.source.as_str(), it.name.as_str())).collect();
     findings.extend(client.installation().depots.unreported_problems(client, &sources));
     damage::drop_symptoms(&mut findings);

@@ -97,6 +97,9 @@ pub(super) fn one(options: &ScheduleShow, app: &App) -> Result<Exit, Failure> {
 /// How often runs come, in words.
 fn cadence(cadence: &Cadence) -> String {
     match cadence {
+        Cadence::Continuous(snapshots) => {
+            format!("{}, and a continuous journal", self::cadence(&Cadence::new(snapshots.clone(), false)))
+        }
         Cadence::Every(every) => format!("every {}", text::interval(u64::from(every.minutes) * 60)),
         Cadence::Calendar(it) => {
             let times: Vec<String> = it.at.iter().map(ToString::to_string).collect();

@@ -109,3 +109,28 @@ fn three_sites_are_upgraded_one_at_a_time_while_backups_run() {
     assert_eq!(new.json("--room berlin verify --read-data").unwrap()["depots"].as_array().unwrap().len(), 3);
     wait_for(place, "a healthy status", || new.run("--room berlin status").out.contains("No problems found"));
 }
+
+#[test]
+fn status_names_the_hosts_that_hold_back_a_feature_level() {
+    let Some(previous) = std::env::var_os("STRONGROOM_PREVIOUS_RELEASE") else {
+        return strongroom_testkit::not_run::not_run("an outdated host", "run scripts/check.sh --full upgrade");
+    };
+    let place = &Place::empty();
+    let (old, new) =
+        (Release { place, program: previous.as_ref() }, Release { place, program: &program("strongroom") });
+    let status = || new.run("--room berlin status").out;
+    old.run("--room berlin init --site berlin --jurisdiction DE").done();
+    let listen = format!("--listen {} --depot-listen {}", free_address(), free_address());
+    let _berlin = new.up("berlin", &listen);
+    wait_for(place, "the first host", || status().contains(" ago"));
+    new.run("--room berlin site add paris --region paris --jurisdiction FR").done();
+    let token = new.run("--room berlin token --site paris --roles agent,depot").done().out;
+    old.run(&format!("--room paris join {token} --depot-listen {}", free_address())).done();
+    let paris = old.up("paris", "");
+    wait_for(place, "both findings", || {
+        status().matches("paris: it has not reported the current feature level").count() == 2
+    });
+    drop(paris);
+    let _paris = new.up("paris", "");
+    wait_for(place, "a healthy status", || status().contains("No problems found"));
+}

@@ -32,6 +32,8 @@ pub struct Forecast {
     /// The leader's wall clock.
     pub(crate) now: Option<WallTime>,
     is_planned: bool,
+    /// The hosts that hold back a feature level.
+    pub(crate) outdated_hosts: Vec<String>,
 }
 
 impl Forecast {
@@ -43,6 +45,7 @@ impl Forecast {
             let page = coordinator.read("can't read the upcoming runs", |client| page(client, request.clone()))?;
             outlook.is_planned = page.as_of_ms != 0;
             outlook.sources.extend(page.sources.into_iter().map(|it| (it.source.clone(), it)));
+            outlook.outdated_hosts.extend(page.outdated_hosts);
             outlook.agents.extend(page.agents);
             outlook.depots = outlook.depots.or(page.depots);
             outlook.agent_health = outlook.agent_health.or(page.agent_health);

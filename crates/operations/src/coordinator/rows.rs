@@ -4,6 +4,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
+use strongroom_retention::journal::JournalStatus;
 use strongroom_retention::suspects::SuspectSummary;
 
 /// The name of a source, or its id if it has none.
@@ -27,6 +28,21 @@ pub fn suspects(row: &SourceRow) -> Result<SuspectSummary, Failure> {
         return Ok(SuspectSummary::default());
     }
     serde_json::from_slice(&row.suspects).attempt(|| format!("can't read the suspect snapshots of {}", name(row)))
+}
+
+/// The status of a source's journal, if it has one.
+pub fn journal(row: &SourceRow) -> Option<JournalStatus> {
+    is_continuous(row).then(|| serde_json::from_slice(&row.journal).unwrap_or_default())
+}
+
+/// Whether a source's policy is continuous, or ever was if the source is removed.
+pub const fn is_continuous(row: &SourceRow) -> bool {
+    !row.journal.is_empty()
+}
+
+/// The base snapshot and number of the agent's last reported segment, and the time until which nothing else happened.
+pub fn journal_tip(row: &SourceRow) -> Option<(u64, u64, strongroom_core::time::WallTime)> {
+    journal(row)?.progress.tip
 }
 
 /// Whether a text is the name or the id of a source.

@@ -15,12 +15,13 @@ use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_proto::operators::v1::row::Row;
 use strongroom_proto::operators::v1::{AgentRow, DepotRow, Listing, SnapshotRow, SourceRow};
+use strongroom_retention::journal::JournalStatus;
 use strongroom_retention::suspects::Assessment;
 
 use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::coordinator::forecast::Forecast;
-use crate::coordinator::rows::{id_of, is_intact_in, name};
+use crate::coordinator::rows::{id_of, is_intact_in, journal, name};
 use crate::coordinator::topology::Topology;
 use crate::policy::stored::read_source;
 
@@ -93,20 +94,39 @@ impl Hosts {
         }
     }
 
-    fn snapshot(&self, row: &SnapshotRow, stored_bytes: u64) -> planner::Snapshot {
+    /// The time until which a snapshot and the journal after it survive the loss of a region.
+    fn recoverable_until(&self, row: &SnapshotRow, journal: Option<&JournalStatus>, region: &str) -> i64 {
+        let Some(journal) = journal else { return row.cut_wall_us };
+        let survives = |depot: &&DepotRow| row.places.contains(&depot.name) && self.region_of(&depot.site) != region;
+        let survivors: Vec<&String> = self.topology.depots.iter().filter(survives).map(|it| &it.depot).collect();
+        let tips =
+            journal.tips.iter().filter(|it| it.base == row.sequence && survivors.contains(&&it.depot.to_string()));
+        // An idle source writes no segment, so only its agent knows that nothing has happened since.
+        let confirmed =
+            journal.confirmed.filter(|_| journal.progress.tip.is_some_and(|(base, ..)| base == row.sequence));
+        tips.map(|it| it.until).chain(confirmed).fold(row.cut_wall_us, |newest, it| newest.max(it.0))
+    }
+
+    fn snapshot(&self, row: &SnapshotRow, stored_bytes: u64, until_us: i64) -> planner::Snapshot {
         let holders = self.topology.depots.iter().filter(|depot| row.places.contains(&depot.name));
         planner::Snapshot {
             id: row.snapshot.clone(),
-            age: Duration::from_micros(u64::try_from(self.now.0.saturating_sub(row.cut_wall_us)).unwrap_or(0)),
+            age: Duration::from_micros(u64::try_from(self.now.0.saturating_sub(until_us)).unwrap_or(0)),
             size: Size { records: row.records, stored_bytes },
             holders: holders.map(|depot| (depot.name.clone(), self.region_of(&depot.site))).collect(),
         }
     }
 
-    fn source(&self, coordinator: &mut Coordinator, id: &str) -> Result<Option<planner::Source>, Failure> {
+    fn source(
+        &self,
+        coordinator: &mut Coordinator,
+        id: &str,
+        region: &str,
+    ) -> Result<Option<planner::Source>, Failure> {
         let (row, policy) = read_source(coordinator, id)?;
         let Some(agent) = self.origin(&row) else { return Ok(None) };
         let (source, snapshots) = (id_of(&row)?, newest_snapshots(coordinator, id)?);
+        let journal = journal(&row);
         let candidate = |depot: &DepotRow| {
             let newest_held = snapshots.iter().find(|it| is_intact_in(it, &depot.name)).map_or(0, |it| it.sequence);
             let free_bytes = self.forecast.depot(&depot.depot).and_then(|it| it.free_bytes);
@@ -133,7 +153,7 @@ impl Hosts {
             snapshots: snapshots
                 .iter()
                 .filter(|it| it.is_complete)
-                .map(|it| self.snapshot(it, row.live_bytes))
+                .map(|it| self.snapshot(it, row.live_bytes, self.recoverable_until(it, journal.as_ref(), region)))
                 .collect(),
             depots: self.topology.compliant_depots(&policy).into_iter().map(candidate).collect(),
         }))
@@ -157,7 +177,7 @@ pub(super) fn plan_with(coordinator: &mut Coordinator, hosts: &Hosts, region: &s
     hosts.require_region(region)?;
     let mut sources = Vec::new();
     for row in coordinator.sources()?.into_values() {
-        sources.extend(hosts.source(coordinator, &row.source)?);
+        sources.extend(hosts.source(coordinator, &row.source, region)?);
     }
     let sources = planner::plan(region, &sources, &Rates::default());
     let liveness = Some(hosts.forecast.region_liveness(&hosts.topology, region)).filter(|it| *it != Liveness::Unknown);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_core::contract::{
-    Blackout, Cadence, Contract, Jurisdiction, ResidencyDefault, Retention, Weekday, Window,
+    Blackout, Contract, Jurisdiction, ResidencyDefault, Retention, Snapshots, Weekday, Window,
 };
 pub use strongroom_model::text::duration_setting as duration;
 use strongroom_model::text::{plural, size_setting};
@@ -39,9 +39,9 @@ pub fn quota(bytes: u64) -> String {
 impl Terms {
     /// All settings of a policy.
     pub fn of(policy: &Contract) -> Self {
-        let (every, at) = match &policy.cadence {
-            Cadence::Every(every) => (Some(duration(u64::from(every.minutes) * 60)), None),
-            Cadence::Calendar(it) => {
+        let (every, at) = match policy.cadence.snapshots() {
+            Snapshots::Every(every) => (Some(duration(u64::from(every.minutes) * 60)), None),
+            Snapshots::Calendar(it) => {
                 let times: Vec<String> = it.at.iter().map(ToString::to_string).collect();
                 (None, Some(format!("{}{} {}", days(&it.weekdays), times.join(","), it.zone)))
             }
@@ -135,9 +135,8 @@ pub fn default(default: &ResidencyDefault) -> String {
 pub fn differences(before: &Contract, after: &Contract) -> Vec<KeyChange> {
     let lines = |policy: &Contract| {
         let all: Vec<String> = policy.defaults.iter().map(|it| format!("{} ({})", it.scope, default(it))).collect();
-        Terms::of(policy)
-            .lines()
-            .into_iter()
+        std::iter::once(("continuous", policy.is_continuous().to_string()))
+            .chain(Terms::of(policy).lines())
             .chain([("defaults", if all.is_empty() { "-".to_owned() } else { all.join("; ") })])
     };
     let pairs = lines(before).zip(lines(after));
@@ -149,6 +148,7 @@ pub fn differences(before: &Contract, after: &Contract) -> Vec<KeyChange> {
 pub fn summary(policy: &Contract) -> String {
     let Terms { every, at, jurisdictions, .. } = Terms::of(policy);
     let when = every.map_or_else(|| format!("at {}", at.unwrap_or_default()), |every| format!("every {every}"));
+    let when = if policy.is_continuous() { format!("{when} and a continuous journal") } else { when };
     let copies = plural(policy.copies.into(), "copy", "copies");
     let standby = policy.standby.as_ref().map(|agent| format!(", standby {}", agent.as_str())).unwrap_or_default();
     let forbidden =

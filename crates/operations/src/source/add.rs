@@ -28,6 +28,16 @@ pub struct Addition {
 impl Addition {
     /// Validates a source and its policy.
     pub fn plan(client: &Client, new: &NewSource<'_>, terms: &Terms) -> Result<Self, Failure> {
+        Self::plan_with(client, new, terms, false)
+    }
+
+    /// The same, optionally with continuous protection, for which the server must be ready.
+    pub fn plan_with(
+        client: &Client,
+        new: &NewSource<'_>,
+        terms: &Terms,
+        is_continuous: bool,
+    ) -> Result<Self, Failure> {
         let name = new.name.unwrap_or("the source");
         new.name.map(registration::fit_name).transpose()?;
         let Draft { folder, keyring, .. } = Draft::new(client, new, &DepotKeyring::default())?;
@@ -41,7 +51,7 @@ impl Addition {
         let mut topology = Topology::read(&mut coordinator)?;
         let keys = crate::keys::domain::newest(&coordinator.key_sets()?, keyring).keys();
         drop(coordinator);
-        let default = stored::contract(topology.jurisdiction_of_agent(agent)?)?;
+        let default = policy::switched(stored::contract(topology.jurisdiction_of_agent(agent)?)?, is_continuous);
         let policy = policy::initial(default, terms, Context { places: &topology.places, now: client.clock.wall() })?;
         terms.warn_of_zones(client);
         let steps = crate::schedule::validate(client, name, &policy, &mut topology)?;
@@ -49,6 +59,9 @@ impl Addition {
         keys.iter().try_for_each(|key| {
             crate::keys::placement::require_allowed(key, name, &topology.rules(&policy), &topology)
         })?;
+        if is_continuous {
+            super::continuous::require_ready(client, name, Some(&connection))?;
+        }
         Ok(Self { url: client.redact(&connection.url), policy, steps, is_reachable: connection.test(client, name) })
     }
 
@@ -57,6 +70,10 @@ impl Addition {
         if !self.steps.is_empty() {
             Coordinator::open(client)?.add_site(self.steps.clone())?;
         }
-        super::register(client, new, Some(&self.policy))
+        let registration = super::register(client, new, Some(&self.policy))?;
+        if self.policy.is_continuous() {
+            super::log::policy_changed(client, &registration.source.source, registration.source.id, true);
+        }
+        Ok(registration)
     }
 }

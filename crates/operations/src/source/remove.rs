@@ -75,6 +75,7 @@ impl Removal {
                 let retire = Command::RetireSource(RetireSource { source: id.0.to_vec() });
                 Coordinator::open(client)?.execute(retire, &format!("the source {name} was not removed"))?;
             }
+            super::log::release(client, id);
             if let Some(folder) = client.local_agent()? {
                 super::thresholds::ThresholdChange::plan(&folder, name, &[])?.save()?;
                 super::time_zone::TimeZoneChange::plan(&folder, name, None)?.save()?;

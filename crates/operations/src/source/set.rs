@@ -13,10 +13,10 @@ use super::thresholds::ThresholdChange;
 use super::time_zone::TimeZoneChange;
 use super::{NewSource, registration};
 use crate::Client;
-use crate::coordinator::Coordinator;
 use crate::coordinator::agents::agents;
-use crate::policy::Terms;
+use crate::coordinator::{Coordinator, rows};
 use crate::policy::stored::{KeyChange, read_source};
+use crate::policy::{Terms, switched};
 use crate::residency_plan::{Approve, ResidencyPlan};
 use crate::schedule::Schedule;
 
@@ -86,7 +86,7 @@ pub fn set(
     set_all(
         client,
         name,
-        &SourceUpdate { connection: update, standby, terms, thresholds: &[], time_zone: None },
+        &SourceUpdate { connection: update, standby, terms, thresholds: &[], time_zone: None, continuous: None },
         approve,
     )
 }
@@ -104,6 +104,8 @@ pub struct SourceUpdate<'a> {
     pub thresholds: &'a [String],
     /// The zone of its zoneless times.
     pub time_zone: Option<&'a str>,
+    /// Turns continuous protection on or off.
+    pub continuous: Option<bool>,
 }
 
 /// Like [`set`], with thresholds and a time zone.
@@ -113,8 +115,9 @@ pub fn set_all(
     update: &SourceUpdate<'_>,
     approve: Option<Approve<'_>>,
 ) -> Result<SourceChange, Failure> {
-    let SourceUpdate { connection: update, standby, terms, thresholds: rules, time_zone } = *update;
-    let (has_connection, has_policy) = (*update != ConnectionUpdate::default(), *terms != Terms::default());
+    let SourceUpdate { connection: update, standby, terms, thresholds: rules, time_zone, continuous } = *update;
+    let (has_connection, has_policy) =
+        (*update != ConnectionUpdate::default(), *terms != Terms::default() || continuous.is_some());
     if !has_connection && !has_policy && standby.is_none() && rules.is_empty() && time_zone.is_none() {
         let next = "Give --url, --password-file, --profile, --owner or a setting of the policy, such as --rpo.";
         return Err(Failure::new(Code::Usage, format!("nothing to change was given for {name}")).advise(next));
@@ -128,8 +131,15 @@ pub fn set_all(
     let zone =
         time_zone.map(|_| TimeZoneChange::on_this_host(client, name, time_zone, target.is_some())).transpose()?;
     let needs_coordinator = has_policy || (connection.is_some() && !client.is_without_operator());
+    if needs_coordinator && (connection.is_some() || continuous == Some(true)) {
+        check_journal(client, name, continuous, connection.as_ref())?;
+    }
     let mut schedule = needs_coordinator.then(|| Schedule::find(Coordinator::open(client)?, name)).transpose()?;
-    let policy = schedule.as_mut().filter(|_| has_policy).map(|it| it.plan_policy(client, None, terms)).transpose()?;
+    let plan = |it: &mut Schedule| {
+        let current = it.policy()?;
+        it.plan_any_policy(client, continuous.map(|is_on| switched(current, is_on)), terms)
+    };
+    let policy = schedule.as_mut().filter(|_| has_policy).map(plan).transpose()?;
     let policy = policy.filter(|change| !change.changes.is_empty());
     let residency = policy.as_ref().and_then(|it| it.residency.clone());
     if let Some(approve) = approve {
@@ -144,6 +154,13 @@ pub fn set_all(
             connection.save()?;
             schedule.as_mut().map(|schedule| connection.announce(schedule)).transpose()?;
         }
+        let id = schedule.take().map(|it| rows::id_of(&it.row)).transpose()?;
+        if let Some(id) = id.filter(|_| connection.is_some()) {
+            super::log::connection_changed(client, id);
+        }
+        if let Some((id, is_on)) = id.zip(continuous) {
+            super::log::policy_changed(client, name, id, is_on);
+        }
     }
     let has_connection = connection.is_some();
     let changes = connection.into_iter().flat_map(|it| it.changes).chain(policy.into_iter().flat_map(|it| it.settings));
@@ -157,6 +174,23 @@ pub fn set_all(
         done: approve.is_some(),
         has_connection,
     })
+}
+
+/// Checks the server if the source is continuous after the change.
+fn check_journal(
+    client: &Client,
+    name: &str,
+    continuous: Option<bool>,
+    change: Option<&ConnectionChange>,
+) -> Result<(), Failure> {
+    let was_continuous = rows::is_continuous(&Schedule::find(Coordinator::look(client)?, name)?.row);
+    if !continuous.unwrap_or(was_continuous) {
+        return Ok(());
+    }
+    let connection = change.map(ConnectionChange::connection);
+    connection.as_ref().map_or(Ok(()), |it| super::continuous::require_unmasked(name, &it.profile))?;
+    // A new password may be stored before the server has it, so only the option itself needs a connection.
+    continuous.map_or(Ok(()), |_| super::continuous::require_ready(client, name, connection.as_ref()))
 }
 
 fn plan_connection(client: &Client, name: &str, update: &ConnectionUpdate<'_>) -> Result<ConnectionChange, Failure> {

@@ -36,6 +36,7 @@ pub fn judge(overview: &Overview) -> Vec<Finding> {
     findings.extend(overview.sources.iter().filter_map(super::unconfirmed::finding));
     findings.extend(overview.sources.iter().filter_map(|it| expiring_login(it, overview)));
     findings.extend(overview.sources.iter().filter_map(missed_changes));
+    findings.extend(overview.sources.iter().flat_map(|it| super::journal::findings(it, overview)));
     findings.extend(members(overview));
     findings.extend(agents(overview));
     findings.extend(super::failover::findings(overview));
@@ -77,7 +78,10 @@ fn sources(overview: &Overview) -> Vec<Finding> {
         let about = || format!("source {}", it.name);
         let take = format!("Take a snapshot: strongroom backup {}", it.name);
         findings.extend(failed_run(it, overview.is_room).into_iter().chain(missing_copies(it, overview.is_room)));
-        if it.debt_ms > 0 {
+        if let Some((what, next)) = super::journal::breach(it, overview.is_room) {
+            findings
+                .push(Finding { gravity: Gravity::Breach, ..Finding::attention(RPO_BREACHED, about(), what, next) });
+        } else if it.debt_ms > 0 {
             let why = it.because.as_deref().map(|because| format!("; {}", reason(because))).unwrap_or_default();
             let late = rough(it.debt_ms);
             let what = if it.protected {

@@ -61,7 +61,7 @@ pub(super) fn gather_with(
     findings.extend(topology.depots.iter().filter_map(|depot| super::damage::of_depot(depot, &forecast)));
     let mut hosts = HostFindings::of_daemons(&topology, &forecast);
     let members = members(coordinator, &status, &mut hosts);
-    findings.extend(hosts.findings());
+    findings.extend(hosts.findings().chain(super::hosts::outdated(&forecast)));
     let region = |name: &String| {
         Some(RegionSeen { name: name.clone(), liveness: known(forecast.region_liveness(&topology, name))? })
     };
@@ -159,6 +159,7 @@ fn some(text: String) -> Option<String> {
 }
 
 fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
+    let journal = crate::coordinator::rows::journal(&it).map(Into::into);
     let SourceRow { source, facts, is_protected, cut_age_ms, rpo_ms, rpo_debt_ms, .. } = it;
     let planned = forecast.source(&source).cloned().unwrap_or_default();
     let SourceOutlook { because, missed, over_s, next_start_wall_us, .. } = planned;
@@ -171,6 +172,7 @@ fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
         copies_available: it.copies_available.filter(|_| falls_short),
         standby: some(it.standby),
         moving: None,
+        journal,
         unsent: None,
         suspects: SuspectSummary::default(),
         retention: it.retention.map(Into::into),

@@ -53,6 +53,14 @@ impl HostFindings {
     }
 }
 
+/// The findings for the agents and depots that hold back a feature level.
+pub(super) fn outdated(forecast: &Forecast) -> impl Iterator<Item = Finding> {
+    let what = "it has not reported the current feature level, so manifests are stored in full and continuous protection \
+                is unavailable";
+    let next = "Upgrade and start it, or remove it from the cluster: see docs/operations/upgrade.md.";
+    forecast.outdated_hosts.iter().map(move |host| Finding::attention("host_version", host.clone(), what, next))
+}
+
 /// The finding for the volume of this host's directory, for when no daemon can report it.
 pub fn own_volume(client: &Client) -> Option<Finding> {
     let path = client.location.room.as_ref()?;

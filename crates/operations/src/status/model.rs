@@ -1,5 +1,8 @@
 //! The observed state of an installation.
 
+mod journal;
+
+pub use journal::{GapSeen, JournalSeen};
 use serde::Serialize;
 use strongroom_core::time::WallTime;
 use strongroom_model::text::time_or_null;
@@ -62,7 +65,7 @@ pub struct SourceSeen {
     /// The age of the newest protected snapshot; null if there is none.
     pub age_ms: Option<u64>,
     pub rpo_ms: u64,
-    /// By how much that age exceeds the RPO.
+    /// By how much that age, or else the lag of its journal, exceeds the RPO.
     pub debt_ms: u64,
     /// Depots that hold its data although its current policy forbids them.
     pub forbidden_depots: Vec<String>,
@@ -114,6 +117,8 @@ pub struct SourceSeen {
     #[serde(serialize_with = "listed")]
     #[schemars(with = "Vec<OpenFinding>")]
     pub suspects: SuspectSummary,
+    /// Its journal; null unless its policy is continuous.
+    pub journal: Option<JournalSeen>,
 }
 
 fn listed<S: serde::Serializer>(summary: &SuspectSummary, serializer: S) -> Result<S::Ok, S::Error> {

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_backup::anomaly::{Anomaly, AnomalyKind, Comparison};
 use strongroom_backup::masking::is_masked;
 use strongroom_core::id::SnapshotId;
+use strongroom_core::manifest::JournalCheck;
+use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 
@@ -37,6 +39,10 @@ pub struct SuspectChange {
     pub is_stale: bool,
     /// Whether recently restored records are damaged again.
     pub is_damaged_again: bool,
+    /// Whether a usable journal precedes the snapshot.
+    pub has_journal: bool,
+    /// The last recovery point before the gap in which that journal ends, as after a dropped table.
+    pub before_gap: Option<WallTime>,
 }
 
 impl SuspectChange {
@@ -66,8 +72,11 @@ impl SuspectChange {
             it.kind == AnomalyKind::Dropped
                 || (revert_commands.is_empty() && !matches!(it.kind, AnomalyKind::Stale | AnomalyKind::DamagedAgain))
         };
+        let journal = body.journal().filter(|it| it.until.is_some() && !matches!(it.check, JournalCheck::Failed(_)));
         Ok(Self {
             snapshot,
+            has_journal: journal.is_some(),
+            before_gap: journal.and_then(|it| it.gap.and(it.until)),
             descriptions: comparison.anomalies.iter().map(describe).collect(),
             needs_upload: upload.is_some(),
             needs_restore: upload.is_none() && comparison.anomalies.iter().any(is_beyond_revert),

@@ -78,7 +78,13 @@ impl SuspectChange {
             self.is_damaged_again.then(|| "Stop the job that damages the records, then repeat the restore.".to_owned()),
         );
         steps.extend(self.needs_restore.then(|| {
-            format!("To get back what can't be reverted, run `strongroom restore {source}@last-good --to URL`.")
+            let point = self.before_gap.map_or_else(|| "@last-good".to_owned(), |time| format!(" --at {time}"));
+            format!("To get back what can't be reverted, run `strongroom restore {source}{point} --to URL`.")
+        }));
+        steps.extend(self.has_journal.then(|| {
+            format!(
+                "`strongroom log {source}` lists the transactions, for `restore --before` or `revert --transaction`."
+            )
         }));
         if !self.revert_commands.is_empty() {
             let how =

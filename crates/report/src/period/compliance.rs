@@ -42,6 +42,7 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
         evidence.restores(),
         owners(evidence),
     ];
+    sections.extend(Some(stale_snapshots(evidence)).filter(|it| !it.rows.is_empty()));
     for section in &mut sections {
         section.controls = controls::of(section.id);
     }
@@ -86,6 +87,23 @@ fn backups(evidence: &Evidence) -> (Section, Figure) {
         section,
         Figure { label: "of backup runs succeeded", value, section: "backups", attention: all_succeeded < all_runs },
     )
+}
+
+fn stale_snapshots(evidence: &Evidence) -> Section {
+    let note =
+        "Snapshots of the period that may lack changes: the next full scan found some that increments had missed.";
+    let columns = [("source", "source"), ("snapshots", "#snapshots"), ("first", "first"), ("last", "last")];
+    let mut section = Section::new("changes_missed", "Snapshots that may lack changes", note, &columns);
+    for source in &evidence.sources {
+        let subject = &source.retention;
+        let stale = subject.history.iter().filter(|it| subject.suspects.may_lack_changes.contains(it.sequence));
+        let times: Vec<_> = stale.map(|it| it.taken).filter(|time| evidence.period.contains(*time)).collect();
+        if let Some((first, last)) = times.first().zip(times.last()) {
+            let cells = [source.label(), cells::count(times.len() as u64), cells::time(*first), cells::time(*last)];
+            section.push(cells, row(true, []));
+        }
+    }
+    section
 }
 
 fn retention(evidence: &Evidence) -> Section {

@@ -5,7 +5,9 @@
 pub(super) fn of(section: &str) -> Vec<&'static str> {
     let controls: &[&str] = match section {
         "owners" => &["ISO 27001 A.5.9", "SOC 2 CC1.3", "SOX 404", "HIPAA 164.308(a)(7)(ii)(E)", "GDPR Art. 5(2)"],
-        "backups" => &["ISO 27001 A.8.13", "SOC 2 A1.2", "SOX 404", "HIPAA 164.308(a)(7)(ii)(A)", "GDPR Art. 32(1)(b)"],
+        "backups" | "changes_missed" => {
+            &["ISO 27001 A.8.13", "SOC 2 A1.2", "SOX 404", "HIPAA 164.308(a)(7)(ii)(A)", "GDPR Art. 32(1)(b)"]
+        }
         "rpo" | "rto" => {
             &["ISO 27001 A.5.30", "SOC 2 A1.2", "SOX 404", "HIPAA 164.308(a)(7)(ii)(B)", "GDPR Art. 32(1)(c)"]
         }

@@ -133,7 +133,14 @@ impl Evidence {
             .collect();
         let (mut finished, mut recorded) = (0_u64, 0);
         // The runs just before the period decide the age at its start.
-        let rpo_s = sources.iter().filter_map(Source::policy).map(|policy| policy.rpo_s).max().unwrap_or_default();
+        let former = sources.iter().filter_map(|it| rows::journal(&it.row)).map(|it| it.history.former_rpo_s);
+        let rpo_s = sources
+            .iter()
+            .filter_map(Source::policy)
+            .map(Contract::snapshot_rpo_s)
+            .chain(former)
+            .max()
+            .unwrap_or_default();
         let margin_us = i64::try_from(rpo_s.saturating_mul(2_000_000)).unwrap_or(i64::MAX);
         let read = Period { from: WallTime(period.from.0.saturating_sub(margin_us)), ..period };
         history::read_period(&mut coordinator, Some(read.from..=read.to), |entry| {
@@ -160,9 +167,11 @@ impl Evidence {
             source.events = events.remove(&source.row.source).unwrap_or_default();
         }
         sources.retain(|it| only.is_some() || it.lifetime().from <= it.lifetime().to);
+        let mut overview = status::gather(&mut coordinator, client.clock.as_ref())?;
+        status::journal::add_saved_progress(client, &mut overview);
         Ok(Self {
             period,
-            overview: status::gather(&mut coordinator, client.clock.as_ref())?,
+            overview,
             topology: Topology::read(&mut coordinator)?,
             sources,
             unattributed_runs: finished.saturating_sub(recorded),

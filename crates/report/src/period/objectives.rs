@@ -1,10 +1,15 @@
 //! The sections on recovery objectives: RPO, RTO and drills.
 
+use strongroom_core::contract::Contract;
 use strongroom_core::time::WallTime;
 use strongroom_model::drills::{DRILL_ACTION, ReportDrill};
 use strongroom_model::runs::RunOutcome;
 use strongroom_operations::coordinator::history::Entry;
+use strongroom_operations::coordinator::rows;
 use strongroom_operations::status::drills::DrillSeen;
+use strongroom_operations::status::model::Overview;
+use strongroom_retention::elapsed_ms;
+use strongroom_retention::journal::{BREACH_ACTION, JournalStatus, Span};
 
 use super::evidence::{Evidence, Source, row};
 use super::{Period, cells};
@@ -38,9 +43,51 @@ fn exposure(times: &[WallTime], period: Period, rpo_ms: u64) -> Exposure {
     exposure
 }
 
+/// The exposure of a continuous source: by its snapshots until the journal started, and by the journal's breaches since.
+fn journal_exposure(source: &Source, journal: &JournalStatus, rpo_ms: u64, overview: &Overview) -> Exposure {
+    let Period { from, to } = source.lifetime();
+    let history = &journal.history;
+    // A journal that never started is judged from when it should have.
+    let overdue = history.enabled.filter(|_| journal.debt_ms > 0);
+    let start = history.started.or(overdue).map_or(to, |(_, time)| time.max(from).min(to));
+    let mut found = Exposure::default();
+    if start > from {
+        found =
+            exposure(&source.complete_times(), Period { from, to: start }, history.former_rpo_s.saturating_mul(1_000));
+    }
+    if start == to {
+        return found;
+    }
+    if found.breaches == 0 {
+        found.worst_ms = rpo_ms;
+    }
+    let audited = source.ever(&[BREACH_ACTION]).filter_map(|entry| {
+        let mut times = entry.object.split(' ').skip(1).map(WallTime::parse);
+        Some(Span { from: times.next()??, until: times.next()?? })
+    });
+    let current = overview.sources.iter().find(|it| it.source == source.row.source && it.debt_ms > 0);
+    let open = current.and_then(|it| it.journal.as_ref());
+    let open = open.map(|it| Span { from: it.recoverable_until.unwrap_or(start), until: overview.now });
+    for span in Span::merged(audited.chain(journal.progress.breaches.iter().copied()).chain(open)) {
+        let end = span.until.min(to);
+        let age_ms = elapsed_ms(span.from, end);
+        if end > start && age_ms > rpo_ms {
+            found.worst_ms = found.worst_ms.max(age_ms);
+            found.breaches += 1;
+            found.breached_ms += (age_ms - rpo_ms).min(elapsed_ms(start, end));
+            found.ends.push(end);
+        }
+    }
+    found
+}
+
 pub(super) fn rpo(evidence: &Evidence) -> Section {
     let note = "The greatest age of the newest complete snapshot during the period, against today's policy. Time in which a \
                 source was paused or disabled counts too. A snapshot that retention has deleted counts from the end of its run.";
+    let continuous = " For a continuous source, the age is that of its newest recovery point, and is shown as the RPO unless it was \
+                      greater. The time before its journal started is judged by the RPO that it had then.";
+    let has_journal = evidence.sources.iter().any(|it| rows::is_continuous(&it.row));
+    let note = &[note, if has_journal { continuous } else { "" }].concat();
     let columns = [
         ("source", "source"),
         ("rpo_ms", "#RPO"),
@@ -53,7 +100,11 @@ pub(super) fn rpo(evidence: &Evidence) -> Section {
     for source in &evidence.sources {
         let Some(rpo_ms) = source.policy().map(|policy| policy.rpo_s.saturating_mul(1_000)) else { continue };
         let (times, lifetime) = (source.complete_times(), source.lifetime());
-        let Exposure { worst_ms, breaches, breached_ms, ends } = exposure(&times, lifetime, rpo_ms);
+        let journal = rows::journal(&source.row).filter(|_| source.policy().is_some_and(Contract::is_continuous));
+        let Exposure { worst_ms, breaches, breached_ms, ends } = journal.map_or_else(
+            || exposure(&times, lifetime, rpo_ms),
+            |journal| journal_exposure(source, &journal, rpo_ms, &evidence.overview),
+        );
         let result = match (times.first().is_some_and(|first| *first <= lifetime.to), breaches) {
             (false, _) => "no snapshot",
             (true, 0) => "met",
@@ -62,7 +113,9 @@ pub(super) fn rpo(evidence: &Evidence) -> Section {
         let is_success = |outcome| matches!(outcome, RunOutcome::Succeeded { .. } | RunOutcome::Durable { .. });
         let successes: Vec<&Entry> =
             source.runs().filter(|(_, outcome)| is_success(*outcome)).map(|(it, _)| it).collect();
-        let ending = ends.iter().filter_map(|end| successes.iter().find(|it| it.time >= *end).copied()).collect();
+        let ending = ends.iter().filter_map(|end| successes.iter().find(|it| it.time >= *end).copied());
+        let ending =
+            if rows::is_continuous(&source.row) { source.during(&[BREACH_ACTION]).collect() } else { ending.collect() };
         let cells = [
             source.label(),
             cells::limit(rpo_ms),

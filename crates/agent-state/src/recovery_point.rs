@@ -1,0 +1,28 @@
+//! Reads the last recovery point that a stopped agent has saved.
+
+use serde::Deserialize;
+use strongroom_core::codec::Reader;
+use strongroom_core::id::SourceId;
+use strongroom_core::time::WallTime;
+
+use crate::folder::AgentFolder;
+
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// The part of the follower's `recovery` file that `status` needs.
+#[derive(Deserialize)]
+struct Saved {
+    confirmed: WallTime,
+    tip: (u64, u64, WallTime),
+}
+
+impl AgentFolder {
+    /// The newest point of a source's journal that its depots have confirmed, if that can be read.
+    pub fn recovery_point(&self, source: SourceId) -> Option<WallTime> {
+        let path = format!("{}/recovery", Self::journal_of(source));
+        let stored = self.disk().read(&path, FILE_BYTES_MAX).ok()?;
+        let plain = self.host_key().ok()??.unwrap(path.as_bytes(), &stored).ok()?;
+        let saved: Saved = serde_json::from_slice(Reader::new(&plain, "follower state").bytes().ok()?).ok()?;
+        Some(saved.confirmed.min(saved.tip.2))
+    }
+}
