@@ -39,23 +39,27 @@ fn show(output: &Output, found: &TransactionLog) {
     };
     if found.transactions.is_empty() {
         output.result("No transactions.");
-    } else {
-        output.table(&table(&found.transactions));
     }
+    let mut rest = found.transactions.as_slice();
+    for gap in &found.gaps {
+        let middle = gap.until.map_or(i64::MAX, |until| until.0.midpoint(gap.from.0));
+        let (before, after) = rest.split_at(rest.iter().take_while(|it| it.time.0 <= middle).count());
+        show_table(output, before);
+        rest = after;
+        let end = gap.until.map_or_else(|| "the next snapshot".to_owned(), text::fine_time);
+        output.result(text::shown(&format!("Gap from {} until {end}: {}.", text::fine_time(gap.from), gap.reason)));
+    }
+    show_table(output, rest);
     let records: BTreeSet<&str> = found.transactions.iter().flat_map(|it| &it.records).map(String::as_str).collect();
     if !records.is_empty() {
         output.say(text::shown(&format!("Matching records: {}", Vec::from_iter(records).join(" "))));
-    }
-    for gap in &found.gaps {
-        let end = gap.until.map_or_else(|| "the next snapshot".to_owned(), text::fine_time);
-        output.result(text::shown(&format!("Gap from {} until {end}: {}.", text::fine_time(gap.from), gap.reason)));
     }
     let more = if found.has_more { " There are earlier transactions; --limit 0 lists all." } else { "" };
     output.say(format!("Listed until {}.{more}", text::fine_time(until)));
 }
 
 /// One row for each class of a transaction.
-fn table(transactions: &[LoggedTransaction]) -> Table {
+fn show_table(output: &Output, transactions: &[LoggedTransaction]) {
     let mut table =
         Table::new(&["transaction", "committed", "#±", "checked", "class", "#inserted", "#updated", "#deleted"]);
     for it in transactions {
@@ -67,5 +71,7 @@ fn table(transactions: &[LoggedTransaction]) -> Table {
             table.row(std::mem::take(&mut head).into_iter().chain(changes));
         }
     }
-    table
+    if !table.is_empty() {
+        output.table(&table);
+    }
 }

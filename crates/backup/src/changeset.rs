@@ -146,6 +146,8 @@ pub struct ChangeSet {
     pub classes: BTreeMap<String, ClassChanges>,
     /// What was left out or added, and why.
     pub findings: Vec<Finding>,
+    /// If they are the changes of one transaction: the selector of the wanted state, for suggested commands.
+    pub point: Option<String>,
 }
 
 /// Changes that can't be collected.

@@ -351,6 +351,11 @@ pub trait LiveSession {
         Ok(Vec::new())
     }
 
+    /// The columns of a class that the server sets on every update.
+    fn update_stamps(&self, _class: &str) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Whether existing records of a class are changed only if the user names the class or the record.
     fn is_create_only(&mut self, _class: &str) -> Result<bool, SourceError> {
         Ok(false)

@@ -249,6 +249,9 @@ impl<'a> Listing<'a> {
         log.gaps.pop_if(|gap| gap.reason == NO_JOURNAL && Some(gap.from) == oldest);
         log.gaps.reverse();
         log.transactions.reverse();
-        names.into_values().flatten().next().map_or(Ok(log), Err)
+        let Some(failure) = names.into_values().flatten().next() else { return Ok(log) };
+        let command = format!("`strongroom ls {}@latest`", text::quoted(&log.source));
+        let advice = failure.next().replace("`ls`", &command);
+        Err(failure.advise(advice))
     }
 }

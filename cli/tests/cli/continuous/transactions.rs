@@ -34,7 +34,7 @@ fn find_and_revert(it: &Continuous) {
         assert_eq!(ids(&it.json(&format!("log cmdb {filter}"))), [created, bad], "{filter}");
     }
     assert_eq!(ids(&it.json("log cmdb --record rack:a")), [bad, later]);
-    assert!(it.run("log cmdb --class devices").ended_with(1).err.contains("Did you mean"));
+    assert!(it.run("log cmdb --class devices").ended_with(1).err.contains("ls cmdb@latest"));
 
     it.run("backup cmdb").done();
     let log = it.json("log cmdb --limit 2");
@@ -43,7 +43,7 @@ fn find_and_revert(it: &Continuous) {
     assert!(log["gaps"][0].is_null(), "{log}");
 
     let revert = |what: &str| it.run(&format!("revert {what} --yes --to {}", it.database.url("cmdb")));
-    let racks = || it.database.query("cmdb", "SELECT * FROM rack ORDER BY id").trim().replace('\n', " ");
+    let racks = || it.database.query("cmdb", "SELECT id, name, status FROM rack ORDER BY id").trim().replace('\n', " ");
     revert(&format!("cmdb@latest --transaction {bad}")).ended_with(2);
     assert!(revert("cmdb --transaction 99999999").ended_with(1).err.contains("is not in the journal"));
     revert(&format!("cmdb --transaction {bad}")).done();
@@ -55,6 +55,22 @@ fn find_and_revert(it: &Continuous) {
     it.database.commit("UPDATE rack SET name = 'again' WHERE id = 1");
     revert(&format!("cmdb --transaction {later}")).ended_with(3);
     assert_eq!(racks(), "1|again|gone 3|c|new");
+
+    it.database.commit("DELETE FROM rack WHERE id = 1");
+    let ran = revert(&format!("cmdb --transaction {later}"));
+    assert!(ran.out.contains(&format!("restore cmdb@before:{later} --record")), "{ran:?}");
+
+    let moved = it.database.commit("UPDATE rack SET id = 103 WHERE id = 3");
+    it.database.commit("UPDATE rack SET status = 'edited'");
+    it.sync();
+    revert(&format!("cmdb --transaction {moved}")).ended_with(3);
+    assert_eq!(racks(), "103|c|edited", "half of a key change would be a duplicate");
+
+    if matches!(it.database, Database::Postgres(_)) {
+        it.database.query("cmdb", "CREATE ROLE reader; GRANT SELECT ON rack, device TO reader");
+        let ran = revert(&format!("cmdb --transaction {bad} --role reader")).ended_with(3);
+        assert!(!ran.out.contains("nothing to change") && ran.err.contains("a login that may write"), "{ran:?}");
+    }
 }
 
 #[test]
@@ -67,6 +83,8 @@ fn a_postgres_transaction_is_found_and_reverted_in_a_cluster() {
 #[test]
 fn a_mysql_transaction_is_found_and_reverted_with_its_cascade() {
     for database in Database::mysql("a_mysql_transaction_is_found_and_reverted_with_its_cascade", SCRIPT) {
+        // A later edit changes this column too, which is no conflict.
+        database.query("cmdb", "ALTER TABLE rack ADD seen timestamp(6) NULL ON UPDATE now(6) INVISIBLE");
         find_and_revert(&Continuous::up(database));
     }
 }

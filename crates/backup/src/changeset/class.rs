@@ -57,6 +57,15 @@ impl ChangedClass {
         self.rule.is_stamp(field)
     }
 
+    /// The class with more automatic columns, except those that the user names; `None` if that adds none.
+    pub(crate) fn with_stamps(&self, mut columns: Vec<String>) -> Option<Self> {
+        let is_selected = |column: &String| self.filter.as_ref().is_some_and(|it| it.fields.contains(column));
+        columns.retain(|column| !self.is_automatic(column) && !is_selected(column));
+        let mut class = (!columns.is_empty()).then(|| self.clone())?;
+        class.rule.stamps.extend(columns);
+        Some(class)
+    }
+
     pub(crate) fn is_named(&self) -> bool {
         self.filter.as_ref().is_some_and(|it| it.is_named)
     }

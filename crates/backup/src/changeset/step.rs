@@ -112,7 +112,7 @@ where
     ) -> Result<Self, ChangeSetError> {
         let graph = snapshot_graph(reference, &profile.map(|it| it.references.clone()).unwrap_or_default())?;
         let relations = Relations::new(graph, Entities::new(reference, profile).into_links().links, profile, purpose);
-        let set = ChangeSet { purpose, classes: BTreeMap::new(), findings: Vec::new() };
+        let set = ChangeSet { purpose, classes: BTreeMap::new(), findings: Vec::new(), point: None };
         let (notes, authors) = (BTreeMap::new(), BTreeSet::new());
         Ok(Self { reference, profile, filter, relations, set, notes, authors, records: 0, bytes: 0 })
     }

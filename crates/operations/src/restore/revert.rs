@@ -208,6 +208,8 @@ fn run(
     let mut changes =
         collect_between(reader, ends, Collector::new(&view, profile, &filter, purpose), &filter, &progress)?;
     drop((watch, other));
+    let side = if reapply { "after" } else { "before" };
+    changes.point = transaction.map(|id| text::quoted(&format!("{}@{side}:{id}", request.range)));
     if !wanted.head().complete && transaction.is_none() && request.filter.kinds.is_empty() {
         withhold_deletions(&mut changes);
     }
@@ -260,9 +262,13 @@ fn withhold_deletions(changes: &mut ChangeSet) {
 pub fn require_complete(subject: &Subject, plan: &Plan, on_conflict: Option<ConflictRule>) -> Result<(), Failure> {
     if let Some(Finding { subject, message, .. }) = plan.findings.iter().find(|it| it.severity == Severity::Incomplete)
     {
-        return Err(Failure::new(Code::RevertIncomplete, format!("not all changes are written; {subject}: {message}")).advise(
-            "Remove the cause and run the command again, or restore the full snapshot into a new database and copy the data from there.",
-        ));
+        let advice = if message.contains("the login may not") {
+            "Run the command again with a login that may write: give its URL with --to, and its password with --password-file."
+        } else {
+            "Remove the cause and run the command again, or restore the full snapshot into a new database and copy the data from there."
+        };
+        let what = format!("not all changes are written; {subject}: {message}");
+        return Err(Failure::new(Code::RevertIncomplete, what).advise(advice));
     }
     let left =
         plan.records.iter().filter(|it| it.action == Action::Skipped || it.conflicts.iter().any(Conflict::is_avoided));

@@ -1,7 +1,7 @@
 //! Selects the records of a revert. A field is written if it still has the expected value, passed over if it has the
 //! wanted one, and a conflict otherwise.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use strongroom_connector::caveat::Caveat;
@@ -10,7 +10,7 @@ use strongroom_connector::row::Row;
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::profile::Role;
-use strongroom_core::record::ColumnId;
+use strongroom_core::record::{ColumnId, KeyPlan};
 
 use super::classes::{Class, Table};
 use super::triples::with_restored_fields;
@@ -19,6 +19,7 @@ use crate::changeset::merge::{merge, with_selected};
 use crate::changeset::{ChangedClass, Deltas, Purpose, RecordDelta, changed_fields, overlaps};
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
+use crate::partial::orphans::Dependency;
 use crate::partial::plan::{Base, OnConflict, Origin, Triple};
 use crate::values::{text, with_fields_of};
 
@@ -131,7 +132,8 @@ impl Selection<'_, '_> {
     }
 
     fn report_left(&mut self, class: &Class, count: usize, reason: &str) {
-        let message = format!("{count} of its changes can't be written: {reason}");
+        let note = if class.schema.is_keyless() { " (equal rows count once)" } else { "" };
+        let message = format!("{count} of its changes can't be written{note}: {reason}");
         self.gathered.findings.push(Finding {
             severity: Severity::Incomplete,
             subject: class.schema.name.clone(),
@@ -164,6 +166,7 @@ impl Selection<'_, '_> {
             nodes.push(id);
         }
         self.dependencies.roots.extend(nodes.iter().map(|id| id.0));
+        self.link_key_changes(class, &nodes);
         self.locate(&nodes, Hold::Change)?;
         let mut unidentified = 0;
         for id in nodes {
@@ -185,6 +188,32 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
+    /// A transaction that changes a key appears to remove one record and add an equal one. Both are written or neither:
+    /// one alone would duplicate the record, or lose it.
+    fn link_key_changes(&mut self, class: &Class, nodes: &[NodeId]) {
+        let transaction = self.inputs.changes.filter(|set| set.point.is_some());
+        let changes = transaction.and_then(|set| set.classes.get(&class.schema.name));
+        let Some((changes, key)) = changes.zip(KeyPlan::new(&class.schema)) else { return };
+        let content = class.schema.columns.iter().filter(|it| !key.has(it.id) && !changes.class.is_automatic(&it.name));
+        let stamps = self.session.session.update_stamps(&class.schema.name);
+        let content: Vec<ColumnId> = content.filter(|it| !stamps.contains(&it.name)).map(|it| it.id).collect();
+        let mut by_content: BTreeMap<Vec<u8>, [Vec<NodeId>; 2]> = BTreeMap::new();
+        for id in nodes {
+            let node = &self.nodes[*id];
+            let Some(change) = node.change.as_ref().filter(|it| it.is_removal || it.expected.is_none()) else {
+                continue;
+            };
+            let values = node.row.only(|column| content.contains(&column));
+            let [created, removed] = by_content.entry(values.as_bytes().to_vec()).or_default();
+            let side = if change.is_removal { removed } else { created };
+            side.push(*id);
+        }
+        for (created, removed) in by_content.into_values().flat_map(|[new, old]| new.into_iter().zip(old)) {
+            self.depend(created, Dependency::Needs, removed);
+            self.depend(removed, Dependency::Needs, created);
+        }
+    }
+
     /// The triple of a changed record; `None` if the target already has it as wanted.
     pub(super) fn change_triple(
         &mut self,
@@ -196,6 +225,8 @@ impl Selection<'_, '_> {
         let node = &self.nodes[id];
         let rules = self.inputs.changes.and_then(|set| set.classes.get(&node.class.schema.name)).map(|it| &it.class);
         let (Some(change), Some(rules)) = (&node.change, rules) else { return Ok(None) };
+        let stamped = rules.with_stamps(self.session.session.update_stamps(&table.schema().name));
+        let rules = stamped.as_ref().unwrap_or(rules);
         let edits = |row: &Row, live: &Row| {
             let common = &table.planned.common;
             let (row, mut fields) = (table.map.over(row, live, common), BTreeSet::new());

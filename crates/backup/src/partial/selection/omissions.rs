@@ -71,7 +71,8 @@ impl Selection<'_, '_> {
         };
         let is_missing = |id: &NodeId| self.nodes[*id].stays_deleted() && !self.nodes[*id].class.is_derived;
 
-        let next = "`strongroom restore SNAPSHOT --record CLASS:KEY` brings one back";
+        let selector = self.inputs.changes.and_then(|it| it.point.as_deref()).unwrap_or("SNAPSHOT");
+        let next = &format!("`strongroom restore {selector} --record CLASS:KEY` brings one back");
         warn("deleted records", "not in the target, and not re-created", self.list(gone.into_iter()), next);
         let next = "Check that their keys have not been used for other records";
         warn("referenced records", "renamed and edited since", self.list(doubtful.into_iter()), next);
