@@ -19,6 +19,7 @@ pub fn covers_command(rows: &Rows, scope: &Scope, command: &Command) -> Result<b
         // A source must not leave the scope.
         Command::SetContract(it) if !scope.covers(it.source, it.contract.contract().environment.as_ref()) => None,
         Command::FinishRun(it) => query::run(rows, &it.run)?.map(|run| run.plan.source),
+        Command::ReportPointRestore(it) => query::snapshot(rows, &it.report.snapshot)?.map(|snapshot| snapshot.source),
         Command::ReportRestore(it) => query::snapshot(rows, &it.snapshot)?.map(|snapshot| snapshot.source),
         Command::ChangeAccess(ChangeAccess(Change::Approve(id) | Change::Reject(id))) => {
             rows.get::<Approvals>(id)?.and_then(|approval| approval.description.source)

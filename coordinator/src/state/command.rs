@@ -15,7 +15,7 @@ use strongroom_residency::messages::Change;
 use strongroom_retention::change::Change as Retention;
 
 use crate::state::audit::incidents::ReportIncident;
-use crate::state::audit::restores::{ReadRemovedSource, ReportRestore, ReviewRestore};
+use crate::state::audit::restores::{ReadRemovedSource, ReportPointRestore, ReportRestore, ReviewRestore};
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
 use crate::state::catalog::holdings::ReportInventory;
@@ -68,7 +68,10 @@ const fn unprivileged(command: &Command) -> &'static str {
 /// The action of a command that shares one with others, or whose audit events have several.
 const fn grouped(command: &Command) -> Option<&'static str> {
     Some(match command {
-        Command::ReportRestore(_) | Command::RequestCheck(_) | Command::WatchRestore(_) => "restore.report",
+        Command::ReportRestore(_)
+        | Command::ReportPointRestore(_)
+        | Command::RequestCheck(_)
+        | Command::WatchRestore(_) => "restore.report",
         Command::AcceptSnapshot(_) | Command::ImportFindings(_) => "retention.change",
         Command::ReportDrill(_) | Command::ExpectDrill(_) => "drill.report",
         Command::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. }))
@@ -288,6 +291,8 @@ commands! {
     ImportFindings,
     /// Continues a recovered source after collected snapshots that left no manifest.
     SkipCollected,
+    /// Records a restore to a point in the journal.
+    ReportPointRestore,
 }
 
 impl Command {
@@ -324,6 +329,7 @@ impl Command {
             | Self::AcceptSnapshot(_)
             | Self::ImportFindings(_)
             | Self::WatchRestore(_) => FeatureLevel::DAMAGE,
+            Self::ReportPointRestore(_) => FeatureLevel::CONTINUOUS,
             Self::SkipCollected(_) => FeatureLevel::COMPACT_HISTORY,
             _ => FeatureLevel::BASE,
         }

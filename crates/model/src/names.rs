@@ -130,6 +130,14 @@ text!(
     |text| text.iter().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b".-+".contains(byte))
 );
 text!(
+    /// The id of a transaction in a source's journal.
+    TransactionName,
+    "a transaction id",
+    "digits and colons, at most 21 of them",
+    1..=21,
+    |text| text.iter().all(|byte| byte.is_ascii_digit() || *byte == b':')
+);
+text!(
     /// The reason for an incident: an error code, or an API call with its refusal status.
     Reason,
     "a reason",

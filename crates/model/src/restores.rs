@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{RestoreId, SnapshotId, SourceId};
+use strongroom_core::time::WallTime;
 
-use crate::names::SourceName;
+use crate::names::{SourceName, TransactionName};
 
 /// The audit action of a restore.
 pub const RESTORE_ACTION: &str = "snapshot.restore";
@@ -59,7 +60,9 @@ impl ReportRestore {
 
     /// Reads the object of its audit event.
     pub fn from_object(object: &str) -> Option<Self> {
-        let [kind, _, restore, _, snapshot, outcome] = object.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let [kind, _, restore, _, snapshot, outcome, ..] = object.split(' ').collect::<Vec<_>>()[..] else {
+            return None;
+        };
         let (source, snapshot) = snapshot.split_once('@')?;
         Some(Self {
             source: SourceName::new(source).ok()?,
@@ -68,6 +71,29 @@ impl ReportRestore {
             kind: RestoreKind::named(kind)?,
             failed: outcome.strip_prefix("SR").map_or(Some(0), |number| number.parse().ok())?,
         })
+    }
+}
+
+/// Records a restore to a point in the journal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportPointRestore {
+    /// The restore, with the base snapshot.
+    pub report: ReportRestore,
+    /// The last transaction that was replayed.
+    pub transaction: TransactionName,
+    /// Its corrected commit time.
+    pub committed: WallTime,
+}
+
+impl ReportPointRestore {
+    /// The object of its audit event, which [`ReportRestore::from_object`] reads too.
+    pub fn object(&self) -> String {
+        format!("{} through transaction {} of {}", self.report.object(), self.transaction, self.committed)
+    }
+
+    /// The transaction in the object of a restore's audit event, if it has one.
+    pub fn transaction_in(object: &str) -> Option<&str> {
+        object.split_once(" through transaction ")?.1.split(' ').next()
     }
 }
 
@@ -103,7 +129,14 @@ mod tests {
             let source = SourceName::new("cmdb").unwrap();
             let report =
                 ReportRestore { source, restore: RestoreId([1; 16]), snapshot: SnapshotId([2; 16]), kind, failed };
-            assert_eq!(ReportRestore::from_object(&report.object()), Some(report));
+            assert_eq!(ReportRestore::from_object(&report.object()).as_ref(), Some(&report));
+            let point = ReportPointRestore {
+                report,
+                transaction: TransactionName::new("1:42").unwrap(),
+                committed: WallTime(1),
+            };
+            assert_eq!(ReportPointRestore::transaction_in(&point.object()), Some("1:42"));
+            assert_eq!(ReportRestore::from_object(&point.object()), Some(point.report));
         }
     }
 }

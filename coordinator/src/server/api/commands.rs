@@ -9,13 +9,15 @@ use std::collections::BTreeSet;
 
 pub(super) use sources::TAGS;
 use strongroom_core::id::{ClientSession, RestoreId, SnapshotId};
+use strongroom_core::time::WallTime;
+use strongroom_model::names::TransactionName;
 use strongroom_platform::tls::{PeerIdentity, SpiffeId};
 use strongroom_proto::operators::v1::execute_request::Command as Wire;
 use strongroom_proto::operators::v1::{ExecuteRequest, MintToken, deny};
 
 use super::words;
 use crate::id::MemberId;
-use crate::state::audit::restores::{ReportRestore, RestoreKind};
+use crate::state::audit::restores::{ReportPointRestore, ReportRestore, RestoreKind};
 use crate::state::base::text::{CountryCode, JurisdictionName, Name, SourceName, Subject};
 use crate::state::catalog::damage::RequestCheck;
 use crate::state::catalog::retention::SetTrashPeriod;
@@ -98,14 +100,7 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         Wire::SetContract(it) => sources::set_contract(&it)?,
         Wire::PauseSource(it) => sources::pause(&it)?,
         Wire::RetireSource(it) => source_lifecycle::RetireSource { source: id(&it.source)? }.into(),
-        Wire::ReportRestore(it) => ReportRestore {
-            restore: RestoreId(fixed(&it.restore, "a restore id must be 16 bytes")?),
-            snapshot: SnapshotId(fixed(&it.snapshot, "a snapshot id must be 16 bytes")?),
-            source: SourceName::new(&it.source).map_err(|_| "the source's name is not valid")?,
-            kind: RestoreKind::named(&it.kind).ok_or("a restore must be full, partial or undo")?,
-            failed: u16::try_from(it.failed).map_err(|_| "the error code is too large")?,
-        }
-        .into(),
+        Wire::ReportRestore(it) => restore(&it)?,
         Wire::ReportDrill(it) => super::drills::report(&it)?,
         Wire::ExpectDrill(it) => super::drills::expectation(&it)?,
         Wire::RequestCheck(it) => RequestCheck { source: id(&it.source)?, depot: None }.into(),
@@ -253,4 +248,19 @@ pub(super) fn jurisdiction(text: &str) -> Result<JurisdictionName, Malformed> {
 
 pub(super) fn subject(text: &str) -> Result<Subject, Malformed> {
     Subject::new(text).map_err(|_| "an identity must be a SPIFFE id of at most 255 bytes")
+}
+
+fn restore(it: &strongroom_proto::operators::v1::ReportRestore) -> Result<Command, Malformed> {
+    let report = ReportRestore {
+        restore: RestoreId(fixed(&it.restore, "a restore id must be 16 bytes")?),
+        snapshot: SnapshotId(fixed(&it.snapshot, "a snapshot id must be 16 bytes")?),
+        source: SourceName::new(&it.source).map_err(|_| "the source's name is not valid")?,
+        kind: RestoreKind::named(&it.kind).ok_or("a restore must be full, partial or undo")?,
+        failed: u16::try_from(it.failed).map_err(|_| "the error code is too large")?,
+    };
+    if it.transaction.is_empty() {
+        return Ok(report.into());
+    }
+    let transaction = TransactionName::new(&it.transaction).map_err(|_| "the transaction id is not valid")?;
+    Ok(ReportPointRestore { report, transaction, committed: WallTime(it.committed_wall_us) }.into())
 }

@@ -2,13 +2,25 @@
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{DepotId, SourceId};
-pub use strongroom_model::restores::{RESTORE_ACTION, REVIEW_ACTION, ReportRestore, RestoreKind, ReviewRestore};
+pub use strongroom_model::restores::{
+    RESTORE_ACTION, REVIEW_ACTION, ReportPointRestore, ReportRestore, RestoreKind, ReviewRestore,
+};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
 use crate::state::base::outcome::{Answer, Effected};
 
 impl Effect for ReportRestore {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited { action: RESTORE_ACTION, object: self.object() })
+    }
+
+    fn apply(&self, _: &mut Context<'_>) -> Effected {
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for ReportPointRestore {
     fn audited(&self) -> Option<Audited> {
         Some(Audited { action: RESTORE_ACTION, object: self.object() })
     }
