@@ -23,10 +23,12 @@ mod groups;
 pub(crate) mod help;
 pub(crate) mod host;
 pub(crate) mod key;
+pub(crate) mod log;
 pub(crate) mod masking;
 pub(crate) mod notify;
 pub(crate) mod operator;
 pub(crate) mod parse;
+mod point;
 pub(crate) mod recovery;
 mod restore;
 pub(crate) mod report;
@@ -149,6 +151,8 @@ pub(crate) enum Verb {
     Find(Find),
     /// Compare two snapshots
     Diff(diff::Diff),
+    /// List the transactions of a continuous source
+    Log(log::Log),
     /// Merge the change records of sources into one history, corrected for their servers' clocks
     Timeline(timeline::Timeline),
     /// Compare a live source with its latest snapshot
@@ -404,8 +408,11 @@ pub(crate) struct Search {
 /// `find`.
 #[derive(Debug, Args)]
 pub(crate) struct Find {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME; with --at or --before: a source
     pub(crate) snapshot: String,
+    /// The point in the journal.
+    #[command(flatten)]
+    pub(crate) point: point::Point,
     /// Records to look up, as CLASS:KEY (percent-encoded values, separated by commas) or CLASS:COLUMN=VALUE
     #[arg(required = true, value_name = "CLASS:KEY")]
     pub(crate) records: Vec<String>,
@@ -474,8 +481,11 @@ pub(crate) enum ExportFormat {
 /// `export`.
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME; with --at or --before: a source
     pub(crate) snapshot: String,
+    /// The point in the journal.
+    #[command(flatten)]
+    pub(crate) point: point::Point,
     /// Output format
     #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]
     pub(crate) format: ExportFormat,

@@ -27,11 +27,13 @@ mod hold;
 mod host;
 mod init;
 mod key;
+mod log;
 mod ls;
 mod manual;
 mod notify;
 pub(crate) mod operator;
 mod placement;
+mod point;
 mod policy;
 pub(crate) mod profile;
 mod recovery;
@@ -81,6 +83,7 @@ fn dispatch(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Config(ConfigVerb::Show(options)) => apply::show(options, app),
         Verb::Search(options) => search::run(options, app),
         Verb::Set(verb) => set::run(verb, app),
+        Verb::Log(options) => log::run(options, app),
         Verb::Timeline(options) => timeline::run(options, app),
         Verb::Runs(options) => runs::run(options, app),
         Verb::Notify(verb) => notify::run(verb, app),

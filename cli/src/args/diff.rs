@@ -8,7 +8,8 @@ use super::filter::Filter;
 /// `diff`.
 #[derive(Debug, Args)]
 pub(crate) struct Diff {
-    /// Earlier snapshot: an ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME; or both snapshots as A..B
+    /// Earlier snapshot: an ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME; a point in the journal: SOURCE@at:TIME,
+    /// SOURCE@before:ID or SOURCE@after:ID; or both ends as A..B
     pub(crate) before: String,
     /// Later snapshot, in the same form; it may be of another source
     pub(crate) after: Option<String>,

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, ValueEnum};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
+use strongroom_model::failure::Failure;
 
 use super::{ExportFormat, Stored};
 
@@ -12,9 +13,12 @@ use super::{ExportFormat, Stored};
 #[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 #[command(group(ArgGroup::new("destination").multiple(true)))]
 pub(crate) struct Restore {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME; with --set: the set's, by ID, `latest` or TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME; with --at or --before: a source; with --set: the set's, by ID, `latest` or TIME
     #[arg(required_unless_present_any = ["undo", "set"], conflicts_with = "undo")]
     pub(crate) snapshot: Option<String>,
+    /// The point in the journal.
+    #[command(flatten)]
+    pub(crate) point: super::point::Point,
     /// URL of the target database or directory, or the name of a source whose agent is on this host; with --set:
     /// SOURCE=URL, once for each member that is not restored into its own source
     #[arg(
@@ -103,7 +107,7 @@ pub(crate) struct Restore {
     #[arg(long, value_enum, value_name = "ACTION", env = "STRONGROOM_ON_CONFLICT")]
     pub(crate) on_conflict: Option<ConflictRule>,
     /// Undo the restore that has this ID: one of classes or records, or a full restore in place
-    #[arg(long, value_name = "RESTORE", env = "STRONGROOM_UNDO")]
+    #[arg(long, value_name = "RESTORE", env = "STRONGROOM_UNDO", conflicts_with_all = ["at", "before"])]
     pub(crate) undo: Option<String>,
     /// Where snapshots are read from.
     #[command(flatten)]
@@ -135,6 +139,11 @@ impl Restore {
         words.extend(masking.mask_profile.iter().map(|profile| format!("--mask-profile={profile}")));
         words.extend(masking.mask_patterns.iter().map(|pattern| format!("--mask-pattern={pattern}")));
         words
+    }
+
+    /// The selector of a restore without `--set`.
+    pub(crate) fn selector(&self) -> Result<String, Failure> {
+        self.point.selector(self.snapshot.as_deref().unwrap_or_default())
     }
 
     /// The target of a restore without `--set`.
@@ -214,7 +223,7 @@ pub(crate) struct Rescue {
     #[arg(long, env = "STRONGROOM_TRUST_KEYRING")]
     pub(crate) trust_keyring: bool,
     /// List the snapshots and whether each can be restored
-    #[arg(long, env = "STRONGROOM_LS")]
+    #[arg(long, env = "STRONGROOM_LS", conflicts_with_all = ["at", "before"])]
     pub(crate) ls: bool,
     /// Restore a snapshot to the database or directory at this URL
     #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true, group = "destination")]
@@ -225,9 +234,12 @@ pub(crate) struct Rescue {
     /// The records for an upload wizard.
     #[command(flatten)]
     pub(crate) upload: super::export::Upload,
-    /// Snapshot ID or ID prefix, SOURCE@latest, SOURCE@last-good or SOURCE@TIME [default: the source's latest snapshot]
+    /// Snapshot ID or ID prefix, SOURCE@latest, SOURCE@last-good or SOURCE@TIME [default: the source's latest snapshot, with its journal]
     #[arg(long, value_name = "SNAPSHOT", env = "STRONGROOM_SNAPSHOT")]
     pub(crate) snapshot: Option<String>,
+    /// The point in the journal.
+    #[command(flatten)]
+    pub(crate) point: super::point::Point,
     /// Source name or ID, if the depot holds several sources
     #[arg(long, value_name = "NAME", env = "STRONGROOM_SOURCE")]
     pub(crate) source: Option<String>,

@@ -23,12 +23,27 @@ const ALWAYS: &[&str] = &["plan", "yes", "endpoint", "identity"];
 
 /// The common options of commands that have too many for one page. Other commands show all but the rare ones.
 pub(super) const COMMON: &[(&str, &[&str])] = &[
-    ("source add", &["password-file", "profile", "rpo", "every", "keep", "copies", "jurisdictions"]),
-    ("source set", &["url", "password-file", "rpo", "every", "keep", "copies", "standby"]),
+    ("source add", &["password-file", "profile", "continuous", "rpo", "every", "keep", "copies", "jurisdictions"]),
+    ("source set", &["url", "password-file", "continuous", "rpo", "every", "keep", "copies", "standby"]),
     ("schedule set", &["rpo", "rto", "every", "at", "keep", "copies", "jurisdictions"]),
-    ("restore", &["to", "password-file", "replace", "class", "record", "with-references", "undo", "mask", "key"]),
+    (
+        "restore",
+        &[
+            "to",
+            "at",
+            "before",
+            "password-file",
+            "replace",
+            "class",
+            "record",
+            "with-references",
+            "undo",
+            "mask",
+            "key",
+        ],
+    ),
     ("export", &["format", "class", "record", "output", "mask", "key"]),
-    ("revert", &["to", "class", "field", "where", "by", "on-conflict", "key"]),
+    ("revert", &["to", "transaction", "class", "field", "where", "by", "on-conflict", "key"]),
     ("diff", &["class", "records", "field", "where", "by", "key"]),
     ("rescue", &["depot", "key", "ls", "source", "snapshot", "to", "password-file", "replace", "format", "output"]),
     ("drill run", &["kind", "snapshot", "region", "to", "password-file", "junit", "key"]),

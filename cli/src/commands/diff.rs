@@ -30,6 +30,8 @@ pub(super) fn run(options: &Diff, app: &App) -> Result<Exit, Failure> {
     let request = DiffRequest { before, after: &after, class: None, records: *records };
     let mut differences = diff_filtered(&app.reading(stored), &request, &filter.request(class))?;
     differences.duration_ms = text::fine_ms(crate::stopwatch::elapsed());
+    super::point::note(&app.output, differences.before_point.as_ref());
+    super::point::note(&app.output, differences.after_point.as_ref());
     show(&app.output, &differences);
     app.output.document(Schema::Diff, &differences);
     Ok(Exit::Done)

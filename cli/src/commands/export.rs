@@ -7,6 +7,7 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::export::upload::{self, Template, UploadRequest};
 use strongroom_operations::export::{self, ExportRequest};
+use strongroom_operations::point::RecoveryPoint;
 use strongroom_operations::reader::SelectedSnapshot;
 
 use crate::app::App;
@@ -20,7 +21,7 @@ use crate::render::{stdout_sink, text};
 pub(super) fn run(options: &Export, app: &App) -> Result<Exit, Failure> {
     let (class, masking) = (options.class.as_deref(), options.masking.request());
     let request = UploadRequest { class, masking, ..upload_request(&options.upload, Some(options.format))? };
-    let selected = SelectedSnapshot::open(&app.reading(&options.stored), &options.snapshot)?;
+    let selected = SelectedSnapshot::open(&app.reading(&options.stored), &options.point.selector(&options.snapshot)?)?;
     write(app, selected, options.format, &request, options.output.as_deref())
 }
 
@@ -51,6 +52,7 @@ pub(super) fn write(
     request: &UploadRequest<'_>,
     path: Option<&Path>,
 ) -> Result<Exit, Failure> {
+    super::point::note(&app.output, RecoveryPoint::of(&selected.snapshot).as_ref());
     let format = match format {
         ExportFormat::Sql => export::ExportFormat::Sql,
         ExportFormat::Jsonl => export::ExportFormat::Jsonl,

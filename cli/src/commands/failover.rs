@@ -103,12 +103,16 @@ pub(super) fn show_plan(output: &Output, plan: &RegionPlan) {
 
 /// Shows what a takeover would do, and asks whether to go on.
 fn approve(output: &Output, options: &Takeover, plan: &RunReport) -> Result<bool, Failure> {
-    for MoveReport { source, from, to, target, snapshot, .. } in &plan.sources {
+    for MoveReport { source, from, to, target, snapshot, point, .. } in &plan.sources {
         output.say(match (snapshot, &plan.region) {
-            (Some(id), Some(_)) => format!("Fail over {source} from {from} to {to}: restore snapshot {} into {target}.", text::short(id)),
+            (Some(id), Some(_)) => {
+                let what = point.as_ref().map_or_else(|| format!("snapshot {}", text::short(id)), |point| format!("it at {point}"));
+                format!("Fail over {source} from {from} to {to}: restore {what} into {target}.")
+            }
             (Some(_), None) => format!("Move {source} from {from} to {to}: back it up, and restore it into {target}. Stop its application first."),
             (None, _) => format!("Hand {source} from {from} to {to}, which backs it up from {target}."),
         });
+        super::point::show_plan(output, point.as_ref().filter(|_| plan.region.is_some()));
     }
     if let Some(region) = plan.region.as_ref().filter(|_| plan.is_region_up) {
         output.warn(format!(
@@ -139,6 +143,7 @@ pub(super) fn show_result(output: &Output, report: &RunReport) -> Exit {
             it.to,
             measured.unwrap_or_default()
         ));
+        super::point::show_result(output, it.point.as_ref());
         if let Some(snapshot) = &it.next_snapshot {
             let state = if it.protected { "protected" } else { "stored, and waits for its other copies" };
             output.say(format!("  Its history continues with snapshot {}, which is {state}.", text::short(snapshot)));

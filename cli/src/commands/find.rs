@@ -14,14 +14,17 @@ use crate::render::{Output, text};
 
 /// Looks records up.
 pub(super) fn run(options: &Find, app: &App) -> Result<Exit, Failure> {
-    let Find { snapshot, records, history, cold, stored } = options;
+    let Find { snapshot, records, history, cold, stored, point } = options;
+    let snapshot = &point.selector(snapshot)?;
     let answer = find(&app.reading(stored), &FindRequest { snapshot, records, history: *history, cold: *cold })?;
+    super::point::note(&app.output, answer.point.as_ref());
     show(&app.output, &answer);
     app.output.document(Schema::Find, &answer);
     let missing =
         answer.records.iter().find(|record| !record.found && record.history.as_ref().is_none_or(Vec::is_empty));
     let Some(record) = missing else { return Ok(Exit::Done) };
-    let what = format!("{}:{} is not in snapshot {}", record.class, record.key, answer.snapshot);
+    let place = if answer.point.is_some() { snapshot.clone() } else { format!("snapshot {}", answer.snapshot) };
+    let what = format!("{}:{} is not in {place}", record.class, record.key);
     app.output.found(&Failure::new(Code::NotFound, what).advise(NOT_FOUND));
     Ok(Exit::Found(Code::NotFound))
 }
@@ -31,6 +34,7 @@ fn show(output: &Output, answer: &Answer) {
         output.result(format!("{}:{}", text::shown(&record.class), text::shown(&record.key)));
         match &record.fields {
             Some(fields) => show_fields(output, fields),
+            None if answer.point.is_some() => output.result("  does not exist at this point"),
             None => output.result("  is not in this snapshot"),
         }
         output.say(format!("  ({})", text::plural(record.depot_reads, "depot read", "depot reads")));

@@ -5,12 +5,14 @@ mod list;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::export::upload::UploadRequest;
+use strongroom_operations::point::LATEST;
 use strongroom_operations::rescue::{self, RescueRequest};
 
 use super::{export, restore};
 use crate::app::App;
 use crate::args::{ExportFormat, Rescue, Restore};
 use crate::exit::Exit;
+use crate::render::text;
 
 /// What is to be done.
 enum Deed {
@@ -21,18 +23,27 @@ enum Deed {
 
 /// Lists a depot's snapshots, or brings one back.
 pub(super) fn run(options: &Rescue, app: &App) -> Result<Exit, Failure> {
+    let selector = options.point.selector(options.snapshot.as_deref().unwrap_or_default())?;
+    let is_selected = options.snapshot.is_some() || options.point.given().is_some();
     let request = RescueRequest {
         depot: &options.depot,
         key: &options.key,
         trusts_keyring: options.trust_keyring,
         scratch: options.scratch.as_deref(),
         source: options.source.as_deref(),
-        snapshot: options.snapshot.as_deref(),
+        snapshot: is_selected.then_some(selector.as_str()),
         expect_root: options.expect_root.as_deref(),
     };
     let select = |allow_damaged| {
         let selected = rescue::select(app, &request, allow_damaged);
-        selected.inspect(|it| app.output.note(format!("The root hash of the snapshot is {}.", it.head().root)))
+        selected.inspect(|it| {
+            app.output.note(format!("The root hash of the snapshot is {}.", it.head().root));
+            if let Some(point) = it.snapshot.point.as_ref().filter(|_| !is_selected || selector.ends_with(LATEST)) {
+                let time = text::fine_time(point.time);
+                app.output
+                    .note(format!("The last point found in this depot is {time}; another depot may have a later one."));
+            }
+        })
     };
     let upload = export::upload_request(&options.upload, options.format)?;
     let done = match deed(options)? {

@@ -40,7 +40,7 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     }
     let app = &app.reading(&options.stored).with_agent(&options.keeper);
     dispatch(options, app, is_whole).map_err(|failure| {
-        let Some(snapshot) = &options.snapshot else { return failure };
+        let Some(snapshot) = &options.selector().ok().filter(|_| options.snapshot.is_some()) else { return failure };
         let to = is_whole.then(|| destination(options, options.target()));
         rescue_hint::advise(app, failure, &Attempted { snapshot, to, options: options.for_rescue() })
     })
@@ -64,11 +64,7 @@ fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failur
         if let Some(name) = &options.set {
             return set::run(options, app, name);
         }
-        return into_target(
-            options,
-            app,
-            SelectedSnapshot::open(app, options.snapshot.as_deref().unwrap_or_default())?,
-        );
+        return into_target(options, app, SelectedSnapshot::open(app, &options.selector()?)?);
     }
     if let Some(restore) = &options.undo
         && let Some(undo) =

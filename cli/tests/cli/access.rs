@@ -17,7 +17,7 @@ fn run(place: &Place, line: &str) -> Ran {
 }
 
 /// Runs a command as an enrolled operator.
-fn by(place: &Place, operator: &str, line: &str) -> Ran {
+pub(crate) fn by(place: &Place, operator: &str, line: &str) -> Ran {
     place.command(&words(line)).env("STRONGROOM_IDENTITY", operator).output().unwrap().into()
 }
 
@@ -45,7 +45,7 @@ fn staffed(operators: &[(&str, &str)]) -> (Place, Running) {
 }
 
 /// The id of the request that a command files.
-fn requested(place: &Place, line: &str) -> String {
+pub(crate) fn requested(place: &Place, line: &str) -> String {
     let ran = run(place, &format!("{line} --json")).ended_with(23);
     ran.documents().pop().unwrap()["request"].as_str().unwrap().to_owned()
 }

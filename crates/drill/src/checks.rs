@@ -20,13 +20,18 @@ pub(super) fn objectives(result: &SourceResult) -> Vec<Check> {
     };
     let slow =
         "Restore on a faster host or from a nearer depot, or agree on a longer RTO: strongroom source set NAME --rto.";
-    let old = format!("Find out why backups are late (strongroom runs {}), and take one.", result.source);
+    let old = if result.point.is_some() {
+        "Find out why the journal is behind: strongroom status".to_owned()
+    } else {
+        format!("Find out why backups are late (strongroom runs {}), and take one.", result.source)
+    };
     let rto = result
         .rto_ms
         .map(|ms| check(CheckKind::Rto, format!("restored in {}", text::length(ms)), ms, result.rto_limit_ms, slow));
     let rpo = result.rpo_ms.zip(result.rpo_limit_ms);
     let rpo = rpo.map(|(ms, limit_ms)| {
-        check(CheckKind::Rpo, format!("the snapshot is {} old", text::length(ms)), ms, limit_ms, &old)
+        let what = if result.point.is_some() { "recovery point" } else { "snapshot" };
+        check(CheckKind::Rpo, format!("the {what} is {} old", text::length(ms)), ms, limit_ms, &old)
     });
     rto.into_iter().chain(rpo).collect()
 }

@@ -5,6 +5,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
+use strongroom_operations::point::RecoveryPoint;
 
 use crate::Kind;
 
@@ -133,6 +134,9 @@ pub struct SourceResult {
     pub source: String,
     /// The snapshot; null if none could be opened.
     pub snapshot: Option<SnapshotId>,
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<RecoveryPoint>,
     /// Where it was restored.
     pub sandbox: Option<String>,
     /// The number of records that were restored.
@@ -141,7 +145,7 @@ pub struct SourceResult {
     pub rto_ms: Option<u64>,
     /// The limit for that time.
     pub rto_limit_ms: u64,
-    /// The snapshot's age at the start of the drill.
+    /// The age of the snapshot or the point at the start of the drill.
     pub rpo_ms: Option<u64>,
     /// The limit for that age; null if an earlier snapshot was chosen on purpose.
     pub rpo_limit_ms: Option<u64>,
@@ -218,6 +222,9 @@ pub struct PlannedSource {
     pub source: String,
     /// The snapshot.
     pub snapshot: SnapshotId,
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<RecoveryPoint>,
     /// Where it would be restored.
     pub sandbox: String,
     /// The limit for the recovery time.

@@ -10,6 +10,7 @@ use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::coordinator::{Coordinator, rows};
+use strongroom_operations::point::RecoveryPoint;
 use strongroom_operations::reader::SelectedSnapshot;
 use strongroom_operations::{Client, damage, suspect, verify};
 use strongroom_proto::operators::v1::DrillResult;
@@ -36,6 +37,7 @@ pub fn plan(client: &Client, drill: &Drill) -> Result<DrillPlan, Failure> {
         sources.push(PlannedSource {
             source: member.name().to_owned(),
             snapshot: selected.head().snapshot,
+            point: RecoveryPoint::of(&selected.snapshot),
             sandbox: SandboxPlan::new(client, drill, &selected)?.description,
             rto_limit_ms: member.rto_limit_ms,
             rpo_limit_ms: member.rpo_limit_ms,
@@ -177,7 +179,11 @@ impl<'a> Runner<'a> {
         let (selected, taken) = member.open(client, selector)?;
         result.snapshot = Some(selected.head().snapshot);
         result.rpo_ms = Some(u64::try_from(self.started.0.saturating_sub(taken.0) / 1_000).unwrap_or(0));
-        result.checks.push(snapshot_check(&selected, taken));
+        result.point = RecoveryPoint::of(&selected.snapshot);
+        result
+            .checks
+            .push(snapshot_check(&selected, if result.point.is_some() { selected.head().started } else { taken }));
+        result.checks.extend(result.point.as_ref().map(journal_check));
         result.checks.extend(suspect_check(&selected));
         *step = CheckKind::Restore;
         // An unattended drill still tests the restore, and such a mistake fails only its own check.
@@ -198,15 +204,15 @@ impl<'a> Runner<'a> {
             result.checks.push(sampled.check);
             sampled.broken_references
         } else {
-            let (outcome, selected) = restore::load(client, selected, sandbox)?;
+            let (outcome, mut selected) = restore::load(client, selected, sandbox)?;
             result.checks.extend(restore::checks(&outcome, sandbox));
             if !outcome.verdict.has_all_rows() {
                 return Ok(());
             }
             measure(result);
-            result.records = selected.head().totals.records;
+            result.records = selected.snapshot.records();
             *step = CheckKind::References;
-            verify::broken_references(client, &selected)?
+            verify::broken_references(client, &mut selected)?
         };
         result.checks.push(checks::references(broken, drill.playbook.broken_references_max, member.name()));
         *step = CheckKind::Failover;
@@ -274,6 +280,15 @@ fn snapshot_check(selected: &SelectedSnapshot, taken: WallTime) -> Check {
     let next =
         (!head.complete).then(|| format!("See what it lacks with `strongroom show {id}`, and take a complete one."));
     Check { next, ..Check::of(CheckKind::Snapshot, head.complete, format!("{id}, taken {time}, is {state}")) }
+}
+
+/// A gap only warns: the RPO check decides whether the point is too old.
+fn journal_check(point: &RecoveryPoint) -> Check {
+    let is_complete = point.gap.is_none() && point.from_base_snapshot.is_empty();
+    let caveats: Vec<_> = point.caveats().iter().map(|it| format!("{}: {}", it.subject, it.message)).collect();
+    let message = format!("replayed to {point}; {}", caveats.join("; "));
+    Check::new(CheckKind::Snapshot, if is_complete { Verdict::Passed } else { Verdict::Warning }, message)
+        .named("journal")
 }
 
 /// A suspect change only warns: the snapshot can be restored, and `status` reports the finding until it is closed.

@@ -10,7 +10,7 @@ use strongroom_failover::plan::Outcome;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::rows::{is_intact_in, name};
+use strongroom_operations::coordinator::rows::{is_continuous, is_intact_in, name};
 use strongroom_operations::coordinator::topology::Topology;
 use strongroom_operations::failover::target::{LocalStandby, Readiness};
 use strongroom_operations::installation::depots::CatalogSource;
@@ -18,7 +18,7 @@ use strongroom_operations::network::depots::read_from;
 use strongroom_operations::reader::SelectedSnapshot;
 use strongroom_operations::reader::catalog::holders;
 use strongroom_operations::schedule::Schedule;
-use strongroom_operations::{Client, failover, set, status};
+use strongroom_operations::{Client, failover, point, set, status};
 use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
 
 use crate::playbook::duration;
@@ -85,6 +85,15 @@ pub(super) fn selectors(client: &Client, drill: &Drill, members: &[Member]) -> R
         let of = |member: &Member| if is_id { selector.to_owned() } else { format!("{}@{selector}", member.name()) };
         return Ok(members.iter().map(of).collect());
     };
+    let uses_journal = selector == "latest" && members.iter().any(|member| is_continuous(&member.row));
+    if uses_journal && drill.playbook.kind == Kind::RegionLoss {
+        // A failover brings each member to its own newest point.
+        return Ok(members.iter().map(|member| format!("{}@latest", member.name())).collect());
+    }
+    if uses_journal || selector.starts_with("at:") {
+        let point = set::select_point(client, name, if uses_journal { point::LATEST } else { selector })?;
+        return Ok(point.members.into_iter().map(|(_, selector)| selector).collect());
+    }
     let taken = set::select(client, name, selector)?;
     let of = |member: &Member| {
         let found = taken.members.iter().find(|it| it.source == member.name()).and_then(|it| it.snapshot);
@@ -101,12 +110,15 @@ impl Member {
         name(&self.row)
     }
 
-    /// Opens a snapshot, and returns it with its time.
+    /// Opens a snapshot or a point, and returns it with its time. `latest` includes the journal.
     pub(super) fn open(&self, client: &Client, selector: &str) -> Result<(SelectedSnapshot, WallTime), Failure> {
-        let selected = match &self.lost_region {
+        let mut selected = match &self.lost_region {
             Some(region) => self.open_outside(client, selector, region)?,
             None => SelectedSnapshot::open(client, selector)?,
         };
+        if selector.ends_with("@latest") && is_continuous(&self.row) {
+            selected.advance(client)?;
+        }
         let head = selected.head();
         if head.source.to_string() != self.row.source {
             let what = format!("snapshot {selector} belongs to {}, not to {}", selected.source, self.name());
@@ -115,7 +127,8 @@ impl Member {
             );
         }
         let corrected = selected.reader.listed.get(&head.snapshot.to_string()).map(|it| it.cut_wall_us);
-        let taken = corrected.map_or(head.started, WallTime);
+        let taken =
+            selected.snapshot.point.as_ref().map(|it| it.time).or(corrected.map(WallTime)).unwrap_or(head.started);
         Ok((selected, taken))
     }
 
@@ -140,7 +153,11 @@ impl Member {
             Failure::new(Code::SnapshotLost, what).advise(next)
         })?;
         let reader = read_from(client, &source, &newest.snapshot, &outside)?;
-        SelectedSnapshot::of(reader, if selector.ends_with("@latest") { &newest.snapshot } else { selector })
+        SelectedSnapshot::select(
+            client,
+            reader,
+            if selector.ends_with("@latest") { &newest.snapshot } else { selector },
+        )
     }
 
     /// Whether the application could use the standby's database. Only the standby's host has its login.

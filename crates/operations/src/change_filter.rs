@@ -13,6 +13,7 @@ use strongroom_core::error::Code;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::record::ClassSchema;
 use strongroom_model::failure::Failure;
+use strongroom_repository::decryptor::OpenSnapshot;
 use strongroom_repository::store::DepotStore;
 
 use crate::reader::SnapshotReader;
@@ -211,30 +212,36 @@ fn parse_part(text: &str) -> Result<Part, Failure> {
     })
 }
 
-/// Collects the changes from one snapshot to another. The snapshots in between are read only to separate authors.
-pub(crate) fn collect(
+/// Collects the changes from one snapshot or point to another. The snapshots between are read only to separate authors.
+pub(crate) fn collect_between(
     reader: &SnapshotReader,
-    [first, last]: [&VerifiedManifest; 2],
+    [first, last]: [&OpenSnapshot; 2],
     collector: Result<Collector<'_, DepotStore>, ChangeSetError>,
     filter: &ChangeFilter,
     progress: &Arc<Progress>,
 ) -> Result<ChangeSet, Failure> {
     let failed = |error| failure(error, filter);
-    let (manifests, mut collector) = (reader.manifests(), collector.map_err(failed)?);
-    let open = |manifest| {
-        let mut snapshot = reader.decryptor().snapshot(manifests, manifest)?;
-        snapshot.heed(Arc::clone(progress));
-        Ok::<_, Failure>(snapshot)
-    };
-    let inner = first.head().sequence + 1..=last.head().sequence.saturating_sub(1);
-    let inner = if filter.names_authors() { manifests.range(first.head().source, inner)? } else { Vec::new() };
-    let mut before = open(first)?;
-    for manifest in inner.into_iter().filter(|it| it.head().complete).chain([last]) {
-        let after = open(manifest)?;
-        collector.add_step(&before.view()?, &after.view()?, progress).map_err(failed)?;
-        before = after;
+    let (head, mut collector) = (first.manifest.head(), collector.map_err(failed)?);
+    let inner = head.sequence + 1..=last.manifest.head().sequence.saturating_sub(1);
+    let inner = if filter.names_authors() { reader.manifests().range(head.source, inner)? } else { Vec::new() };
+    let mut before = None;
+    for manifest in inner.into_iter().filter(|it| it.head().complete) {
+        let after = open(reader, manifest, progress)?;
+        collector.add_step(&before.as_ref().unwrap_or(first).view()?, &after.view()?, progress).map_err(failed)?;
+        before = Some(after);
     }
+    collector.add_step(&before.as_ref().unwrap_or(first).view()?, &last.view()?, progress).map_err(failed)?;
     collector.finish().map_err(failed)
+}
+
+fn open(
+    reader: &SnapshotReader,
+    manifest: &VerifiedManifest,
+    progress: &Arc<Progress>,
+) -> Result<OpenSnapshot, Failure> {
+    let mut snapshot = reader.decryptor().snapshot(reader.manifests(), manifest)?;
+    snapshot.heed(Arc::clone(progress));
+    Ok(snapshot)
 }
 
 /// Adds the next step to an error of a collection.

@@ -30,6 +30,7 @@ use crate::change_filter::{self, FilterRequest};
 pub use crate::entities::EntityDifference;
 use crate::entities::{self, ChangedRecord};
 use crate::observer::Operation;
+use crate::point::{RecoveryPoint, anchor};
 use crate::reader::{SnapshotReader, locate};
 
 const FAILED: &str = "can't compare the snapshots";
@@ -73,6 +74,12 @@ impl From<ClassDifference> for ClassCounts {
 pub struct Differences {
     pub before: SnapshotId,
     pub after: SnapshotId,
+    /// The point in the journal; `before` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before_point: Option<RecoveryPoint>,
+    /// The point in the journal; `after` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after_point: Option<RecoveryPoint>,
     /// Whether the snapshots' roots are equal. Those of two sources never are.
     pub equal: bool,
     /// Whether filters selected the classes, fields and records.
@@ -162,17 +169,17 @@ pub fn diff_filtered(
 ) -> Result<Differences, Failure> {
     let began = client.clock.monotonic();
     let reader = SnapshotReader::open(options.after, client)?;
-    let source = reader.manifests().select(options.after)?.head().source;
+    let source = reader.manifests().select(&anchor(options.after))?.head().source;
     // The reader may hold only the source of `after`, and only its key.
-    let is_same_source = match reader.manifests().select(options.before) {
+    let is_same_source = match reader.manifests().select(&anchor(options.before)) {
         _ if !reader.is_managed() => true,
         Ok(before) => before.head().source == source,
-        Err(_) => locate(client, options.before)?.source == source,
+        Err(_) => locate(client, &anchor(options.before))?.source == source,
     };
     let other = (!is_same_source).then(|| SnapshotReader::open(options.before, client)).transpose()?;
     let progress = Arc::new(Progress::default());
     let open = |reader: &SnapshotReader, selector: &str| {
-        let mut snapshot = reader.decryptor().snapshot(reader.manifests(), reader.manifests().select(selector)?)?;
+        let mut snapshot = reader.snapshot(client, selector)?;
         snapshot.heed(Arc::clone(&progress));
         Ok::<_, Failure>(snapshot)
     };
@@ -184,7 +191,9 @@ pub fn diff_filtered(
     let mut done = Differences {
         before: old.manifest.head().snapshot,
         after: new.manifest.head().snapshot,
-        equal: old.manifest.head().root == new.manifest.head().root,
+        before_point: RecoveryPoint::of(&old),
+        after_point: RecoveryPoint::of(&new),
+        equal: old.root_of_body().is_some_and(|root| Some(root) == new.root_of_body()),
         filtered: !filter.details().is_empty(),
         classes: Vec::new(),
         fields: Vec::new(),
@@ -332,14 +341,14 @@ impl SnapshotPair<'_> {
         filter: &ChangeFilter,
         done: &mut Differences,
     ) -> Result<(), Failure> {
-        let (old, new, profile) = (&self.old.manifest, &self.new.manifest, self.profile.as_ref());
+        let (old, new, profile) = (self.old, self.new, self.profile.as_ref());
         // A change log is read forwards.
-        let is_inverse = filter.names_authors() && old.head().sequence > new.head().sequence;
+        let is_inverse = filter.names_authors() && old.position() > new.position();
         let inverse = is_inverse.then(|| inverted(filter));
         let filter = inverse.as_ref().unwrap_or(filter);
         let collector = Collector::new(&self.after, profile, filter, Purpose::Inspect);
         let set = if self.is_of_one_source() {
-            change_filter::collect(
+            change_filter::collect_between(
                 reader,
                 if is_inverse { [new, old] } else { [old, new] },
                 collector,

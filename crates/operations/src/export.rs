@@ -26,6 +26,7 @@ use strongroom_repository::decryptor::OpenSnapshot;
 use crate::Client;
 use crate::masking::Masking;
 use crate::observer::Operation;
+use crate::point::RecoveryPoint;
 use crate::reader::SelectedSnapshot;
 use crate::record_names::class_failure;
 
@@ -60,6 +61,9 @@ pub struct ExportRequest<'a> {
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ExportReport {
     pub snapshot: SnapshotId,
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<RecoveryPoint>,
     pub format: ExportFormat,
     pub output: String,
     pub classes: u64,
@@ -120,6 +124,7 @@ pub fn to_file(
     let Exported { classes, records } = written;
     Ok(ExportReport {
         snapshot: selected.head().snapshot,
+        point: RecoveryPoint::of(&selected.snapshot),
         format: request.format,
         output: path.display().to_string(),
         classes,

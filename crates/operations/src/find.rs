@@ -17,6 +17,7 @@ use strongroom_repository::decryptor::{Decryptor, OpenSnapshot};
 use strongroom_repository::manifests::Manifests;
 use strongroom_repository::store::DepotStore;
 
+use crate::point::RecoveryPoint;
 use crate::reader::SnapshotReader;
 use crate::record_names::split;
 pub use crate::record_selector::NOT_FOUND;
@@ -39,6 +40,9 @@ pub struct FindRequest<'a> {
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Answer {
     pub snapshot: SnapshotId,
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<RecoveryPoint>,
     pub source: String,
     pub records: Vec<Record>,
     /// The cost of all lookups.
@@ -114,9 +118,11 @@ pub fn find(client: &Client, options: &FindRequest<'_>) -> Result<Answer, Failur
 /// The same, among snapshots that are open already.
 pub(crate) fn find_in(client: &Client, reader: &SnapshotReader, options: &FindRequest<'_>) -> Result<Answer, Failure> {
     let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
-    let manifest = manifests.select(options.snapshot)?;
+    // Reading manifests does not count as a cost of opening.
+    manifests.select(&crate::point::anchor(options.snapshot))?;
     let meter = Meter::start(client, decryptor);
-    let mut snapshot = decryptor.snapshot(manifests, manifest)?;
+    let mut snapshot = reader.snapshot(client, options.snapshot)?;
+    let manifest = &snapshot.manifest.clone();
     snapshot.view()?;
     let opening = meter.stop();
     let mut keys = Vec::new();
@@ -139,6 +145,7 @@ pub(crate) fn find_in(client: &Client, reader: &SnapshotReader, options: &FindRe
     }
     Ok(Answer {
         snapshot: manifest.head().snapshot,
+        point: RecoveryPoint::of(&snapshot),
         source: manifests.name(manifest.head().source),
         records: records.into_iter().map(|(record, _)| record).collect(),
         stats,

@@ -5,6 +5,9 @@
 
 pub(crate) mod agent_cache;
 pub mod catalog;
+pub mod journal;
+mod point;
+mod segments;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,12 +15,13 @@ use std::sync::Arc;
 use agent_cache::of_agent;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_core::error::Code;
-use strongroom_core::id::SnapshotId;
+use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::Failure;
 use strongroom_proto::operators::v1::SnapshotRow;
 use strongroom_repository::decrypted::OpenRepository;
 use strongroom_repository::decryptor::{Decryptor, OpenSnapshot};
 use strongroom_repository::manifests::Manifests;
+use strongroom_repository::segments::Segments;
 use strongroom_repository::verify::Finding;
 
 use crate::Client;
@@ -39,7 +43,8 @@ pub struct SnapshotReader {
 }
 
 enum Origin {
-    Depot(Arc<dyn StoredCopy>),
+    /// The copy that is read, and all copies that it was chosen from.
+    Depot(Arc<dyn StoredCopy>, Vec<Arc<dyn StoredCopy>>),
     AgentCache,
     Rescue,
 }
@@ -47,6 +52,7 @@ enum Origin {
 impl SnapshotReader {
     /// Opens the repository that holds the selected snapshot.
     pub fn open(selector: &str, client: &Client) -> Result<Self, Failure> {
+        let selector = &crate::point::anchor(selector);
         if let Some(folder) = &client.location.from_agent {
             return Self::of_host(&open_folder(folder, client)?, selector, client);
         }
@@ -60,7 +66,7 @@ impl SnapshotReader {
 
     /// Whether it reads a depot of the installation. Other readers must work without a coordinator.
     pub(crate) const fn is_managed(&self) -> bool {
-        matches!(self.origin, Origin::Depot(_))
+        matches!(self.origin, Origin::Depot(..))
     }
 
     pub(crate) const fn is_rescue(&self) -> bool {
@@ -69,7 +75,7 @@ impl SnapshotReader {
 
     /// Whether another depot may have the same snapshots.
     pub(crate) fn is_replica(&self) -> bool {
-        matches!(&self.origin, Origin::Depot(copy) if copy.replica_of().is_some())
+        matches!(&self.origin, Origin::Depot(copy, _) if copy.replica_of().is_some())
     }
 
     fn of_host(folder: &AgentFolder, selector: &str, client: &Client) -> Result<Self, Failure> {
@@ -102,7 +108,7 @@ impl SnapshotReader {
         let mut damaged = None;
         let lacks_base =
             |it: &OpenRepository| it.manifests().select(&wanted).is_ok_and(|it| it.missing_base().is_some());
-        for copy in copies {
+        for copy in copies.clone() {
             let opened = copy.decrypt(client).and_then(|repository| match repository.manifests().select(&wanted) {
                 Ok(_) => Ok((repository, true)),
                 Err(failure) if matches!(failure.code(), Code::NotFound | Code::Forgotten) => Ok((repository, false)),
@@ -115,7 +121,7 @@ impl SnapshotReader {
                     }
                 }
                 Ok((repository, true)) => {
-                    return Ok(Self { repository, listed, origin: Origin::Depot(copy) });
+                    return Ok(Self { repository, listed, origin: Origin::Depot(copy, copies) });
                 }
                 Ok((repository, false))
                     if older.as_ref().is_none_or(|(older, _)| newest(older) < newest(&repository)) =>
@@ -133,7 +139,7 @@ impl SnapshotReader {
         }
         // Opening the snapshot then names the manifest that it lacks.
         if let Some((repository, copy)) = damaged {
-            return Ok(Self { repository, listed, origin: Origin::Depot(copy) });
+            return Ok(Self { repository, listed, origin: Origin::Depot(copy, copies) });
         }
         if let Some((repository, copy)) = older {
             // The depot may hold a corrupt manifest, which no listing shows.
@@ -146,7 +152,7 @@ impl SnapshotReader {
                 crate::damage::check(client, source);
             }
             client.warn(format!("snapshot {wanted} of {name} is not in any reachable depot: using earlier snapshots"));
-            return Ok(Self { repository, listed, origin: Origin::Depot(copy) });
+            return Ok(Self { repository, listed, origin: Origin::Depot(copy, copies) });
         }
         if last.code().exit() == Code::WrongKey.exit() || last.code() == Code::ResidencyRefused {
             return Err(last);
@@ -168,11 +174,22 @@ impl SnapshotReader {
         self.repository.decryptor()
     }
 
+    /// The journal segments of a source whose base has at least this sequence number, from all reachable depots. They can be
+    /// read for as long as this reader exists.
+    pub fn segments(&self, client: &Client, source: SourceId, from_base: u64) -> Result<Segments, Failure> {
+        let mut listed = self.repository.segments(source, from_base)?;
+        if let Origin::Depot(open, copies) = &self.origin {
+            let others = copies.iter().filter(|copy| !Arc::ptr_eq(copy, open));
+            segments::add_replicas(client, &mut listed, others, source, from_base);
+        }
+        Ok(listed)
+    }
+
     /// Whether a snapshot is protected, and the depots that hold it.
     pub(crate) fn protection(&self, snapshot: SnapshotId) -> (bool, Vec<String>) {
         match (self.listed.get(&snapshot.to_string()), &self.origin) {
             (Some(row), _) => (row.is_protected, row.places.clone()),
-            (None, Origin::Depot(copy)) => {
+            (None, Origin::Depot(copy, _)) => {
                 (self.manifests().is_protected(snapshot), vec![copy.depot_name().to_owned()])
             }
             (None, _) => (false, vec![HERE.to_owned()]),
@@ -206,9 +223,16 @@ pub struct SelectedSnapshot {
 }
 
 impl SelectedSnapshot {
-    /// Opens the snapshot that a selector names.
+    /// Opens the snapshot or the point that a selector names.
     pub fn open(client: &Client, selector: &str) -> Result<Self, Failure> {
-        Ok(Self { may_switch_depot: true, ..Self::of(SnapshotReader::open(selector, client)?, selector)? })
+        Ok(Self { may_switch_depot: true, ..Self::select(client, SnapshotReader::open(selector, client)?, selector)? })
+    }
+
+    /// Opens the snapshot or the point that a selector names in an open repository.
+    pub fn select(client: &Client, reader: SnapshotReader, selector: &str) -> Result<Self, Failure> {
+        let snapshot = reader.snapshot(client, selector)?;
+        let source = reader.manifests().name(snapshot.manifest.head().source);
+        Ok(Self { snapshot, source, may_switch_depot: false, reader })
     }
 
     /// Opens the snapshot that a selector names.

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use strongroom_backup::capture::Progress;
+use strongroom_backup::scan::Scan;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SnapshotId, SnapshotRoot, SourceId};
 use strongroom_core::manifest::VerifiedManifest;
@@ -21,14 +22,14 @@ pub use strongroom_repository::decrypted::survey::State;
 use strongroom_repository::decrypted::survey::{Survey, Surveyed};
 use strongroom_repository::decryptor::OpenSnapshot;
 use strongroom_repository::manifests::Manifests;
-use strongroom_repository::manifests::selector::{LAST_GOOD, last_good_needs_coordinator};
+use strongroom_repository::manifests::selector::{LAST_GOOD, last_good_needs_coordinator, split_point};
 use strongroom_repository::rescue::RescueSource;
 use strongroom_retention::suspects::Assessment;
 
-use crate::Client;
 use crate::observer::Operation;
 use crate::reader::{SelectedSnapshot, SnapshotReader};
 use crate::verify::Walk;
+use crate::{Client, point, suspect};
 
 /// Other snapshots that are named when one can't be restored.
 const ALTERNATIVES_MAX: usize = 3;
@@ -45,7 +46,7 @@ pub struct RescueRequest<'a> {
     pub scratch: Option<&'a Path>,
     /// A source's name or id.
     pub source: Option<&'a str>,
-    /// A snapshot's selector. The default is the newest.
+    /// The selector of a snapshot or a point, in which `@at:…` may leave out the source. The default is the newest point.
     pub snapshot: Option<&'a str>,
     /// The root that the snapshot must have, in hexadecimal.
     pub expect_root: Option<&'a str>,
@@ -68,7 +69,41 @@ pub struct Inventory {
     pub snapshots: Vec<Listed>,
     /// The snapshots that were forgotten and whose packs were deleted. They are not listed, and are no fault.
     pub deleted: u64,
+    /// The last recovery point of each source whose newest snapshot has a journal.
+    pub last_points: Vec<LastPoint>,
     pub findings: Vec<String>,
+}
+
+/// The last point that a depot has of a source. The source may have had later transactions.
+#[derive(Serialize, schemars::JsonSchema)]
+#[non_exhaustive]
+pub struct LastPoint {
+    /// The source's name.
+    pub source: String,
+    /// The corrected time.
+    #[serde(serialize_with = "text::rfc3339")]
+    #[schemars(with = "String", extend("format" = "date-time"))]
+    pub time: WallTime,
+    /// The number of transactions after the newest snapshot.
+    pub transactions: u64,
+    /// Why the journal ends here, if that is a gap.
+    pub gap: Option<String>,
+}
+
+impl LastPoint {
+    fn find(client: &Client, reader: &SnapshotReader, source: SourceId) -> Result<Option<Self>, Failure> {
+        let (point, source) = (reader.newest_point(client, source)?, reader.manifests().name(source));
+        Ok(point.map(|it| Self { source, time: it.time, transactions: it.transactions, gap: it.gap }))
+    }
+}
+
+impl std::fmt::Display for LastPoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (time, count) =
+            (text::fine_time(self.time), text::plural(self.transactions, "transaction", "transactions"));
+        write!(f, "{}: {time}, {count} after its newest snapshot", self.source)?;
+        self.gap.iter().try_for_each(|gap| write!(f, "; a gap follows: {}", text::shown(gap)))
+    }
 }
 
 /// One snapshot of a depot.
@@ -93,11 +128,13 @@ pub struct Listed {
     pub forgotten: bool,
     /// The result of its comparison when it was taken. A change may have been accepted or repaired since.
     pub comparison: Assessment,
+    /// Whether a later full scan found changes that increments had missed, which it may lack.
+    pub may_lack_changes: bool,
     pub faults: Vec<String>,
 }
 
 impl Listed {
-    fn new(surveyed: &Surveyed<'_>, repository: &OpenRepository) -> Self {
+    fn new(surveyed: &Surveyed<'_>, repository: &OpenRepository, may_lack_changes: bool) -> Self {
         let (head, manifests) = (surveyed.manifest.head(), repository.manifests());
         Self {
             snapshot: head.snapshot,
@@ -112,7 +149,8 @@ impl Listed {
             taken: head.started,
             state: surveyed.state,
             forgotten: manifests.heads().is_forgotten(head),
-            comparison: crate::suspect::assess_stored(repository, surveyed.manifest),
+            comparison: suspect::assess_stored(repository, surveyed.manifest),
+            may_lack_changes,
             faults: surveyed.faults.clone(),
         }
     }
@@ -129,25 +167,48 @@ pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Re
         || Failure::new(Code::NotFound, format!("the depot has no source {}", options.source.unwrap_or_default()));
     let domain = repositories.first().ok_or_else(no_source)?.depot().domain();
     let mut findings = repositories.first().map(|it| it.volume_faults().to_vec()).unwrap_or_default();
-    let (mut snapshots, mut deleted) = (Vec::new(), 0);
-    for repository in &repositories {
+    let (mut snapshots, mut last_points, mut deleted) = (Vec::new(), Vec::new(), 0);
+    for reader in repositories.into_iter().map(SnapshotReader::of_rescue) {
+        let repository = &reader.repository;
         let (manifests, mut survey) = (repository.manifests(), Survey::of(repository)?);
         let source = options.source.and_then(|name| manifests.source_named(name));
         let is_wanted = |manifest: &VerifiedManifest| source.is_none_or(|source| manifest.head().source == source);
         survey.snapshots.retain(|surveyed| is_wanted(surveyed.manifest));
         let wanted = manifests.sources().into_iter().filter(|it| source.is_none_or(|source| source == *it));
-        deleted += wanted.map(|it| manifests.hidden_count(it)).sum::<u64>();
+        for source in wanted {
+            deleted += manifests.hidden_count(source);
+            match LastPoint::find(client, &reader, source) {
+                Ok(point) => last_points.extend(point),
+                Err(failure) => findings.push(failure.chain().join(": ")),
+            }
+        }
         if read_data {
             read_all(client, repository, &mut survey)?;
         }
         let faults = survey.findings.iter().filter(|finding| finding.is_fault());
         let faults = faults.filter(|it| !(options.reads_bundles() && manifests.heads().is_collected_gap(it)));
         findings.extend(faults.map(ToString::to_string));
-        snapshots.extend(survey.snapshots.iter().map(|surveyed| Listed::new(surveyed, repository)));
+        snapshots.extend(listed(repository, &survey));
     }
     snapshots.sort_by_key(|listed| (listed.taken, listed.sequence));
     let ok = findings.is_empty() && snapshots.iter().all(|listed| listed.state == State::Whole);
-    Ok(Inventory { ok, domain, data_read: read_data, snapshots, deleted, findings })
+    Ok(Inventory { ok, domain, data_read: read_data, snapshots, deleted, last_points, findings })
+}
+
+fn listed(repository: &OpenRepository, survey: &Survey<'_>) -> Vec<Listed> {
+    let audit = |it: &Surveyed<'_>| {
+        Some((it.manifest.head().source, Scan::of(&repository.decryptor().body(it.manifest).ok()?)?.missed?))
+    };
+    let audits: Vec<_> = survey.snapshots.iter().filter_map(audit).collect();
+    let list = |it: &Surveyed<'_>| {
+        let head = it.manifest.head();
+        Listed::new(
+            it,
+            repository,
+            audits.iter().any(|(source, missed)| *source == head.source && suspect::affects(missed, head)),
+        )
+    };
+    survey.snapshots.iter().map(list).collect()
 }
 
 /// The repository that holds the snapshot of a request. A depot daemon has one for each source.
@@ -219,23 +280,56 @@ fn read_all(client: &Client, repository: &OpenRepository, survey: &mut Survey<'_
     Ok(())
 }
 
-/// Opens the snapshot that the request names. One that lacks packs is refused unless `allow_damaged` is set.
-pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool) -> Result<SelectedSnapshot, Failure> {
-    let expected = options.expect_root.map(parse_root).transpose()?;
-    if options.snapshot.and_then(|selector| selector.rsplit('@').next()) == Some(LAST_GOOD) {
+/// Opens the snapshot or the point that the request names. One that lacks packs is refused unless `allow_damaged` is set.
+pub fn select(client: &Client, request: &RescueRequest<'_>, allow_damaged: bool) -> Result<SelectedSnapshot, Failure> {
+    let expected = request.expect_root.map(parse_root).transpose()?;
+    if request.snapshot.and_then(|selector| selector.rsplit('@').next()) == Some(LAST_GOOD) {
         return Err(last_good_needs_coordinator());
     }
-    let repository = holder(open_all(options, client)?, options, expected)?;
+    let wanted = request.snapshot.and_then(split_point);
+    if wanted.is_some() && expected.is_some() {
+        return Err(Failure::new(Code::Usage, "--expect-root applies to a snapshot, not to a point in the journal")
+            .advise("Leave out one of the two."));
+    }
+    let anchor = request.snapshot.map(point::anchor).filter(|_| wanted.is_none_or(|(name, _)| !name.is_empty()));
+    let options = &RescueRequest { snapshot: anchor.as_deref(), ..*request };
+    let reader = SnapshotReader::of_rescue(holder(open_all(options, client)?, options, expected)?);
+    let (repository, manifests) = (&reader.repository, reader.manifests());
     repository.volume_faults().iter().for_each(|fault| client.warn(fault));
-    let (manifests, chosen) = (repository.manifests(), choose(options, expected, &repository));
+    let chosen = choose(options, expected, repository);
     for finding in manifests.known_findings().iter().filter(|finding| finding.is_fault()) {
         client.warn(finding.to_string());
     }
-    let manifest = chosen?;
+    let chosen = chosen?;
+    let source = chosen.head().source;
+    let replayed = wanted.map(|(_, rest)| reader.snapshot(client, &format!("{source}@{rest}"))).transpose()?;
+    let base = open_intact(client, repository, replayed.as_ref().map_or(chosen, |it| &it.manifest), allow_damaged)?;
+    if let Some(warning) = suspect::missed_changes_stored(repository, base.manifest.head()) {
+        client.warn(warning);
+    }
+    let (snapshot, name) = (replayed.unwrap_or(base), manifests.name(source));
+    let mut selected = SelectedSnapshot { may_switch_depot: false, snapshot, source: name, reader };
+    if request.snapshot.is_none() && expected.is_none() {
+        selected.advance_if_intact(client)?;
+    } else if wanted.is_none()
+        && let Ok(Some(last)) = LastPoint::find(client, &selected.reader, source)
+    {
+        client.warn(format!("only the snapshot is used; --at latest selects the last point found for {last}"));
+    }
+    Ok(selected)
+}
+
+fn open_intact(
+    client: &Client,
+    repository: &OpenRepository,
+    manifest: &VerifiedManifest,
+    allow_damaged: bool,
+) -> Result<OpenSnapshot, Failure> {
+    let manifests = repository.manifests();
     let name = manifests.name(manifest.head().source);
     // The other snapshots are examined only to describe the damage and name alternatives.
     let is_intact = repository.decryptor().is_known_intact(manifests, manifest);
-    if let Some(survey) = (!is_intact).then(|| Survey::of(&repository)).transpose()?
+    if let Some(survey) = (!is_intact).then(|| Survey::of(repository)).transpose()?
         && let Some(damaged) = survey.get(manifest.head().snapshot).filter(|it| it.state == State::Damaged)
     {
         let failure = match (not_whole(&name, damaged, &survey), repository.volume_faults()) {
@@ -249,12 +343,7 @@ pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool)
     }
     let snapshot = repository.decryptor().snapshot(repository.manifests(), manifest)?;
     check_root(&snapshot)?;
-    Ok(SelectedSnapshot {
-        may_switch_depot: false,
-        snapshot,
-        source: name,
-        reader: SnapshotReader::of_rescue(repository),
-    })
+    Ok(snapshot)
 }
 
 fn parse_root(text: &str) -> Result<SnapshotRoot, Failure> {

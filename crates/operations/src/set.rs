@@ -4,11 +4,13 @@
 //! members' snapshots with the same id.
 
 pub mod backup;
+mod point;
 pub mod snapshots;
 
 use std::collections::BTreeMap;
 
 pub use backup::{SetBackup, backup};
+pub use point::{SetPoint, select_point};
 use serde::Serialize;
 pub use snapshots::{SetSnapshot, SetSnapshotMember, select, snapshots};
 use strongroom_core::contract::{Contract, Label, SetMembership};
@@ -142,6 +144,11 @@ fn change(client: &Client, name: &str, after: &[String], is_plan: bool) -> Resul
 /// into its own source.
 pub fn targets(snapshot: &SetSnapshot, given: &[String]) -> Result<Vec<String>, Failure> {
     let names: Vec<&str> = snapshot.members.iter().map(|member| member.source.as_str()).collect();
+    targets_of(&names, given)
+}
+
+/// The same for members that are given by name.
+pub fn targets_of(names: &[&str], given: &[String]) -> Result<Vec<String>, Failure> {
     let mut targets: BTreeMap<&str, &str> = BTreeMap::new();
     for text in given {
         let known = text.split_once('=').filter(|(name, _)| names.contains(name));

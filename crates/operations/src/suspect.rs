@@ -8,6 +8,7 @@ pub use details::{SuspectChange, changes};
 pub use findings::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT, describe_totals, of_source};
 pub(crate) use findings::{detailed, in_totals, without_prompts};
 use strongroom_backup::anomaly::Comparison;
+use strongroom_backup::scan::{FULL_SCAN, MissedChanges, Scan};
 use strongroom_core::manifest::{ManifestBody, ManifestHead, VerifiedManifest};
 use strongroom_model::text;
 use strongroom_repository::decrypted::OpenRepository;
@@ -45,15 +46,52 @@ pub fn warning(selected: &SelectedSnapshot) -> Option<String> {
 
 /// The same for any open snapshot.
 pub fn warning_for(manifests: &Manifests, snapshot: &OpenSnapshot) -> Option<String> {
-    let warnings = [suspect_change(manifests, snapshot), missed_changes(manifests, snapshot.manifest.head())];
+    let warnings = [
+        suspect_change(manifests, snapshot),
+        suspect_interval(manifests, snapshot),
+        missed_changes(manifests, snapshot.manifest.head()),
+    ];
     warnings.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"))
 }
 
 /// The warning for an increment after which an audit found missed changes.
 pub(crate) fn missed_changes(manifests: &Manifests, head: &ManifestHead) -> Option<String> {
-    manifests.suspects.get(&head.source)?.may_lack_changes.contains(head.sequence).then(|| {
-        let id = text::short(head.snapshot);
-        format!("snapshot {id} may lack changes: the next full scan found some that increments had missed")
+    manifests.suspects.get(&head.source)?.may_lack_changes.contains(head.sequence).then(|| may_lack_changes(head))
+}
+
+/// The same without a coordinator. It reads the manifests up to the next full scan.
+pub(crate) fn missed_changes_stored(repository: &OpenRepository, head: &ManifestHead) -> Option<String> {
+    let manifests = repository.manifests();
+    let later = manifests.sequences(head.source).into_iter().filter(|sequence| *sequence >= head.sequence);
+    let bodies =
+        later.filter_map(|it| repository.decryptor().body(manifests.range(head.source, it..=it).ok()?.pop()?).ok());
+    let is_affected = |scan: &Scan| scan.missed.as_ref().is_some_and(|missed| affects(missed, head));
+    let found = bodies.map_while(|body| Scan::of(&body)).find(|scan| scan.method == FULL_SCAN || is_affected(scan))?;
+    is_affected(&found).then(|| may_lack_changes(head))
+}
+
+/// Whether a snapshot may lack the changes that an audit of its source found.
+pub(crate) fn affects(missed: &MissedChanges, head: &ManifestHead) -> bool {
+    let (first, last) = missed.affected();
+    (first..=last).contains(&head.sequence)
+}
+
+fn may_lack_changes(head: &ManifestHead) -> String {
+    format!(
+        "snapshot {} may lack changes: the next full scan found some that increments had missed",
+        text::short(head.snapshot)
+    )
+}
+
+/// The warning for a point in the interval that led to a suspect snapshot.
+fn suspect_interval(manifests: &Manifests, snapshot: &OpenSnapshot) -> Option<String> {
+    let next = snapshot.point.as_ref().filter(|point| point.transactions > 0)?.base + 1;
+    let next = manifests.range(snapshot.manifest.head().source, next..=next).ok()?.pop()?.head();
+    matches!(manifests.assess(next), Assessment::Suspect | Assessment::Repaired).then(|| {
+        format!(
+            "the next snapshot, {}, is suspect: check that this point is before that change",
+            text::short(next.snapshot)
+        )
     })
 }
 

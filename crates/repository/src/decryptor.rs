@@ -2,10 +2,12 @@
 //!
 //! Only operations that read need it. It never passes a key to a source or a target.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_backup::capture::Progress;
+use strongroom_backup::replay::{Point, Replayed};
 use strongroom_backup::view::SnapshotView;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{PackId, SnapshotRoot, SourceId};
@@ -56,9 +58,32 @@ pub struct OpenSnapshot {
     pub ids: IdFunctions,
     /// Its objects.
     pub store: DepotStore,
+    /// Set if the journal was replayed. `body` and `store` then describe this point, and `manifest` its base snapshot.
+    pub point: Option<Point>,
+    /// The classes that keep the base snapshot's records at that point, each with the reason.
+    pub uncovered: BTreeMap<String, String>,
 }
 
 impl OpenSnapshot {
+    /// Moves it to a point in its journal.
+    pub fn advance(&mut self, point: Point, replayed: Replayed) {
+        (self.body, self.uncovered, self.point) = (replayed.body, replayed.uncovered, Some(point));
+        self.store.set_overlay(replayed.overlay);
+    }
+
+    /// The number of records.
+    pub fn records(&self) -> u64 {
+        if self.point.is_none() {
+            return self.manifest.head().totals.records;
+        }
+        self.body.classes.iter().filter(|class| class.captured).map(|class| class.records).sum()
+    }
+
+    /// Its place in the source's history: the snapshot's sequence number, and the number of replayed transactions.
+    pub fn position(&self) -> (u64, u64) {
+        (self.manifest.head().sequence, self.point.as_ref().map_or(0, |point| point.transactions))
+    }
+
     /// The snapshot's classes and records.
     pub fn view(&self) -> Result<SnapshotView<'_, DepotStore>, Failure> {
         let what = || format!("can't read snapshot {}", self.manifest.head().snapshot);
@@ -180,6 +205,8 @@ impl Decryptor {
             body: self.body(manifest)?,
             ids: self.ids(head.source)?,
             store: self.depot.store(packs),
+            point: None,
+            uncovered: BTreeMap::new(),
         })
     }
 }

@@ -9,18 +9,23 @@ mod tests;
 
 use std::sync::Arc;
 
+use strongroom_backup::capture::SpillError;
+use strongroom_backup::replay::Overlay;
 use strongroom_core::blob::{BlobError, BlobForm, BlobLength, BlobVerifier, ChunkList};
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::frame::ObjectKind;
-use strongroom_core::id::{BlobId, Hint, LeafId, NodeId, ObjectId};
+use strongroom_core::id::{BlobId, Hint, LeafId, NodeId, ObjectId, PackId};
 use strongroom_core::manifest::NeededPacks;
 use strongroom_core::objects::ObjectStore;
 use strongroom_core::tree::reader::{Body, Form, PartSource};
 
 use crate::index::Location;
 use crate::reader::{ReadError, Reader, StoredObject};
+
+/// The frame number that marks a location in the overlay. Its pack id begins with the hint.
+const OVERLAY_FRAME: u32 = u32::MAX;
 
 /// An object can't be read.
 #[derive(Debug, thiserror::Error)]
@@ -64,12 +69,18 @@ pub struct DepotStore {
     reader: Arc<Reader>,
     packs: Option<NeededPacks>,
     is_stopped: Option<IsStopped>,
+    overlay: Option<Overlay>,
 }
 
 impl DepotStore {
     /// The objects in the packs that a snapshot needs, or in all of them where the list is not known.
     pub const fn new(reader: Arc<Reader>, packs: Option<NeededPacks>) -> Self {
-        Self { reader, packs, is_stopped: None }
+        Self { reader, packs, is_stopped: None, overlay: None }
+    }
+
+    /// Adds the objects that a replay of the journal has built.
+    pub(crate) fn set_overlay(&mut self, overlay: Overlay) {
+        self.overlay = Some(overlay);
     }
 
     /// Makes reads fail once the run is cancelled.
@@ -135,12 +146,19 @@ impl PartSource for DepotStore {
     type Place = Location;
 
     fn places(&self, hint: Hint, inner: bool) -> Result<Vec<Location>, StoreError> {
-        let mut bytes = [0; 32];
-        bytes.iter_mut().zip(hint.0).for_each(|(to, from)| *to = from);
-        self.locate(&if inner { ObjectId::Node(NodeId(bytes)) } else { ObjectId::Leaf(LeafId(bytes)) })
+        let bytes = resized(&hint.0);
+        let stored = self.locate(&if inner { ObjectId::Node(NodeId(bytes)) } else { ObjectId::Leaf(LeafId(bytes)) })?;
+        let Some(overlay) = &self.overlay else { return Ok(stored) };
+        let (pack, kind) = (PackId(resized(&hint.0)), if inner { ObjectKind::FullNode } else { ObjectKind::FullLeaf });
+        let location = |slot| Location { pack, frame: OVERLAY_FRAME, slot, kind, offset: 0, sealed_len: 0 };
+        Ok((0..).take(overlay.count(hint, inner)).map(location).chain(stored).collect())
     }
 
-    fn form(&self, place: &Location, _: bool) -> Result<Option<Form>, StoreError> {
+    fn form(&self, place: &Location, inner: bool) -> Result<Option<Form>, StoreError> {
+        if let Some(overlay) = self.overlay.as_ref().filter(|_| place.frame == OVERLAY_FRAME) {
+            let forms = overlay.forms(Hint(resized(&place.pack.0)), inner).map_err(overlay_error)?;
+            return Ok(forms.into_iter().nth(place.slot as usize));
+        }
         let stored = self.reader.load(place)?;
         let delta = matches!(place.kind, ObjectKind::DeltaLeaf | ObjectKind::DeltaNode);
         Ok(Some(Form { delta, body: Body::new(Arc::clone(stored.frame()), place.slot) }))
@@ -149,6 +167,11 @@ impl PartSource for DepotStore {
 
 impl ObjectStore for DepotStore {
     fn blob(&self, ids: &IdFunctions, blob: BlobId, expected: BlobLength) -> Result<Vec<u8>, StoreError> {
+        if let Some(overlay) = &self.overlay
+            && let Some(content) = overlay.blob(blob).map_err(overlay_error)?
+        {
+            return Ok(content);
+        }
         self.first(&ObjectId::Blob(blob), |stored| {
             let object = stored.object().ok_or(Malformed::new("object")).map_err(BlobError::from)?;
             let list = match BlobForm::decode(ids, blob, expected, object)? {
@@ -162,5 +185,17 @@ impl ObjectStore for DepotStore {
 
     fn code(error: &StoreError) -> Code {
         error.code()
+    }
+}
+
+/// Truncates, or pads with zeros.
+fn resized<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0))
+}
+
+fn overlay_error(error: SpillError) -> StoreError {
+    match error {
+        SpillError::Disk(error) => ReadError::Backend(error.into()).into(),
+        _ => BlobError::from(Malformed::new("scratch file of the replay")).into(),
     }
 }

@@ -14,6 +14,9 @@ use crate::render::{Output, text};
 pub(super) fn run(request: &RescueRequest<'_>, read_data: bool, app: &App) -> Result<Exit, Failure> {
     let summary = rescue::list(app, request, read_data)?;
     show(&app.output, &summary.snapshots, &summary.findings);
+    for point in &summary.last_points {
+        app.output.result(format!("Last point found for {point}."));
+    }
     if summary.deleted > 0 {
         let reason = if request.reads_bundles() { "Not in the bundle" } else { "Forgotten and deleted" };
         app.output.say(format!("{reason}: {}.", text::plural(summary.deleted, "snapshot", "snapshots")));
@@ -36,6 +39,7 @@ fn show(output: &Output, snapshots: &[Listed], faults: &[String]) {
         let suspect = format!("{}, ", listed.comparison.text());
         let marks = [
             (!listed.complete, "INCOMPLETE, "),
+            (listed.may_lack_changes, "may lack changes, "),
             (listed.forgotten, "forgotten, "),
             (listed.comparison.has_suspect_change(), suspect.as_str()),
             (true, listed.state.word()),

@@ -3,9 +3,10 @@
 use serde::Serialize;
 use serde_json::Value;
 use strongroom_backup::partial::{Action, Conflict, FieldStates, Origin, Plan, PlannedRecord};
-use strongroom_connector::source::Finding;
+use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::profile::RestoreStep;
+use strongroom_operations::point::RecoveryPoint;
 use strongroom_operations::restore::revert::RevertRange;
 use strongroom_operations::restore::summary::{ClassSummary, by_class};
 use strongroom_operations::restore::{PartialReport, Subject, conflicts};
@@ -54,6 +55,9 @@ impl Counts {
 #[derive(Serialize, schemars::JsonSchema)]
 pub(crate) struct PlanDocument<'a> {
     snapshot: SnapshotId,
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    point: Option<&'a RecoveryPoint>,
     source: &'a str,
     target: &'a str,
     complete: bool,
@@ -153,6 +157,7 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, rever
         Schema::RestorePlan,
         &PlanDocument {
             snapshot: about.snapshot,
+            point: about.point.as_ref(),
             source: &about.source,
             target: &about.target,
             complete: about.complete,
@@ -252,6 +257,9 @@ pub(super) fn show_totals(output: &Output, plan: &Plan) {
 pub(crate) struct Summary<'a> {
     restore: RestoreId,
     snapshot: SnapshotId,
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    point: Option<&'a RecoveryPoint>,
     target: &'a str,
     root_equal: bool,
     verdict_equal: bool,
@@ -316,6 +324,7 @@ pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook
         &Summary {
             restore,
             snapshot: about.snapshot,
+            point: about.point.as_ref(),
             target: &about.target,
             root_equal: equal,
             verdict_equal: equal,
@@ -349,7 +358,9 @@ fn show_result(output: &Output, report: &PartialReport, to: &str, revert: Option
         Some(_) => ("Reverted", "in"),
     };
     if carried.records_written == 0 {
-        let why = if counts.skipped > 0 { "all changes were skipped" } else { "there is nothing to change" };
+        let is_incomplete = carried.plan.findings.iter().any(|it| it.severity == Severity::Incomplete);
+        let why =
+            if counts.skipped > 0 || is_incomplete { "all changes were skipped" } else { "there is nothing to change" };
         output.result(format!("Nothing was written: {why}."));
     } else {
         output.result(format!(

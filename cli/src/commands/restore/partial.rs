@@ -15,6 +15,7 @@ use strongroom_operations::restore::{AdaptationRequest, Destination, PartialRepo
 use super::document;
 use crate::app::App;
 use crate::args::{ConflictRule, Restore};
+use crate::commands::point;
 use crate::exit::Exit;
 use crate::render::{Output, text};
 
@@ -35,7 +36,7 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         undo(app, &UndoRequest { restore, to, on_conflict, is_plan_only }, &approve)?
     } else {
         let request = PartialRequest {
-            snapshot: options.snapshot.as_deref().unwrap_or_default(),
+            snapshot: &options.selector()?,
             classes: &options.classes,
             records: &options.records,
             with_references: options.with_references,
@@ -90,9 +91,13 @@ fn approve(options: &Restore, output: &Output, subject: &Subject, plan: &Plan) -
     output.say(if let Some(restore) = subject.undoes {
         format!("Undo the restore {} into {target}:", text::short(restore))
     } else {
-        let (snapshot, taken) = (text::short(subject.snapshot), subject.taken.map(text::time).unwrap_or_default());
-        format!("Restore from snapshot {snapshot} of {source}, taken {taken}, into {target}:")
+        let taken = subject.taken.map(text::time).unwrap_or_default();
+        format!(
+            "Restore from {} into {target}:",
+            point::origin(source, subject.snapshot, &taken, subject.point.as_ref())
+        )
     });
+    point::show_plan(output, subject.point.as_ref());
     if !subject.complete {
         output.warn(super::INCOMPLETE);
     }

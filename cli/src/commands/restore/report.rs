@@ -6,9 +6,10 @@ use strongroom_backup::restore::{ClassVerification, RestoreOutcome, Verification
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::id::{RestoreId, SnapshotId};
+use strongroom_operations::point::RecoveryPoint;
 use strongroom_operations::restore::full::Restored;
 
-use crate::commands::recovery;
+use crate::commands::{point, recovery};
 use crate::render::json::{MessageType, Schema};
 use crate::render::table::Table;
 use crate::render::{Output, text, values};
@@ -19,6 +20,9 @@ use crate::render::{Output, text, values};
 pub(crate) struct Summary<'a> {
     restore: RestoreId,
     snapshot: SnapshotId,
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    point: Option<&'a RecoveryPoint>,
     target: String,
     root_equal: bool,
     verdict_equal: bool,
@@ -65,6 +69,7 @@ impl<'a> From<&'a ClassVerification> for ClassResult<'a> {
 pub(super) struct Planned {
     pub(super) target: String,
     pub(super) snapshot: SnapshotId,
+    pub(super) point: Option<RecoveryPoint>,
     pub(super) findings: Vec<Finding>,
 }
 
@@ -77,7 +82,9 @@ pub(super) fn show(output: &Output, planned: &Planned, restored: &Restored, has_
         (text::plural(*records_written, "record", "records"), text::span(crate::stopwatch::elapsed()));
     if *published {
         output.result(format!("Restored {records} into {target}, in {took}."));
-        output.say(claim(verdict, &[planned.findings.as_slice(), findings].concat()));
+        let claim = claim(verdict, &[planned.findings.as_slice(), findings].concat());
+        output.say(if planned.point.is_some() { claim.replace("the snapshot", "the recovery point") } else { claim });
+        point::show_result(output, planned.point.as_ref());
         recovery::show_left_out(output, &restored.recovery);
     } else if let Some(aside) = set_aside {
         output.result(format!(
@@ -110,6 +117,7 @@ pub(super) fn show(output: &Output, planned: &Planned, restored: &Restored, has_
         &Summary {
             restore: restored.id,
             snapshot,
+            point: planned.point.as_ref(),
             target: target.to_owned(),
             root_equal: verdict.root_equal(),
             verdict_equal: verdict.is_equal(),

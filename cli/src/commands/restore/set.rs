@@ -1,5 +1,6 @@
 //! `restore --set`: plans every member first, then restores them in order and stops at the first that fails.
 
+use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::reader::SelectedSnapshot;
 use strongroom_operations::restore::freeze::Freeze;
@@ -12,21 +13,36 @@ use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::text;
 
-/// Restores a snapshot of a recovery set.
-pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Failure> {
+/// A heading, and the name and the selector of each member.
+fn select(options: &Restore, app: &App, name: &str) -> Result<(String, Vec<(String, String)>), Failure> {
+    if let Some(wanted) = options.point.given() {
+        if options.snapshot.is_some() {
+            return Err(Failure::new(Code::Usage, "both a snapshot of the set and a point were given")
+                .advise("Leave out one of the two."));
+        }
+        let point = set::select_point(app, name, &wanted)?;
+        return Ok((format!("The recovery set {name} at {}.", text::fine_time(point.time)), point.members));
+    }
     let snapshot = set::select(app, name, options.snapshot.as_deref().unwrap_or("latest"))?;
-    let (targets, output) = (set::targets(&snapshot, &options.to)?, &app.output);
-    let names: Vec<&str> = snapshot.members.iter().map(|member| member.source.as_str()).collect();
-    let mut freeze = options.freeze.then(|| Freeze::prepare(app, &names)).transpose()?;
-    let prepare = |member: &SetSnapshotMember, target| {
-        let selector = member.snapshot.map(|id| id.to_string()).unwrap_or_default();
-        whole::prepare(options, app, SelectedSnapshot::open(app, &selector)?, target)
-    };
     let (id, taken, window) =
         (text::short(snapshot.id), text::time(snapshot.taken), crate::commands::set::window(&snapshot));
-    output.say(format!("Snapshot {id} of the recovery set {name}, taken {taken} within {window}."));
+    let member = |it: SetSnapshotMember| (it.source, it.snapshot.map(|id| id.to_string()).unwrap_or_default());
+    let members = snapshot.members.into_iter().map(member).collect();
+    Ok((format!("Snapshot {id} of the recovery set {name}, taken {taken} within {window}."), members))
+}
+
+/// Restores a snapshot of a recovery set, or its members at one time.
+pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Failure> {
+    let (heading, members) = select(options, app, name)?;
+    let names: Vec<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
+    let (targets, output) = (set::targets_of(&names, &options.to)?, &app.output);
+    let mut freeze = options.freeze.then(|| Freeze::prepare(app, &names)).transpose()?;
+    let prepare = |(_, selector): &(String, String), target| {
+        whole::prepare(options, app, SelectedSnapshot::open(app, selector)?, target)
+    };
+    output.say(heading);
     let mut plans = Vec::new();
-    for (member, target) in snapshot.members.iter().zip(&targets) {
+    for (member, target) in members.iter().zip(&targets) {
         plans.push(prepare(member, target)?.into_plan());
     }
     for plan in &plans {
@@ -44,7 +60,7 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
     }
     // All requests are filed at once, so that they can be approved together.
     let mut pending = Vec::new();
-    for (member, target) in snapshot.members.iter().zip(&targets).filter(|_| options.over) {
+    for (member, target) in members.iter().zip(&targets).filter(|_| options.over) {
         pending.extend(prepare(member, target)?.request_approval().err());
     }
     if let Some(last) = pending.pop() {
@@ -55,12 +71,12 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
     }
     freeze.as_mut().map(Freeze::start).transpose()?;
     let (mut exit, mut due) = (Ok(Exit::Done), Vec::new());
-    for (at, ((member, target), plan)) in snapshot.members.iter().zip(&targets).zip(plans).enumerate() {
+    for (at, ((member, target), plan)) in members.iter().zip(&targets).zip(plans).enumerate() {
         exit = prepare(member, target).and_then(|restore| whole::execute(output, restore.under(plan), &mut due));
         if !matches!(exit, Ok(Exit::Done)) {
-            for rest in snapshot.members.iter().skip(at + 1) {
-                let snapshot = rest.snapshot.map(text::short).unwrap_or_default();
-                output.warn(format!("{} was not restored; its snapshot in this set is {snapshot}", rest.source));
+            for (source, selector) in members.iter().skip(at + 1) {
+                let snapshot = if selector.contains('@') { selector.clone() } else { text::short(selector) };
+                output.warn(format!("{source} was not restored; its snapshot in this set is {snapshot}"));
             }
             break;
         }

@@ -12,7 +12,7 @@ use super::hooks::{self, DueHook};
 use super::report::{self, Planned};
 use crate::app::App;
 use crate::args::Restore;
-use crate::commands::recovery;
+use crate::commands::{point, recovery};
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::{Output, text, values};
@@ -59,7 +59,12 @@ pub(super) fn prepare<'a>(
 /// Runs a restore, prints its result, and adds its hook to `due`.
 pub(super) fn execute(output: &Output, restore: FullRestore<'_>, due: &mut Vec<DueHook>) -> Result<Exit, Failure> {
     let plan = restore.plan();
-    let planned = Planned { target: plan.target.clone(), snapshot: plan.snapshot, findings: plan.findings.clone() };
+    let planned = Planned {
+        target: plan.target.clone(),
+        snapshot: plan.snapshot,
+        point: plan.point.clone(),
+        findings: plan.findings.clone(),
+    };
     let (restored, hook) = restore.run_with_hook()?;
     Ok(conclude(output, &planned, restored, hook, due))
 }
@@ -88,7 +93,8 @@ pub(super) fn undo(options: &Restore, app: &App, undo: &FullUndo<'_>) -> Result<
     }
     undo.request_approval()?;
     freeze.as_mut().map(Freeze::start).transpose()?;
-    let planned = Planned { target: plan.target.clone(), snapshot: plan.snapshot, findings: plan.findings.clone() };
+    let planned =
+        Planned { target: plan.target.clone(), snapshot: plan.snapshot, point: None, findings: plan.findings.clone() };
     let ((restored, hook), mut due) = (undo.run()?, Vec::new());
     let exit = conclude(&app.output, &planned, restored, hook, &mut due);
     Ok(exit.and(hooks::finish(app, freeze, &due)?))
@@ -110,14 +116,13 @@ fn conclude(
 
 pub(super) fn show_plan(output: &Output, plan: &FullPlan) {
     output.say(format!(
-        "Restore snapshot {} of {}, taken {}, into {}: {} in {}.",
-        text::short(plan.snapshot),
-        plan.source,
-        text::time(plan.taken),
+        "Restore {} into {}: {} in {}.",
+        point::origin(&plan.source, plan.snapshot, &text::time(plan.taken), plan.point.as_ref()),
         plan.target,
         text::plural(plan.records, "record", "records"),
         text::plural(plan.classes, "class", "classes"),
     ));
+    point::show_plan(output, plan.point.as_ref());
     if !plan.complete {
         output.warn(super::INCOMPLETE);
     }

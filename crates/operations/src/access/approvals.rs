@@ -16,6 +16,7 @@ use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::keys::domain::newest;
 use crate::keys::open_keyring;
+use crate::point::RecoveryPoint;
 use crate::reader::SnapshotReader;
 
 const CONTEXT: &[u8] = b"strongroom v1 request for a restore";
@@ -139,7 +140,13 @@ impl LiveRestore<'_> {
         let mut coordinator = Coordinator::look(client)?;
         let (state, own) = (coordinator.access()?, coordinator.own().to_string());
         drop(coordinator);
-        let lines: Vec<String> = self.details.iter().map(|line| text::shown(line)).collect();
+        let mut lines: Vec<String> = self.details.iter().map(|line| text::shown(line)).collect();
+        let point = RecoveryPoint::of(self.snapshot);
+        lines.extend(point.as_ref().and_then(|point| {
+            let (last, count) =
+                (point.last_included.as_ref()?, text::plural(point.transactions, "transaction", "transactions"));
+            Some(format!("replay {count} of the journal, up to {}, committed {}", last.id, text::fine_time(last.time)))
+        }));
         let text = format!(
             "{} {}\n{}",
             self.snapshot.ids.blob(CONTEXT),
@@ -163,6 +170,15 @@ impl LiveRestore<'_> {
             snapshot: head.snapshot,
             details: Confidential { digest, keyring, ciphertext },
         };
-        Coordinator::open(client)?.change_access(&change, what)
+        Coordinator::open(client)?.change_access(&change, what).map_err(|failure| {
+            // `--at latest` and a relative time will select a later point once the request is approved.
+            let Some(point) = point.filter(|_| failure.code() == Code::ApprovalNeeded) else { return failure };
+            let selector = point.exact_selector(&self.reader.manifests().name(head.source));
+            let next = format!(
+                "{} The approval covers only this point, which {selector} selects at any time.",
+                failure.next()
+            );
+            failure.advise(next)
+        })
     }
 }

@@ -31,6 +31,7 @@ use crate::installation::agents::BackupRequest;
 use crate::installation::depots::CatalogSource;
 use crate::network::backup;
 use crate::network::depots::read_from;
+use crate::point::RecoveryPoint;
 use crate::policy::stored::read_source;
 use crate::reader::SelectedSnapshot;
 use crate::restore::full::{self, FullRequest, FullRestore};
@@ -64,7 +65,10 @@ pub struct MoveReport {
     pub target: String,
     /// The snapshot that is restored; null if none is.
     pub snapshot: Option<String>,
-    /// The time from that snapshot to the fence: the most that can have been lost.
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<RecoveryPoint>,
+    /// The time from that snapshot or point to the fence: the most that can have been lost.
     pub rpo_ms: Option<u64>,
     /// The time from the fence to the verified restore.
     pub rto_ms: Option<u64>,
@@ -232,7 +236,7 @@ impl Takeover {
 
     fn check(&mut self, cx: &mut Context<'_>) -> Result<(), Failure> {
         let (name, unsent) =
-            (&self.report.source, unsent::here(cx.client, &mut cx.coordinator, &cx.folder, &self.row)?);
+            (self.report.source.clone(), unsent::here(cx.client, &mut cx.coordinator, &cx.folder, &self.row)?);
         if !unsent.is_empty() && !cx.options.discard_unsent {
             let count = text::plural(unsent.len() as u64, "snapshot", "snapshots");
             let directory = text::quoted(&cx.folder.path().display().to_string());
@@ -241,10 +245,11 @@ impl Takeover {
             );
             return Err(blocked(format!("this host holds {count} of {name} that no depot has"), next));
         }
-        let (source, selected) = cx.open_snapshot(&self.row)?;
+        let (source, mut selected) = cx.open_snapshot(&self.row)?;
         Adoption { client: cx.client, folder: &cx.folder, source: &source, target: &self.target, selected: &selected }
             .keys()?;
         if self.restores && !self.is_in("restored") {
+            self.advance(cx, &mut selected)?;
             self.report.snapshot = Some(selected.head().snapshot.to_string());
             let suspect = crate::suspect::warning(&selected);
             let Readiness { problems, unchecked } = target::readiness(cx.client, selected, self.restore_request(cx))
@@ -255,6 +260,15 @@ impl Takeover {
             let target = &self.report.target;
             self.report.incomplete = problems.first().map(|first| format!("{target} is not ready for {name}: {first}"));
         }
+        Ok(())
+    }
+
+    /// Adds the journal of a continuous source to its snapshot.
+    fn advance(&mut self, cx: &Context<'_>, selected: &mut SelectedSnapshot) -> Result<(), Failure> {
+        if rows::is_continuous(&self.row) {
+            selected.advance_if_intact(cx.client)?;
+        }
+        self.report.point = RecoveryPoint::of(&selected.snapshot);
         Ok(())
     }
 
@@ -331,10 +345,12 @@ impl Takeover {
     }
 
     fn restore(&mut self, cx: &mut Context<'_>, state: &MoveState) -> Result<(), Failure> {
-        let (source, selected) = cx.open_snapshot(&self.row)?;
+        let (source, mut selected) = cx.open_snapshot(&self.row)?;
+        self.advance(cx, &mut selected)?;
         let snapshot = selected.head().snapshot;
         let taken_us =
             source.snapshots.iter().find(|it| it.snapshot == snapshot.to_string()).map_or(0, |it| it.cut_wall_us);
+        let taken_us = self.report.point.as_ref().map_or(taken_us, |point| point.time.0);
         let restore = FullRestore::prepare(cx.client, selected, self.restore_request(cx))?;
         let findings = restore.plan().findings.clone();
         let outcome = restore.run()?.outcome;
@@ -355,9 +371,11 @@ impl Takeover {
         };
         self.step(cx, Step::Restored(recovery), "is restored, but that was not recorded")?;
         let (name, target) = (&self.report.source, &self.report.target);
-        cx.client
-            .observer
-            .notice(&format!("Restored snapshot {} of {name} into {target}, and verified it.", text::short(snapshot)));
+        let what = self.report.point.as_ref().map_or_else(
+            || format!("snapshot {} of {name}", text::short(snapshot)),
+            |point| format!("{name} at {point}"),
+        );
+        cx.client.observer.notice(&format!("Restored {what} into {target}, and verified it."));
         Ok(())
     }
 

@@ -3,17 +3,20 @@
 //! The host key decrypts them. Whoever can read the agent's directory also has the source's login. Nothing is written.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::registered::RegisteredSource;
 use strongroom_backup::cache::recent::{Recent, RecentSnapshot};
+use strongroom_backup::replay::Parts;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
-use strongroom_core::manifest::{ManifestBody, ManifestError, VerifiedManifest};
+use strongroom_core::manifest::{ManifestBody, ManifestError, ManifestHead, VerifiedManifest};
 use strongroom_core::seal::{HostKey, KeyringError, OpeningKey, OpensDataKeys, SealError, WrappedKey};
 use strongroom_host::system::raise_descriptors;
+use strongroom_journal::segment::{SEGMENT_BYTES_MAX, Segment, SegmentError};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::backend::{Backend, ImageBackend};
 use strongroom_repository::decrypted::{INDEX, OpenRepository, make_scratch};
@@ -23,6 +26,7 @@ use strongroom_repository::manifests::{Manifests, Signers};
 use strongroom_repository::{Depot, DepotFormat, DepotKeys};
 
 use crate::Client;
+use crate::installation::agents::open_folder;
 
 /// The host key, and the decrypted keys of one source.
 struct HostKeys {
@@ -123,4 +127,27 @@ fn open_cache(folder: &AgentFolder, kept: &RegisteredSource, client: &Client) ->
         Manifests::read(&depot, &Signers::only(id, signer.verifying_key().clone()), client.clock.wall())?;
     manifests.set_names(BTreeMap::from([(id, name.clone())]));
     Ok(OpenRepository::new(depot, decryptor, Arc::new(manifests), Some(scratch)))
+}
+
+/// Reads the agent's own copy of the journal after a snapshot. `keys` are those of its cache.
+pub(super) fn open_interval<'a>(
+    client: &Client,
+    directory: &Path,
+    base: &ManifestHead,
+    keys: &'a dyn OpensDataKeys,
+) -> Result<Parts<'a>, Failure> {
+    const WHAT: &str = "can't read the agent's copy of the journal";
+    let (folder, &ManifestHead { source, sequence, snapshot, .. }) = (open_folder(directory, client)?, base);
+    let registered = folder.source(source).attempt(|| WHAT)?.ok_or_else(|| Failure::new(Code::NotFound, WHAT))?;
+    let signers = [registered.secrets.signer(folder.profile()).attempt(|| WHAT)?.verifying_key().clone()];
+    let read = move |number| -> Result<Option<Vec<u8>>, Failure> {
+        let path = AgentFolder::journal_part(source, sequence, number);
+        let Some(bytes) = folder.disk().read_if_there(&path, SEGMENT_BYTES_MAX as u64).attempt(|| WHAT)? else {
+            return Ok(None);
+        };
+        let invalid = |error: SegmentError| Failure::because(error.code(), WHAT, error);
+        let segment = Segment::verify(&bytes, &signers).map_err(invalid)?;
+        (segment.head().base == snapshot).then(|| segment.open(keys).map_err(invalid)).transpose()
+    };
+    Ok(Box::new((1..).map_while(move |number| read(number).transpose())))
 }

@@ -16,7 +16,7 @@ use strongroom_retention::Sequences;
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::depots::depots;
-use crate::coordinator::rows::{is_damaged, is_in, is_named, suspects};
+use crate::coordinator::rows::{is_continuous, is_damaged, is_in, is_named, suspects};
 use crate::installation::depots::CatalogSource;
 use crate::{Client, reader_site};
 
@@ -145,7 +145,9 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
         return Err(forgotten(selector));
     }
     let failure = Failure::new(Code::NotFound, format!("there is no snapshot {selector}"));
-    Err(failure.advise(if sources.contains_key(selector) {
+    Err(failure.advise(if sources.get(selector).is_some_and(is_continuous) {
+        format!("That is a source. Its newest snapshot is {selector}@latest, and its newest recovery point {selector}@at:latest.")
+    } else if sources.contains_key(selector) {
         format!("That is a source. Name one of its snapshots, for example {selector}@latest.")
     } else {
         "List them with `strongroom snapshots`. To select one by time, write SOURCE@TIME. Retention may have deleted this one.".to_owned()

@@ -19,6 +19,7 @@ use strongroom_retention::suspects::WatchedRestore;
 use super::{Destination, target_source};
 use crate::Client;
 use crate::coordinator::{Coordinator, rows};
+use crate::point::RecoveryPoint;
 use crate::policy::stored;
 
 /// A restore has already happened, and does not wait long for a coordinator that is down.
@@ -29,6 +30,7 @@ pub(super) struct Ended<'a> {
     pub(super) restore: RestoreId,
     pub(super) source: &'a str,
     pub(super) snapshot: SnapshotId,
+    pub(super) point: Option<&'a RecoveryPoint>,
     pub(super) kind: RestoreKind,
     pub(super) failure: Option<Code>,
 }
@@ -38,7 +40,10 @@ pub(super) fn record(client: &Client, ended: &Ended<'_>) {
     if client.location.from_agent.is_some() || !client.installation().exists {
         return;
     }
+    let last = ended.point.and_then(|point| point.last_included.as_ref());
     let report = ReportRestore {
+        transaction: last.map(|it| it.id.clone()).unwrap_or_default(),
+        committed_wall_us: last.map_or(0, |it| it.time.0),
         restore: ended.restore.0.to_vec(),
         source: ended.source.to_owned(),
         snapshot: ended.snapshot.0.to_vec(),

@@ -18,6 +18,7 @@ use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::restores::RestoreKind;
 use strongroom_model::text;
+use strongroom_repository::decryptor::OpenSnapshot;
 use strongroom_repository::store::DepotStore;
 
 use super::Destination;
@@ -29,9 +30,11 @@ use super::safety_snapshot::{self, SafetyPlan};
 use super::versions::VersionComparison;
 use crate::Client;
 use crate::access::approvals::LiveRestore;
+use crate::coordinator::{Coordinator, rows};
 use crate::installation::host::ScratchSpace;
 use crate::masking::{Masking, require_maskable};
 use crate::observer::Operation;
+use crate::point::RecoveryPoint;
 use crate::reader::SelectedSnapshot;
 use crate::upload_route::UploadRoute;
 use crate::verify::Walk;
@@ -61,6 +64,9 @@ pub struct FullPlan {
     #[serde(skip)]
     id: RestoreId,
     pub snapshot: SnapshotId,
+    /// The point in the journal; `snapshot` is then its base.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub point: Option<RecoveryPoint>,
     pub source: String,
     pub target: String,
     #[serde(skip)]
@@ -119,16 +125,18 @@ impl<'a> FullRestore<'a> {
         findings.extend(notes.into_iter().flatten());
         findings.extend(is_masked(&selected.snapshot.body).then(|| Finding::warning(&selected.source, super::MASKED)));
         findings.extend(crate::suspect::warning(&selected).map(|what| Finding::warning(&selected.source, what)));
+        findings.extend(selected.reader.journal_hint(client, &selected.snapshot));
         let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let plan = FullPlan {
             id,
             snapshot: head.snapshot,
+            point: RecoveryPoint::of(&selected.snapshot),
             source: selected.source.clone(),
             target: request.to.shown(client)?,
             taken: head.started,
             complete: head.complete,
             classes: head.class_count(),
-            records: head.totals.records,
+            records: selected.snapshot.records(),
             recovery: Recovery::default(),
             findings,
             application: None,
@@ -153,7 +161,25 @@ impl<'a> FullRestore<'a> {
         }
         prepared.compare_versions()?;
         prepared.plan_safety_copy()?;
+        let warning = prepared.journal_warning();
+        prepared.plan.findings.extend(warning);
         Ok(prepared)
+    }
+
+    /// The warning for replacing the database of a continuous source.
+    fn journal_warning(&self) -> Option<Finding> {
+        if !self.request.replace || !self.selected.reader.is_managed() {
+            return None;
+        }
+        let targets = super::target_source::find(self.client, &self.request.to, "").ok()?;
+        let id = targets.first()?.id.to_string();
+        let sources = Coordinator::look(self.client).ok()?.sources().ok()?;
+        let (name, _) = sources.into_iter().find(|(_, row)| row.source == id && rows::is_continuous(row))?;
+        let message = format!(
+            "replacing its database opens a gap in its journal until the next snapshot: run `strongroom backup {name}` \
+             before you start the application"
+        );
+        Some(Finding::warning(name, message))
     }
 
     fn plan_safety_copy(&mut self) -> Result<(), Failure> {
@@ -189,7 +215,7 @@ impl<'a> FullRestore<'a> {
                 Diagnosis::HasIntactCopy if self.selected.may_switch_depot => {
                     self.client
                         .warn(format!("a copy is damaged, so an intact one is read instead: {}", failure.causes()));
-                    let selected = SelectedSnapshot::open(self.client, &self.plan.snapshot.to_string())?;
+                    let selected = self.selected.reopen(self.client)?;
                     (self.spool, self.selected) = (selected.reader.spool(self.client)?, selected);
                     step(self)
                 }
@@ -292,10 +318,13 @@ impl<'a> FullRestore<'a> {
             {
                 let snapshot = &self.selected.snapshot;
                 let watch = Watch { restore: self.plan.id, source: &self.plan.source, ids: &snapshot.ids };
-                watch.full(client, &self.request.to, snapshot);
+                watch.full(client, &self.request.to, self.unassessed_base().as_ref().unwrap_or(snapshot));
             }
-            let (source, snapshot) = (&self.plan.source, self.plan.snapshot);
-            audit::record(client, &Ended { restore: self.plan.id, source, snapshot, kind: RestoreKind::Full, failure });
+            let (source, snapshot, point) = (&self.plan.source, self.plan.snapshot, self.plan.point.as_ref());
+            audit::record(
+                client,
+                &Ended { restore: self.plan.id, source, snapshot, point, kind: RestoreKind::Full, failure },
+            );
         }
         let mut outcome = outcome?;
         outcome.findings.extend(unsaved);
@@ -303,6 +332,13 @@ impl<'a> FullRestore<'a> {
         let references_broken =
             if outcome.published { self.count_broken(&mut outcome) } else { outcome.verdict.references_broken };
         Ok(Restored { id: self.plan.id, outcome, recovery: self.plan.recovery, took, references_broken })
+    }
+
+    /// The base of a point after the newest snapshot. No backup has assessed the changes since, so they are not expected.
+    fn unassessed_base(&self) -> Option<OpenSnapshot> {
+        let (SelectedSnapshot { reader, snapshot, .. }, head) = (&self.selected, self.selected.head());
+        let is_open = snapshot.point.is_some() && reader.manifests().last_stored(head.source) == Some(head.sequence);
+        is_open.then(|| reader.decryptor().snapshot(reader.manifests(), &snapshot.manifest))?.ok()
     }
 
     /// The same. Also returns the hook that the caller must run, if the restore has written into a source that has one.

@@ -25,7 +25,7 @@ use crate::{Client, entities, record_names};
 /// The classes and records to restore.
 #[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub struct PartialRequest<'a> {
-    /// The snapshot's selector.
+    /// The selector of a snapshot or a point.
     pub snapshot: &'a str,
     /// Whole classes.
     pub classes: &'a [String],
@@ -127,7 +127,7 @@ pub fn restore_narrowed(
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
     let reader = SnapshotReader::open(options.snapshot, client)?;
-    let head = reader.manifests().select(options.snapshot)?.head();
+    let head = reader.manifests().select(&crate::point::anchor(options.snapshot))?.head();
     restore_from(client, &reader, options, adaptation, narrowing, approve)
         .map_err(|failure| Diagnosis::of(client, &reader, head, &failure).advise(failure))
 }
@@ -141,8 +141,8 @@ fn restore_from(
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
     let manifests = reader.manifests();
-    let manifest = manifests.select(options.snapshot)?;
-    let (run, head) = (SnapshotRun::open(client, reader, manifest, options.to)?, manifest.head());
+    let run = SnapshotRun::of(client, reader, reader.snapshot(client, options.snapshot)?, options.to)?;
+    let head = run.snapshot.manifest.head();
     let classes = options.classes.iter().take(1).map(|class| ["--class", class.as_str()]);
     let selection = classes.chain(options.records.iter().map(|record| ["--record", record.as_str()]));
     UploadRoute::refuse(client, &run.snapshot, "restore", &selection.flatten().collect::<Vec<_>>())?;
@@ -167,6 +167,7 @@ fn restore_from(
     resolved.is_same_instance = adaptation.new_keys && targets().iter().any(|it| it.id == head.source);
     let request =
         request.with_adaptation(resolved).with_later(&later).with_filter(filter).with_finding(run.suspicion());
+    let request = request.with_finding(reader.journal_hint(client, &run.snapshot));
     let request = request.with_default_policy(options.on_conflict.is_none());
     let mut details = options.details();
     details.extend(adaptation.details().chain(narrowing.request(&[]).details()));

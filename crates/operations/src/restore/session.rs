@@ -30,6 +30,7 @@ use crate::Client;
 use crate::file_lock::FileLock;
 use crate::installation::host::SafetyDirectory;
 use crate::observer::Operation;
+use crate::point::RecoveryPoint;
 
 /// The safety copies of a room or an operator, with the writers' lock.
 pub(super) struct Vault<'a> {
@@ -174,7 +175,10 @@ impl Run<'_> {
                 let watch = audit::Watch { restore: undoes.unwrap_or(restore), source, ids: self.ids };
                 watch.records(self.client, self.target, undoes.is_none().then_some(&carried.plan));
             }
-            audit::record(self.client, &Ended { restore, source, snapshot: *snapshot, kind, failure });
+            audit::record(
+                self.client,
+                &Ended { restore, source, snapshot: *snapshot, point: self.about.point.as_ref(), kind, failure },
+            );
         }
         Ok(Some(PartialReport { subject: self.about, restore, carried: carried?, took }))
     }
@@ -216,6 +220,8 @@ pub struct Subject {
     pub snapshot: SnapshotId,
     /// When it was taken; `None` for an undo.
     pub taken: Option<WallTime>,
+    /// The point in the journal, of which the snapshot is the base.
+    pub point: Option<RecoveryPoint>,
     /// Its source.
     pub source: String,
     /// The target, without secrets.
@@ -241,7 +247,9 @@ impl Subject {
 
     /// How to resolve one conflict, with commands that name this snapshot and target.
     pub fn advice(&self, plan: &Plan, record: &PlannedRecord, conflict: &Conflict) -> String {
-        let advice = revert_advice(record, conflict, &text::short(self.snapshot), &self.target);
+        let selector =
+            self.point.as_ref().map_or_else(|| text::short(self.snapshot), |it| it.exact_selector(&self.source));
+        let advice = revert_advice(record, conflict, &selector, &self.target);
         advice.unwrap_or_else(|| conflict_advice(plan, record, conflict))
     }
 

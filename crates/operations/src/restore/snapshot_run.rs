@@ -7,7 +7,6 @@ use strongroom_backup::masking::is_masked;
 use strongroom_backup::partial::RestoreRequest;
 use strongroom_backup::profile::{current_profile_of, rebuild_steps_of};
 use strongroom_connector::source::{Finding, Severity};
-use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::profile::{Profile, RebuildStep};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::decryptor::OpenSnapshot;
@@ -18,6 +17,7 @@ use super::session::{self, Approve, PartialReport, Run, Subject, Vault};
 use super::versions::VersionComparison;
 use crate::Client;
 use crate::access::approvals::LiveRestore;
+use crate::point::RecoveryPoint;
 use crate::reader::SnapshotReader;
 
 /// The snapshot whose values are written, and the database that gets them.
@@ -33,17 +33,16 @@ pub(super) struct SnapshotRun<'a> {
 }
 
 impl<'a> SnapshotRun<'a> {
-    pub(super) fn open(
+    pub(super) fn of(
         client: &'a Client,
         reader: &'a SnapshotReader,
-        manifest: &VerifiedManifest,
+        mut snapshot: OpenSnapshot,
         to: Destination<'a>,
     ) -> Result<Self, Failure> {
         let progress = Arc::new(Progress::default());
-        let mut snapshot = reader.decryptor().snapshot(reader.manifests(), manifest)?;
         snapshot.heed(Arc::clone(&progress));
         let view = snapshot.view()?;
-        let crossing = Crossing::check(client, reader, manifest.head(), &to)?;
+        let crossing = Crossing::check(client, reader, snapshot.manifest.head(), &to)?;
         let profile = current_profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
         let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
         Ok(Self { client, reader, to, crossing, rebuild_steps, snapshot, profile, progress })
@@ -92,6 +91,7 @@ impl<'a> SnapshotRun<'a> {
             about: Subject {
                 snapshot: head.snapshot,
                 taken: Some(head.started),
+                point: RecoveryPoint::of(snapshot),
                 source: reader.manifests().name(head.source),
                 target: to.shown(client)?,
                 complete: head.complete,

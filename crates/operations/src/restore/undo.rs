@@ -67,6 +67,7 @@ pub fn undo(
         about: Subject {
             snapshot: copy.snapshot,
             taken: None,
+            point: None,
             source: copy.source.clone(),
             target: shown,
             complete: true,

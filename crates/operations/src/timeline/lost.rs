@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use strongroom_backup::capture::Progress;
 use strongroom_backup::changes::ChangeLog;
+use strongroom_backup::replay::{Target, locate};
 use strongroom_backup::view::{SnapshotView, ViewError, compare};
 use strongroom_core::audit::AuditEvent;
 use strongroom_core::error::Code;
@@ -13,18 +14,41 @@ use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::profile::Profile;
 use strongroom_core::time::WallTime;
+use strongroom_journal::TransactionId;
 use strongroom_model::failure::Failure;
-use strongroom_model::restores::{RESTORE_ACTION, ReportRestore, RestoreKind};
+use strongroom_model::restores::{RESTORE_ACTION, ReportPointRestore, ReportRestore, RestoreKind};
 use strongroom_model::text;
+use strongroom_repository::decryptor::OpenSnapshot;
 use strongroom_repository::manifests::Manifests;
 use strongroom_repository::store::DepotStore;
 
 use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::coordinator::audit::{checkpoint, events};
+use crate::reader::SnapshotReader;
+use crate::reader::journal::SourceJournal;
 
 /// Audit events per request.
 const PAGE: u32 = 500;
+
+/// A restore that went back past a snapshot.
+#[derive(Clone, Copy)]
+pub(super) struct Rollback<'m> {
+    pub(super) restored: &'m VerifiedManifest,
+    /// The last transaction that was replayed over it.
+    transaction: Option<TransactionId>,
+    pub(super) later: &'m VerifiedManifest,
+}
+
+impl Rollback<'_> {
+    /// Opens the snapshot or the point that was restored.
+    pub(super) fn open(&self, client: &Client, reader: &SnapshotReader) -> Result<OpenSnapshot, Failure> {
+        let Some(id) = self.transaction else { return reader.decryptor().snapshot(reader.manifests(), self.restored) };
+        let head = self.restored.head();
+        let journal = SourceJournal::open(client, reader, head.source)?.up_to(head.sequence);
+        journal.replay(locate(&journal, Target::After(id))?)
+    }
+}
 
 /// The snapshot that was restored, and the later one to compare it with: the last before the restore, at most `selected`.
 /// `is_named` says that the user chose that one.
@@ -34,7 +58,7 @@ pub(super) fn snapshots<'m>(
     selected: &'m VerifiedManifest,
     is_named: bool,
     restored: Option<&str>,
-) -> Result<(&'m VerifiedManifest, &'m VerifiedManifest), Failure> {
+) -> Result<Rollback<'m>, Failure> {
     let (source, newest) = (selected.head().source, selected.head().sequence);
     let name = manifests.name(source);
     let select = |selector: &str| {
@@ -55,10 +79,10 @@ pub(super) fn snapshots<'m>(
         later.sort_by_key(|it| it.head().sequence);
         later
     };
-    let pair = |snapshot: SnapshotId, time| {
+    let pair = |snapshot: SnapshotId, transaction, time| {
         let restored = manifests.of_source(source).find(|it| it.head().snapshot == snapshot)?;
         let is_wanted = given.is_none_or(|given| given.head().snapshot == snapshot);
-        between(restored, time).pop().filter(|_| is_wanted).map(|later| (restored, later))
+        between(restored, time).pop().filter(|_| is_wanted).map(|later| Rollback { restored, transaction, later })
     };
     if let Some(found) = last_restore(client, &name, pair)? {
         return Ok(found);
@@ -74,8 +98,8 @@ pub(super) fn snapshots<'m>(
         [] => Err(Failure::new(Code::NotFound, format!("{name} has no snapshot after {id}")).advise(
             "Lost changes are read from a later snapshot. Take one of the damaged database before you replace it.",
         )),
-        [only] => Ok((restored, only)),
-        _ if is_named => Ok((restored, selected)),
+        [only] => Ok(Rollback { restored, transaction: None, later: only }),
+        _ if is_named => Ok(Rollback { restored, transaction: None, later: selected }),
         _ => Err(Failure::new(
             Code::Ambiguous,
             format!("the audit log does not say when {id} was restored, and several snapshots follow it"),
@@ -86,11 +110,11 @@ pub(super) fn snapshots<'m>(
     }
 }
 
-/// Applies `select` to the snapshot and time of each full restore of a source, and returns the newest result.
+/// Applies `select` to the snapshot, last transaction and time of each full restore of a source, and returns the newest result.
 fn last_restore<T>(
     client: &Client,
     name: &str,
-    select: impl Fn(SnapshotId, WallTime) -> Option<T>,
+    select: impl Fn(SnapshotId, Option<TransactionId>, WallTime) -> Option<T>,
 ) -> Result<Option<T>, Failure> {
     const WHAT: &str = "can't read the audit log";
     let mut coordinator = Coordinator::look(client)?;
@@ -103,7 +127,7 @@ fn last_restore<T>(
             from += (page.events.len() as u64).max(1);
             let decoded = page.events.iter().filter_map(|bytes| AuditEvent::decode(bytes).ok());
             let restores = decoded.filter(|it| it.action.as_str() == RESTORE_ACTION && it.result.as_str().is_empty());
-            let reports = restores.filter_map(|it| Some((ReportRestore::from_object(it.object.as_str())?, it.wall)));
+            let reports = restores.filter_map(|it| Some((ReportRestore::from_object(it.object.as_str())?, it)));
             let is_wanted = |it: &ReportRestore| {
                 it.kind == RestoreKind::Full
                     && it.source.as_str() == name
@@ -111,7 +135,10 @@ fn last_restore<T>(
             };
             last = reports
                 .filter(|(it, _)| is_wanted(it))
-                .filter_map(|(it, time)| select(it.snapshot, time))
+                .filter_map(|(it, event)| {
+                    let transaction = ReportPointRestore::transaction_in(event.object.as_str());
+                    select(it.snapshot, transaction.and_then(|id| id.parse().ok()), event.wall)
+                })
                 .next_back()
                 .or(last);
         }

@@ -12,7 +12,7 @@ use strongroom_proto::common::v1::JobKind;
 
 use super::references::References;
 use super::{Checked, VerifyReport, VerifyRequest};
-use crate::reader::SelectedSnapshot;
+use crate::reader::{SelectedSnapshot, SnapshotReader};
 use crate::remote::{Need, RemoteJob};
 use crate::source::inspect::{Login, is_for_agent};
 use crate::{Client, connect};
@@ -44,7 +44,10 @@ fn on_this_host(
     progress: &Arc<Progress>,
 ) -> Result<Checked, Failure> {
     let login = Login::find(client, name, options.password_file)?;
-    let compared = options.against.map(|selector| SelectedSnapshot::open(client, selector)).transpose()?;
+    let compared = options
+        .against
+        .map(|selector| SelectedSnapshot::of(SnapshotReader::open(selector, client)?, selector))
+        .transpose()?;
     let _tracker = super::track(client, progress);
     let baseline = compared
         .as_ref()

@@ -23,7 +23,7 @@ use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
-use strongroom_repository::decryptor::Decryptor;
+use strongroom_repository::decryptor::{Decryptor, OpenSnapshot};
 use strongroom_repository::manifests::Manifests;
 use strongroom_repository::store::DepotStore;
 
@@ -144,8 +144,17 @@ impl<'a> References<'a> {
     ) -> Result<Report, Failure> {
         let mut snapshot = decryptor.snapshot(manifests, manifest)?;
         snapshot.heed(Arc::clone(self.progress));
+        self.in_open(&snapshot, baseline, check)
+    }
+
+    fn in_open(
+        &self,
+        snapshot: &OpenSnapshot,
+        baseline: Option<&Baseline>,
+        check: impl FnOnce(&SnapshotView<'_, DepotStore>, &CheckJob<'_>) -> Result<Report, IntegrityError>,
+    ) -> Result<Report, Failure> {
         let view = snapshot.view()?;
-        let what = || format!("can't check the references of snapshot {}", manifest.head().snapshot);
+        let what = || format!("can't check the references of snapshot {}", snapshot.manifest.head().snapshot);
         let profile = profile_of(&view).attempt(what)?;
         let classes = view.classes().map(|class| class.name().to_owned());
         let known = ProductRules::new(self.rules.as_ref(), profile.as_ref(), classes);
@@ -216,17 +225,11 @@ impl<'a> References<'a> {
 }
 
 /// The number of references in a snapshot that lead to no record, by its foreign keys and its profile's rules.
-pub fn broken_references(client: &Client, selected: &SelectedSnapshot) -> Result<u64, Failure> {
+pub fn broken_references(client: &Client, selected: &mut SelectedSnapshot) -> Result<u64, Failure> {
     let progress = Arc::new(Progress::default());
     let _tracker = client.track(Operation::Query, format!("checking the references of {}", selected.source), &progress);
-    let (references, reader) = (References::by_profile(client, &progress)?, &selected.reader);
-    let report = references.in_snapshot(
-        reader.decryptor(),
-        reader.manifests(),
-        &selected.snapshot.manifest,
-        None,
-        check_snapshot,
-    )?;
+    selected.snapshot.heed(Arc::clone(&progress));
+    let report = References::by_profile(client, &progress)?.in_open(&selected.snapshot, None, check_snapshot)?;
     Ok(report.broken_references())
 }
 

@@ -7,6 +7,8 @@
 //!   NAME@last-good    the last before a suspect change that is neither accepted nor repaired
 //! ```
 //!
+//! `NAME@at:…`, `NAME@before:…` and `NAME@after:…` name a point in the journal, which has no manifest.
+//!
 //! The newest is the last in its chain, whatever time it claims: a clock may have been wrong, or an agent stolen.
 
 use std::collections::BTreeMap;
@@ -46,6 +48,12 @@ impl Manifests {
         // Parts of a URL would show its password in the messages below.
         refuse_url(selector)?;
         require_source(selector)?;
+        if let Some((name, _)) = split_point(selector) {
+            let what = format!("{selector} is a point in the journal, but a snapshot is needed here");
+            return Err(
+                Failure::new(Code::Usage, what).advise(format!("Select one from `strongroom snapshots {name}`."))
+            );
+        }
         if let Some((name, at)) = selector.rsplit_once('@') {
             return self.select_of_source(name, at);
         }
@@ -240,6 +248,12 @@ impl Manifests {
             failure
         }
     }
+}
+
+/// The source and the rest of a selector that names a point in the journal.
+pub fn split_point(selector: &str) -> Option<(&str, &str)> {
+    let is_point = |rest: &str| ["at:", "before:", "after:"].iter().any(|kind| rest.starts_with(kind));
+    selector.rsplit_once('@').filter(|(name, rest)| !name.contains("://") && is_point(rest))
 }
 
 /// Refuses `last-good` without a source.
