@@ -56,7 +56,8 @@ impl AgentFolder {
         let mut files = self.slot_files().filter(|(source, _)| *source == id);
         let name = files.find_map(|(_, file)| self.slot_login(id, &file).ok()?).map_or(id.to_string(), |it| it.name);
         let statement = drop_statement(id);
-        Kind::SLOT_NOT_DROPPED.problem(format!("an unused replication slot of {name} is not dropped yet (`{statement}`)"))
+        Kind::SLOT_NOT_DROPPED
+            .problem(format!("an unused replication slot of {name} is not dropped yet (`{statement}`)"))
     }
 
     /// Drops the slots at a source's former URLs.

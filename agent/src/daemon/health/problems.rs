@@ -34,7 +34,11 @@ impl Problems for AgentProblems {
         let offset = site.context().corrected.as_ref().and_then(CorrectedClock::ahead);
         let clock = offset.and_then(|(ahead_us, error_us)| problems::of_clock(ahead_us, error_us));
         let own = [self.volume.problem(site.machine().clock.monotonic()), clock, backlog(&facts), slow_upload(&facts)];
-        own.into_iter().flatten().chain(site.followers().problem(site.context())).chain(problems::logged(Role::Agent)).collect()
+        own.into_iter()
+            .flatten()
+            .chain(site.followers().problem(site.context()))
+            .chain(problems::logged(Role::Agent))
+            .collect()
     }
 }
 

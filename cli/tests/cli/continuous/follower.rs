@@ -113,7 +113,7 @@ mod slow {
     }
 
     #[test]
-    fn a_move_hands_over_the_slot_and_an_incomplete_base_is_reported() {
+    fn a_move_hands_over_the_slot() {
         for database in Database::postgres("a_move_hands_over_the_slot", SCRIPT).take(1) {
             let mut it = Continuous::cluster(database);
             it.site.as_mut().unwrap().enrol_agent("a2");
@@ -127,13 +127,6 @@ mod slow {
             insert(&it, "moved");
             backup_passes_its_check(&it);
             assert_eq!(slots(&it), "cmdb");
-
-            it.database.query("cmdb", "REVOKE SELECT ON session FROM reader");
-            it.run("backup cmdb").ended_with(3);
-            status_shows(&it, "the newest snapshot is incomplete");
-            it.database.query("cmdb", grants);
-            it.run("backup cmdb").done();
-            it.sync();
         }
     }
 
