@@ -101,9 +101,9 @@ enum ShipError {
     #[error(transparent)]
     Upload(#[from] UploadError),
     #[error("failed to read a journal segment from the spool")]
-    Spool(#[from] DiskError),
+    Spool(#[source] DiskError),
     #[error("a worker thread failed")]
-    Thread(#[from] JoinError),
+    Thread(#[source] JoinError),
 }
 
 impl ShipError {
@@ -175,7 +175,7 @@ impl Uploader {
         let has_work = self.needs_listing || !self.pending().is_empty();
         let Some((first, last)) = self.spool.bounds().filter(|_| has_work) else { return Ok(()) };
         let (depot, key) = (self.destination.depot, self.destination.key.clone());
-        let connection = self.reach.dial(&self.destination).await.map_err(UploadError::from)?;
+        let connection = self.reach.dial(&self.destination).await.map_err(UploadError::Connection)?;
         let mut upload = SegmentUpload::open(connection, self.spool.source(), depot, key).await?;
         if std::mem::take(&mut self.needs_listing) {
             let mut listed = upload.list(first.base_sequence, last).await?;
@@ -200,13 +200,14 @@ impl Uploader {
 
     async fn send(&self, upload: &mut SegmentUpload, segment: StoredSegment) -> Result<(), ShipError> {
         let spool = self.spool.clone();
-        let bytes = threads::beside(move || spool.read(segment.name)).await??;
+        let bytes = threads::beside(move || spool.read(segment.name)).await.map_err(ShipError::Thread)?;
+        let bytes = bytes.map_err(ShipError::Spool)?;
         let step = self.rate_limit.as_ref().and_then(|limit| usize::try_from(limit.step()).ok());
         upload.begin(bytes.len()).await?;
         for piece in bytes.chunks(step.unwrap_or(usize::MAX)) {
             if let Some(limit) = self.rate_limit.clone() {
                 let len = piece.len() as u64;
-                threads::beside(move || limit.wait_for(len)).await?;
+                threads::beside(move || limit.wait_for(len)).await.map_err(ShipError::Thread)?;
             }
             upload.write(piece).await?;
         }

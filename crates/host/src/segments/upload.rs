@@ -24,7 +24,7 @@ const FRAME_TIMEOUT: Duration = Duration::from_mins(1);
 pub enum UploadError {
     /// The connection failed.
     #[error("the connection to the depot failed")]
-    Connection(#[from] io::Error),
+    Connection(#[source] io::Error),
     /// The depot refused.
     #[error("the depot refused: {message}")]
     Refused {
@@ -123,13 +123,13 @@ impl SegmentUpload {
             outgoing.write_all(frame).await?;
             outgoing.flush().await
         });
-        Ok(sent.await.map_err(io::Error::from)??)
+        sent.await.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(UploadError::Connection)
     }
 
     async fn receive(&mut self) -> Result<(FrameHead, Vec<u8>), UploadError> {
-        let frame =
-            timeout(FRAME_TIMEOUT, read_frame(&mut self.connection.incoming)).await.map_err(io::Error::from)??;
-        let (head, content) = frame.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
+        let frame = timeout(FRAME_TIMEOUT, read_frame(&mut self.connection.incoming)).await;
+        let frame = frame.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(UploadError::Connection)?;
+        let (head, content) = frame.ok_or_else(|| UploadError::Connection(io::ErrorKind::UnexpectedEof.into()))?;
         if let Ok(ToAgent::Refused { code, message, .. }) = ToAgent::decode(head, &content) {
             return Err(UploadError::Refused { code: Code::of_number(code).unwrap_or(Code::DepotRefused), message });
         }
