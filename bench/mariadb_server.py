@@ -13,7 +13,7 @@ SETTINGS = ["--innodb-buffer-pool-size=2G", "--innodb-log-file-size=1G", "--skip
 class MariaDb:
     """A new server in `directory`, which listens only on a Unix socket."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, *options: str) -> None:
         directory.mkdir()
         self._socket = directory / "socket"
         self._rows = directory / "rows.tsv"
@@ -21,7 +21,7 @@ class MariaDb:
         common = ["--no-defaults", f"--datadir={directory}/data", *(["--user=root"] if os.geteuid() == 0 else [])]
         install = ["mariadb-install-db", *common, "--auth-root-authentication-method=normal", "--skip-test-db"]
         subprocess.run(install, check=True, capture_output=True)
-        command = ["/usr/sbin/mariadbd", *common, f"--socket={self._socket}", *SETTINGS]
+        command = ["/usr/sbin/mariadbd", *common, f"--socket={self._socket}", *SETTINGS, *options]
         self._process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         subprocess.run(["mariadb-admin", *self.login, "--wait=12", "ping"], check=True, capture_output=True)
 
