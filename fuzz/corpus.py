@@ -1,6 +1,6 @@
 """Writes the fuzz corpus into a directory: `seeds/` for all targets, and one subdirectory for each target.
 
-The seeds are the vectors of docs/spec/repository-format.md, one coordinator request of each kind, and the files of
+The seeds are the vectors in docs/spec, one coordinator request of each kind, and the files of
 fuzz/seeds/ and fuzz/found/. The inputs of single targets were kept from guided runs, in fuzz/corpus.tar.xz.
 """
 
@@ -15,7 +15,8 @@ ROOT = FUZZ.parent
 
 
 def format_vectors() -> Iterator[tuple[str, bytes]]:
-    text = (ROOT / "docs/spec/repository-format.md").read_text(encoding="utf-8")
+    pages = ("repository-format.md", "journal.md")
+    text = "".join((ROOT / "docs/spec" / page).read_text(encoding="utf-8") for page in pages)
     blocks = re.findall(r"^```vector (\S+)\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
     rows = re.findall(r"^\| ([\w -]+) \| `([0-9a-f]+)` \|", text, re.MULTILINE)
     for name, body in blocks + rows:

@@ -16,6 +16,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -92,6 +93,7 @@ class Postgres:
         run(initdb, "--no-sync", "--auth=trust", "--username=postgres", "--locale=C.UTF-8", data, **options)
         command: list[str | Path] = [self.programs / "postgres", "-D", data, "-k", data, "-h", "127.0.0.1"]
         command += [f"--port={self.port}", "--fsync=off", "--jit=off", "--autovacuum=off"]
+        command += ["--wal-level=logical", "--max-slot-wal-keep-size=1GB"]
         start_server(stack, command, self._is_ready, **options)
 
     def _is_ready(self) -> bool:
@@ -177,6 +179,26 @@ class Room:
     def backup(self, source: str) -> str:
         """Takes a snapshot and returns its id."""
         return str(self.summary("backup", source)["snapshot"])
+
+    def follow(self, stack: ExitStack, source: str) -> None:
+        """Makes the only source continuous, and runs the room until `stack` closes."""
+        self.run("source", "set", source, "--continuous")
+        stack.callback(self.run, "source", "set", source, "--no-continuous")
+        port = free_port()
+        addresses = [f"--listen=127.0.0.1:{port}", f"--depot-listen=127.0.0.1:{free_port()}"]
+        start_server(stack, [self.program, "up", *addresses], lambda: is_listening(port), env=self.environment)
+        self.wait_for_journal()
+
+    def wait_for_journal(self) -> None:
+        """Waits until everything that has been committed is recoverable."""
+        now, deadline = datetime.now(UTC), time.monotonic() + START_TIMEOUT_SECONDS
+        while True:
+            status = self.run("status", "--json", check=False).stdout
+            until = re.search(r'"recoverable_until":"(.*?)"', status)
+            if until and datetime.fromisoformat(until[1]) >= now:
+                return
+            assert time.monotonic() < deadline, f"the journal did not catch up:\n{status}"
+            time.sleep(0.5)
 
     def printed_restore(self, source: str, text: str, *search_options: str) -> list[str]:
         """The arguments of the restore command that `search --deleted` prints."""

@@ -201,6 +201,32 @@ class ChangedSince(unittest.TestCase):
         return names | {"name": device["name"], "tags": [tag["name"] for tag in device["tags"]]}
 
 
+class Continuous(unittest.TestCase):
+    def test_a_device_that_no_snapshot_contains_comes_back(self) -> None:
+        room, kind = fresh_room("postgres"), type(sample["dcim.device"])
+        room.follow(self.enterContext(ExitStack()), SOURCE)
+        values = {name: getattr(sample["dcim.device"], f"{name}_id") for name in ("site", "role")}
+        plain = {"manufacturer": sample["dcim.manufacturer"].pk, "model": "plain", "slug": "plain"}
+        values["device_type"] = netbox.request("POST", "/api/dcim/device-types/", plain)["id"]
+        key = netbox.request("POST", "/api/dcim/devices/", values | {"name": "short-lived"})["id"]
+        netbox.request("POST", "/api/dcim/interfaces/", {"device": key, "name": "uplink", "type": "virtual"})
+        path, record = api_path(kind, key), f"dcim_device:{key}"
+        before, view = netbox.tables(), netbox.request("GET", path)
+        netbox.request("DELETE", path)
+        self.assertEqual(room.summary("show", room.backup(SOURCE))["journal"]["check"], "passed")
+
+        deletion = room.summary("log", SOURCE, "--record", record)["transactions"][-1]["id"]
+        for command in (
+            ["restore", SOURCE, "--before", deletion, "--record", record, "--with-owned"],
+            ["revert", SOURCE, "--transaction", deletion],
+        ):
+            with self.subTest(command[0]):
+                room.run(*command, "--to", SOURCE, "--yes")
+                self.assertEqual(room.finish_hook() + table_differences(before, netbox.tables()), [])
+                self.assertEqual(view_differences(view, netbox.request("GET", path)), [])
+                netbox.request("DELETE", path)
+
+
 class Hook(unittest.TestCase):
     def test_it_rebuilds_and_an_undo_works_afterwards(self) -> None:
         room, device = fresh_room(), sample["dcim.device"]

@@ -4,7 +4,8 @@ use strongroom_backup::cache::{LeafEntry, NodeEntry};
 use strongroom_backup::profile::parse_profile;
 use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector_files::{parse_pieces, parse_xattrs, put_piece};
-use strongroom_connector_postgres::ddl_entries;
+use strongroom_connector_mysql::fuzzing as binlog;
+use strongroom_connector_postgres::{ddl_entries, parse_test_decoding};
 use strongroom_core::blob::{BlobForm, BlobLength, ChunkList};
 use strongroom_core::codec::{Reader, put_bytes};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
@@ -23,6 +24,7 @@ use strongroom_core::tree::node::Node;
 mod audit;
 mod certificates;
 mod folder;
+mod journal;
 mod log;
 mod peers;
 mod requests;
@@ -34,7 +36,7 @@ mod uploads;
 pub type Target = fn(&[u8]);
 
 /// All targets.
-pub const ALL: [(&str, Target); 36] = [
+pub const ALL: [(&str, Target); 42] = [
     ("manifest", |data| drop(UnverifiedManifest::parse(data))),
     ("manifest-body", |data| drop(serde_json::from_slice::<ManifestBody>(data))),
     ("keyring", |data| drop(Keyring::from_json(data))),
@@ -58,6 +60,12 @@ pub const ALL: [(&str, Target); 36] = [
     ("copy-text", sources::copy_text),
     ("documents", sources::documents),
     ("file-record", sources::file_record),
+    ("journal-part", journal::part),
+    ("journal-segment", journal::segment),
+    ("test-decoding", |data| _ = parse_test_decoding(data)),
+    ("binlog-rows", binlog::rows),
+    ("binlog-value", binlog::value),
+    ("binlog-statement", binlog::statement),
     ("audit-event", audit::event),
     ("audit-checkpoint", audit::checkpoint),
     ("audit-proof", audit::proof),

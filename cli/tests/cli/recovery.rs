@@ -1,6 +1,8 @@
 //! Groups of processes that lost most of their members, or all, and go on by the commands of
 //! `docs/runbooks/lost-quorum.md`.
 
+mod readopt;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

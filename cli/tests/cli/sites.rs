@@ -15,7 +15,7 @@ mod record_restores;
 mod residency;
 mod row_versions;
 mod sets;
-mod site;
+pub(crate) mod site;
 mod standby_access;
 mod same_answers;
 

@@ -16,9 +16,9 @@ use crate::harness::{Place, files_below, kill};
 const CHANGES_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// An installation: a group, and whoever works for it.
-pub(super) struct Site {
-    pub(super) place: Arc<Place>,
-    pub(super) daemons: Daemons,
+pub(crate) struct Site {
+    pub(crate) place: Arc<Place>,
+    pub(crate) daemons: Daemons,
     /// By name: what it is, and its process.
     parts: BTreeMap<String, (&'static str, Option<Child>)>,
 }
@@ -32,13 +32,13 @@ impl Drop for Site {
 }
 
 impl Site {
-    pub(super) fn new(place: Arc<Place>, daemons: Daemons) -> Self {
+    pub(crate) fn new(place: Arc<Place>, daemons: Daemons) -> Self {
         place.json(&["key", "create", "keys", "--recovery", "DE"]);
         Self { place, daemons, parts: BTreeMap::new() }
     }
 
     /// Enrols a depot or an agent at a site, whose region has the same name.
-    pub(super) fn enrol(&mut self, role: &'static str, name: &str, site: &str, options: &[&str]) {
+    pub(crate) fn enrol(&mut self, role: &'static str, name: &str, site: &str, options: &[&str]) {
         let token = ["agent", "token", "--for", role, "--region", site, "--site", site, "--name", name, "--quiet"];
         let file = self.place.path("part-token");
         std::fs::write(&file, self.daemons.ask(&token).done().out.trim()).unwrap();
@@ -49,21 +49,21 @@ impl Site {
         self.start(name);
     }
 
-    pub(super) fn enrol_depot(&mut self, name: &str) {
+    pub(crate) fn enrol_depot(&mut self, name: &str) {
         self.enrol_depot_at(name, "here");
     }
 
-    pub(super) fn enrol_depot_at(&mut self, name: &str, site: &str) {
+    pub(crate) fn enrol_depot_at(&mut self, name: &str, site: &str) {
         let address = self.place.address_of(name);
         self.enrol("depot", name, site, &["--listen", &address, "--capacity", "1000000000000"]);
     }
 
-    pub(super) fn enrol_agent(&mut self, name: &str) {
+    pub(crate) fn enrol_agent(&mut self, name: &str) {
         self.enrol("agent", name, "here", &[]);
     }
 
     /// Founds another group, to which everybody who took part in the old one comes with what he has but his name.
-    pub(super) fn begin_anew(&mut self, member: &str) {
+    pub(crate) fn begin_anew(&mut self, member: &str) {
         self.stop_all();
         self.daemons = Daemons::found(Arc::clone(&self.place), member);
         for (name, (role, _)) in std::mem::take(&mut self.parts) {
@@ -75,7 +75,7 @@ impl Site {
     }
 
     /// Founds the group anew from a copy of its state, with a member in another's place, and runs it.
-    pub(super) fn recover(&mut self, lost: &str, name: &str, backup: &str) {
+    pub(crate) fn recover(&mut self, lost: &str, name: &str, backup: &str) {
         let shown = self.place.json(&["coordinator", "recover", "--plan", "--backup", backup]);
         let recover = self.daemons.recovery_in_place_of(lost, name, &["--backup", backup]);
         let recover: Vec<&str> = recover.iter().map(String::as_str).collect();
@@ -86,7 +86,7 @@ impl Site {
     }
 
     /// Runs a depot or an agent.
-    pub(super) fn start(&mut self, name: &str) {
+    pub(crate) fn start(&mut self, name: &str) {
         let log = std::fs::File::options().create(true).append(true).open(self.place.path(&format!("{name}.log")));
         let (role, process) = self.parts.get_mut(name).unwrap();
         let mut command = self.place.command_at(name, &["-v", role, "run", name]);
@@ -94,20 +94,20 @@ impl Site {
     }
 
     /// Ends a depot or an agent as a power cut would.
-    pub(super) fn kill(&mut self, name: &str) {
+    pub(crate) fn kill(&mut self, name: &str) {
         if let Some(process) = self.parts.get_mut(name).and_then(|(_, process)| process.take()) {
             kill(process);
         }
     }
 
     /// Sends a signal to a depot or an agent.
-    pub(super) fn signal(&self, name: &str, signal: rustix::process::Signal) {
+    pub(crate) fn signal(&self, name: &str, signal: rustix::process::Signal) {
         let process = self.parts[name].1.as_ref().unwrap();
         rustix::process::kill_process(rustix::process::Pid::from_child(process), signal).unwrap();
     }
 
     /// Runs a depot or an agent anew, with lines in its settings in the place of those with the same keys.
-    pub(super) fn configure(&mut self, name: &str, lines: &[&str]) {
+    pub(crate) fn configure(&mut self, name: &str, lines: &[&str]) {
         self.kill(name);
         let file = self.place.path(name).join("config.toml");
         let text = std::fs::read_to_string(&file).unwrap();
@@ -118,7 +118,7 @@ impl Site {
     }
 
     /// Ends a process, whatever it is, as a power cut would, and runs it again.
-    pub(super) fn hit(&mut self, name: &str) {
+    pub(crate) fn hit(&mut self, name: &str) {
         if self.parts.contains_key(name) {
             self.kill(name);
             self.start(name);
@@ -129,7 +129,7 @@ impl Site {
     }
 
     /// Waits until so many times something has changed in what agents and depots keep; not long, since nothing may.
-    pub(super) fn wait_for_changes(&self, changes: usize) {
+    pub(crate) fn wait_for_changes(&self, changes: usize) {
         let look = || -> Vec<_> { self.parts.keys().flat_map(|name| files_below(&self.place.path(name))).collect() };
         let (mut seen, mut before) = (0, look());
         let _ = wait::holds_within(CHANGES_TIME_MAX, || {
@@ -141,7 +141,7 @@ impl Site {
     }
 
     /// Orders runs until there is a snapshot that nobody knew before, and all are protected.
-    pub(super) fn run_until_protected(&self, name: &str) {
+    pub(crate) fn run_until_protected(&self, name: &str) {
         let before = self.snapshots(name).len();
         self.daemons.wait_for("a new protected snapshot", |daemons| {
             let known = self.snapshots(name);
@@ -154,7 +154,7 @@ impl Site {
     }
 
     /// Orders runs until there are so many snapshots, protected or not.
-    pub(super) fn run_until_committed(&self, name: &str, snapshots: usize) {
+    pub(crate) fn run_until_committed(&self, name: &str, snapshots: usize) {
         self.daemons.wait_for("a new snapshot", |daemons| {
             daemons.ask(&["schedule", "run", name]);
             self.snapshots(name).len() >= snapshots
@@ -162,27 +162,27 @@ impl Site {
     }
 
     /// Ends all depots and agents.
-    pub(super) fn stop_all(&mut self) {
+    pub(crate) fn stop_all(&mut self) {
         for name in self.parts.keys().cloned().collect::<Vec<_>>() {
             self.kill(&name);
         }
     }
 
     /// Has an agent protect a database, with so many copies.
-    pub(super) fn protect(&self, name: &str, url: &str, agent: &str, copies: u8) {
+    pub(crate) fn protect(&self, name: &str, url: &str, agent: &str, copies: u8) {
         let agent = self.place.path(agent).display().to_string();
         self.daemons.ask(&["source", "add", name, url, "--agent", &agent, "--keyring", "keys/domain.keyring"]).done();
         self.daemons.ask(&["schedule", "set", name, "--copies", &copies.to_string()]).done();
     }
 
     /// The snapshots of a source, the oldest first.
-    pub(super) fn snapshots(&self, name: &str) -> Vec<Value> {
+    pub(crate) fn snapshots(&self, name: &str) -> Vec<Value> {
         self.daemons.json(&["snapshots", name]).as_array().unwrap().clone()
     }
 
     /// Has a run of a source begin, and waits until it is over and there are so many snapshots, all of them protected. Gives
     /// its id. The group orders the first run of a source by itself, which may come before this one.
-    pub(super) fn run(&self, name: &str, snapshots: usize) -> String {
+    pub(crate) fn run(&self, name: &str, snapshots: usize) -> String {
         let asked = self.daemons.json(&["schedule", "run", name]);
         let run = asked["run"].as_str().unwrap().to_owned();
         self.daemons.wait_for("the end of a run", |daemons| {
@@ -193,12 +193,12 @@ impl Site {
     }
 
     /// What a depot, an agent or a member has logged.
-    pub(super) fn log(&self, name: &str) -> String {
+    pub(crate) fn log(&self, name: &str) -> String {
         std::fs::read_to_string(self.place.path(&format!("{name}.log"))).unwrap()
     }
 
     /// Waits until there are so many snapshots, all of them protected.
-    pub(super) fn wait_for(&self, name: &str, snapshots: usize) {
+    pub(crate) fn wait_for(&self, name: &str, snapshots: usize) {
         self.daemons.wait_for("a protected snapshot", |_| {
             let known = self.snapshots(name);
             known.len() >= snapshots && known.iter().all(|it| it["protected"] == true)
@@ -206,7 +206,7 @@ impl Site {
     }
 
     /// The folder of a source in a depot.
-    pub(super) fn depot_of(&self, depot: &str, name: &str) -> PathBuf {
+    pub(crate) fn depot_of(&self, depot: &str, name: &str) -> PathBuf {
         let sources = self.daemons.json(&["source", "ls"]);
         let source = sources.as_array().unwrap().iter().find(|it| it["source"] == name).unwrap();
         let text = |key: &str| source[key].as_str().unwrap().to_owned();

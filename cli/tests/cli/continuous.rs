@@ -1,0 +1,13 @@
+//! Continuous sources: the journal and point-in-time recovery, on real servers.
+
+mod database;
+mod depots;
+mod fixture;
+mod follower;
+mod golden;
+mod history;
+mod transactions;
+mod policy;
+mod postgres_replace;
+mod points;
+mod mysql;
