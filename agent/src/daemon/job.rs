@@ -170,7 +170,8 @@ impl JobContext {
         control: Option<&Control>,
     ) -> Result<BackupOutcome, JobError> {
         let journal = control.map(|control| SnapshotJournal::begin(self, options, control));
-        let scan = if journal.as_ref().is_some_and(SnapshotJournal::needs_full_scan) { ScanMode::Full } else { scan };
+        let scan =
+            if journal.as_ref().is_some_and(SnapshotJournal::needs_full_scan) { ScanMode::AfterLostLog } else { scan };
         let RegisteredSource { name, facts, .. } = options.source;
         let (detection, warning) = self.detection(name, known);
         let hooks = self.settings.hooks_of(name);

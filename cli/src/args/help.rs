@@ -28,6 +28,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("set ls", "catalog"),
     ("set rm", "catalog --plan"),
     ("timeline", "netbox glpi --from 2h"),
+    ("log", "cmdb --record dcim_device:akron-rtr01 --from 2h"),
     ("runs", "cmdb --failed"),
     ("notify set", "--webhook-file slack.url --heartbeat https://monitor.acme.example/ping/7"),
     ("notify test", ""),

@@ -109,6 +109,11 @@ impl LiveSession for MysqlSession {
         Ok(described)
     }
 
+    fn update_stamps(&self, class: &str) -> Vec<String> {
+        let columns = self.tables.get(class).into_iter().flat_map(|table| &table.columns);
+        columns.filter(|column| column.changes_on_update()).map(|column| column.name.clone()).collect()
+    }
+
     fn cascading(&mut self, class: &LiveClass) -> Result<Vec<Referrer>, SourceError> {
         referrers::cascading(self, class)
     }

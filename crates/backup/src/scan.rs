@@ -24,6 +24,8 @@ pub enum ScanMode {
     Auto,
     /// It reads every row, and audits the shortcut.
     Full,
+    /// The same, because the position in the transaction log was lost.
+    AfterLostLog,
 }
 
 /// How a backup read its source.

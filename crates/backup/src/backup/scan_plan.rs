@@ -75,6 +75,7 @@ impl ScanPlan {
         let is_due = is_audit_due(tracker.audit_interval(), state.audited, last_backup, now);
         let reason = match mode {
             ScanMode::Full => Some("it was requested"),
+            ScanMode::AfterLostLog => Some("the journal was interrupted"),
             _ if !history.continues_chain => Some("a new chain starts"),
             _ if is_due => Some("the periodic audit is due"),
             ScanMode::Auto => state.missed.as_ref().map(|_| "a recent audit found missed changes"),
@@ -94,7 +95,7 @@ impl ScanPlan {
             }
         }
         let sequence = history.checkpoint.map_or(1, |it| it.sequence + 1);
-        plan.next = Some(NextState { state, sequence, now, ends_interval: is_due || mode == ScanMode::Full });
+        plan.next = Some(NextState { state, sequence, now, ends_interval: is_due || mode != ScanMode::Auto });
         Ok(plan)
     }
 
