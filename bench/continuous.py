@@ -17,10 +17,9 @@ from contextlib import ExitStack
 from datetime import UTC, datetime
 from pathlib import Path
 
-import report
 from cluster import Cluster, ClusterError
 from corpus import LIVE
-from figures import MIB, Figure, judged, ratio_to_best_peer, worst_of_ours
+from figures import MIB, Figure, ratio_to_best_peer, worst_of_ours
 from keys import Host, free_address
 from mariadb_server import MariaDb
 from measure import tree_bytes
@@ -237,19 +236,6 @@ def parse() -> argparse.Namespace:
     return options
 
 
-def publish(bench: Workbench) -> bool:
-    """Prints the figures and replaces them in the report. Returns whether all required ones hold."""
-    sizes, out = {name: getattr(bench.options, name) for name in SIZES}, bench.options.out
-    figures = [judged(it, bench.samples[it.name], sizes == SIZES) for it in FIGURES if it.name in bench.samples]
-    document = json.loads(out.read_text()) if out.exists() else {}
-    part = document.setdefault(f"continuous-{bench.options.engine}", {"figures": {}})
-    part["machine"] = report.machine_facts()
-    part["figures"] |= {figure["name"]: figure | {"sizes": sizes} for figure in figures}
-    report.write(document, out)
-    report.show({"figures": figures})
-    return not report.broken({"figures": figures})
-
-
 def main() -> int:
     """Runs the parts in the given order."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -261,7 +247,7 @@ def main() -> int:
             directory.chmod(directory.stat().st_mode | 0o011)  # PostgreSQL may run as another user.
             bench = Workbench(options, directory.resolve(), stack)
             PARTS[name](bench, stack)
-            holds &= publish(bench)
+            holds &= bench.publish(f"continuous-{options.engine}", FIGURES, SIZES)
     return 0 if holds else 1
 
 

@@ -4,7 +4,6 @@ The exit code is 1 if a required figure is missed. Figures are judged only at th
 """
 
 import argparse
-import json
 import signal
 import sys
 import tempfile
@@ -15,10 +14,9 @@ from pathlib import Path
 
 import comparisons
 import release
-import report
 import scaling
 from cluster import ClusterError
-from figures import SPEED_FIGURES, judged
+from figures import SPEED_FIGURES
 from measure import CommandFailed
 from options import BINDING_RUNS, FULL_CIS
 from ours import BINARY, ROOT, WrongResult
@@ -58,19 +56,6 @@ def parse() -> argparse.Namespace:
     return options
 
 
-def publish(bench: Workbench) -> bool:
-    """Prints the figures and replaces them in the report. Returns whether all required ones hold."""
-    sizes, out = {name: getattr(bench.options, name) for name in SIZES}, bench.options.out
-    figures = [judged(it, bench.samples[it.name], sizes == SIZES) for it in SPEED_FIGURES if it.name in bench.samples]
-    document = json.loads(out.read_text()) if out.exists() else {}
-    part = document.setdefault("speed", {"figures": {}})
-    part["machine"] = report.machine_facts()
-    part["figures"] |= {figure["name"]: figure | {"sizes": sizes} for figure in figures}
-    report.write(document, out)
-    report.show({"figures": figures})
-    return not report.broken({"figures": figures})
-
-
 def main() -> int:
     """Runs the parts in the given order."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -83,7 +68,7 @@ def main() -> int:
         for name in options.parts:
             bench.samples.clear()
             PARTS[name](bench)
-            holds &= publish(bench)
+            holds &= bench.publish("speed", SPEED_FIGURES, SIZES)
     return 0 if holds else 1
 
 

@@ -1,15 +1,18 @@
-"""What the parts of `speed.py` share: options, samples, and a server that starts when it is first needed."""
+"""What the parts of a benchmark share: options, samples, and a server that starts when it is first needed."""
 
 import argparse
+import json
 import shutil
 from collections import defaultdict
+from collections.abc import Iterable
 from contextlib import ExitStack
 from functools import cached_property
 from pathlib import Path
 
+import report
 from cluster import Cluster
 from corpus import LIVE, Corpus
-from figures import Samples
+from figures import Figure, Samples, judged
 from measure import Cost
 from ours import Backup, Strongroom
 
@@ -29,6 +32,18 @@ class Workbench:
         """Records and prints a sample."""
         self.samples[figure].add(value, peer)
         print(f"{figure:24}{peer or 'strongroom':28}{value:16,.2f}", flush=True)
+
+    def publish(self, section: str, known: Iterable[Figure], default_sizes: dict[str, int]) -> bool:
+        """Prints the measured figures and replaces them in the report. Returns whether all required ones hold."""
+        sizes, out = {name: getattr(self.options, name) for name in default_sizes}, self.options.out
+        figures = [judged(it, self.samples[it.name], sizes == default_sizes) for it in known if it.name in self.samples]
+        document = json.loads(out.read_text()) if out.exists() else {}
+        part = document.setdefault(section, {"figures": {}})
+        part["machine"] = report.machine_facts()
+        part["figures"] |= {figure["name"]: figure | {"sizes": sizes} for figure in figures}
+        report.write(document, out)
+        report.show({"figures": figures})
+        return not report.broken({"figures": figures})
 
     def scratch(self, name: str) -> Path:
         """An empty directory, which is removed after the run."""
