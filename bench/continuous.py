@@ -96,25 +96,24 @@ class Site(Host):
         self.run("schedule", "set", "cmdb", "--every", "24h", "--copies", str(1 + second_site))
         self.sync()
 
-    def sync(self) -> str:
-        """Waits until everything that has been committed is recoverable, and returns that time."""
+    def sync(self) -> None:
+        """Waits until everything that has been committed is recoverable."""
         now, command = datetime.now(UTC), [*self._command, "status", "--json"]
         while (datetime.now(UTC) - now).total_seconds() < TIMEOUT_SECONDS:
             status = subprocess.run(command, cwd=self.directory, capture_output=True, text=True, check=False).stdout
             until = re.search(r'"recoverable_until":"(.*?)"', status)
             if until and datetime.fromisoformat(until[1]) >= now:
-                return now.isoformat()
+                return
             time.sleep(0.5)
         raise WrongResult(f"the journal did not catch up: {status}")
 
-    def journal(self, write: Callable[[], object]) -> str:
+    def journal(self, write: Callable[[], object]) -> None:
         """Runs a writer and then `sync`. A snapshot meanwhile would hide the journal's cost, and is an error."""
         before = len(json.loads(self.run("snapshots", "--json")))
         write()
-        until = self.sync()
+        self.sync()
         if len(json.loads(self.run("snapshots", "--json"))) != before:
             raise WrongResult(f"a snapshot was taken during the measurement:\n{self.run('snapshots')}")
-        return until
 
     def peak_bytes(self) -> int:
         """The peak resident memory so far."""
@@ -179,14 +178,17 @@ def restore(bench: Workbench, stack: ExitStack) -> None:
         UPDATE ci SET version = version + 1, status = 'retired'
         WHERE id = ANY (ARRAY(SELECT md5('ci ' || n)::uuid FROM generate_series(low, low + 9) n));
         COMMIT; END LOOP; END $$"""
-    until = site.journal(lambda: server.query(LIVE, updates))
+    site.journal(lambda: server.query(LIVE, updates))
+    # A time directly after the last commit would be within its error bound.
+    until = datetime.now(UTC).isoformat()
+    site.sync()
     for _ in bench.runs:
         for peer, point in (("the snapshot alone", ["cmdb@latest"]), (None, ["cmdb", "--at", until])):
             target, began = server.url(empty_target(server)), time.monotonic()
-            site.run("restore", *point, "--to", target, "--yes")
+            printed = site.run("restore", *point, "--to", target, "--yes")
             bench.add("restore", time.monotonic() - began, peer)
             if (server.query(RESTORED, checksum) == server.query(LIVE, checksum)) != (peer is None):
-                raise WrongResult(f"the restore of {point} has the wrong rows")
+                raise WrongResult(f"the restore of {point} has the wrong rows:\n{printed}")
     server.drop_database(RESTORED)
 
 
