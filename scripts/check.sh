@@ -198,6 +198,13 @@ part_postgresql() {
     find_other_servers
     [[ -z $other_servers ]] || check "tests on other versions of PostgreSQL" test_other_servers
     [[ -z $other_servers ]] || check "restores from each version into newer ones" test_upgrades
+    # One version at a time: a hundred restores on each of them would exceed the timeout of one test.
+    local server directories
+    IFS=: read -ra directories <<<"$other_servers"
+    for server in "${directories[@]}"; do
+        PATH="$PATH:$server/bin" STRONGROOM_PG_SERVERS=$server check "continuous protection on ${server##*/}" \
+            run_tests 'test(/^continuous::.*(postgres|every_reader_opens|the_slot_follows|a_dropped_table)/)'
+    done
 }
 
 part_mysql() {
@@ -207,7 +214,8 @@ part_mysql() {
     for name in "${names[@]}" "mariadb-$NEWER_MARIADB_VERSION"; do
         if [[ -x $CACHE/$name/bin/mysqld || -x $CACHE/$name/sbin/mariadbd ]]; then
             servers+="${servers:+:}$CACHE/$name"
-            STRONGROOM_MYSQL_SERVERS=$CACHE/$name check "tests on $name" run_tests 'test(mysql) | test(/^catalogs::/)'
+            STRONGROOM_MYSQL_SERVERS=$CACHE/$name check "tests on $name" \
+                run_tests 'test(mysql) | test(/^catalogs::/) | test(::a_lost_segment_ends_the_journal_)'
         else
             echo "tests on $name: it is not installed" >>"$STRONGROOM_NOT_RUN_FILE"
         fi
@@ -315,7 +323,7 @@ find_other_servers() {
 # Their own `pg_dump` has to be found for a server that is newer than the one that is installed.
 test_other_servers() {
     PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$other_servers \
-        run_tests 'test(postgres) | test(/^restore_outcomes::/) | test(a_released_room_restores)
+        run_tests 'test(postgres) - test(/^continuous::/) | test(/^restore_outcomes::/) | test(a_released_room_restores)
             | package(strongroom-connectors) & kind(test) & test(/^partial::/)'
 }
 
