@@ -266,7 +266,11 @@ async fn send(
     let mut at = offset;
     while at < end {
         let size = usize::try_from(end - at).map_or(READ_BYTES, |left| left.min(READ_BYTES));
-        let piece = match beside(move || read(&file, at, size).map(|piece| (file, piece))).await {
+        let is_buffered = matches!(file, File::Buffered(..));
+        let read_piece = move || read(&file, at, size).map(|piece| (file, piece));
+        // Waiting for another thread would put each of many small responses into a packet of its own.
+        let result = if is_buffered { Ok(read_piece()) } else { beside(read_piece).await };
+        let piece = match result {
             Ok(Ok((read, piece))) => {
                 file = read;
                 piece

@@ -6,7 +6,7 @@ use redb::ReadableDatabase;
 use strongroom_core::id::PackId;
 use strongroom_core::seal::OpensDataKeys;
 
-use super::directories::{BATCH_PACKS, read_batch};
+use super::directories::{batches, read_batch};
 use super::{Index, IndexError, tables};
 use crate::backend::{RepositoryReader, StoredPack};
 use crate::reader::PackFileError;
@@ -74,7 +74,7 @@ impl Index {
         packs: &[StoredPack],
     ) -> Result<Vec<(PackId, PackFileError)>, IndexError> {
         let mut unreadable = Vec::new();
-        for batch in packs.chunks(BATCH_PACKS) {
+        for batch in batches(packs) {
             let write = self.database.begin_write().map_err(IndexError::database)?;
             for (stored, contents) in batch.iter().zip(read_batch(backend, keys, batch)) {
                 match contents {

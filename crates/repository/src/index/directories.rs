@@ -7,13 +7,16 @@ use strongroom_core::seal::OpensDataKeys;
 use crate::backend::{ReadRequest, RepositoryReader, StoredPack};
 use crate::reader::{PackFile, PackFileError};
 
-/// The packs that are read together.
-pub(super) const BATCH_PACKS: usize = 256;
+/// The most packs that are read together.
+const BATCH_PACKS: usize = 2_048;
+
+/// The most memory that the footers of a batch can take.
+const BATCH_BYTES_MAX: u64 = 64 << 20;
 
 /// The bytes that are prefetched from the end of a pack. They hold its trailer under every profile.
 const END_BYTES: u64 = 256;
 
-/// A larger footer is read on its own. This bounds the memory of a batch.
+/// A larger footer is read on its own.
 const FOOTER_BYTES_MAX: u64 = 256 << 10;
 
 /// What the index stores of a pack.
@@ -28,6 +31,20 @@ struct LocatedFooter {
     header: PackHeader,
     reader: PackReader,
     trailer: Trailer,
+}
+
+/// Splits packs into batches. Those of small increments form larger batches, since a footer is smaller than its pack.
+pub(super) fn batches(mut packs: &[StoredPack]) -> impl Iterator<Item = &[StoredPack]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fitting = packs.iter().take(BATCH_PACKS).take_while(|pack| {
+            bytes += pack.bytes.min(FOOTER_BYTES_MAX);
+            bytes <= BATCH_BYTES_MAX
+        });
+        let (batch, rest) = packs.split_at(fitting.count());
+        packs = rest;
+        (!batch.is_empty()).then_some(batch)
+    })
 }
 
 /// Yields the contents of each pack of a batch, in order.
@@ -74,4 +91,22 @@ fn locate_footer(stored: StoredPack, start: &[u8], end: &[u8], keys: &dyn OpensD
     let reader = header.open(keys).ok()?;
     let trailer = reader.trailer(stored.bytes, end).ok().filter(|it| it.footer_len <= FOOTER_BYTES_MAX)?;
     Some(LocatedFooter { header, reader, trailer })
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_core::id::PackId;
+
+    use super::*;
+
+    #[test]
+    fn a_batch_is_bounded_by_count_and_by_memory() {
+        let lengths = |count, bytes| {
+            let packs = vec![StoredPack { pack: PackId([1; PackId::LEN]), bytes }; count];
+            batches(&packs).map(<[_]>::len).collect::<Vec<_>>()
+        };
+        assert_eq!(lengths(4_000, 500), [2_048, 1_952]);
+        assert_eq!(lengths(300, 1 << 30), [256, 44]);
+        assert!(lengths(0, 500).is_empty());
+    }
 }

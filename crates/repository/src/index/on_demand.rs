@@ -7,7 +7,7 @@ use strongroom_core::id::PackId;
 use strongroom_core::manifest::NeededPacks;
 use strongroom_core::seal::OpensDataKeys;
 
-use super::directories::{BATCH_PACKS, read_batch};
+use super::directories::{batches, read_batch};
 use super::{Index, IndexError};
 use crate::backend::{Backend, BackendError, StoredPack};
 use crate::reader::PackFileError;
@@ -52,7 +52,7 @@ impl OnDemand {
         let mut pending = self.backend.list_packs()?.items;
         pending.retain(|it| !self.indexed().contains(&it.pack));
         Ok(self.unreadable.get_or_init(|| {
-            let contents = pending.chunks(BATCH_PACKS).flat_map(|batch| read_batch(self.backend.as_ref(), keys, batch));
+            let contents = batches(&pending).flat_map(|batch| read_batch(self.backend.as_ref(), keys, batch));
             pending.iter().zip(contents).filter_map(|(stored, read)| Some((stored.pack, read.err()?))).collect()
         }))
     }
