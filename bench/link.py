@@ -18,6 +18,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from namespace import private_network
+
 HERE = "10.88.0.1"
 THERE = "10.88.0.2"
 
@@ -40,8 +42,13 @@ class Link:
 
 @contextmanager
 def link(round_trip_s: float, loss: float, seed: int = 1) -> Iterator[Link]:
-    """Keeps the link up."""
-    way = Link(round_trip_s, loss)
+    """Keeps the link up, in a network namespace that only the processes started meanwhile share."""
+    with private_network(), _device(Link(round_trip_s, loss), seed) as way:
+        yield way
+
+
+@contextmanager
+def _device(way: Link, seed: int) -> Iterator[Link]:
     device = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
     over = threading.Event()
     try:
