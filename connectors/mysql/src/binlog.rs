@@ -4,6 +4,7 @@
 //! history is a [`Gap`].
 
 pub(crate) mod cascades;
+mod compression;
 pub(crate) mod encoding;
 pub(crate) mod images;
 mod json;
@@ -19,10 +20,11 @@ use std::time::Duration;
 
 use mysql_async::BinlogStreamRequest;
 use mysql_async::binlog::BinlogChecksumAlg;
-use mysql_async::binlog::events::{self, EventData, RowsEventData};
+use mysql_async::binlog::events::{self, EventData, GtidEvent, RowsEventData};
 use strongroom_connector::log::Prerequisite;
 use strongroom_core::time::WallTime;
 
+use self::compression::Lookahead;
 use self::images::TableMap;
 use crate::failure::Failure;
 use crate::session::{Dump, Session};
@@ -169,6 +171,7 @@ pub(crate) struct Reader {
     is_between_files: bool,
     /// The tables of the current transaction, by id.
     tables: BTreeMap<u64, TableMap>,
+    lookahead: Lookahead,
 }
 
 impl Reader {
@@ -195,11 +198,22 @@ impl Reader {
             existed_at: Some(recorded_at),
             is_between_files: true,
             tables: BTreeMap::new(),
+            lookahead: Lookahead::default(),
         })
     }
 
-    /// Reads and interprets one event. Returns false at the end of the log.
-    pub(crate) fn advance(&mut self, visit: impl FnOnce(&Event<'_>) -> Result<(), Gap>) -> Result<bool, Gap> {
+    /// Must be called between any two events, with another connection to the same server. A gap ends the reading.
+    pub(crate) fn check_next(&mut self, other: &mut Session) -> Result<Result<(), Gap>, Failure> {
+        self.lookahead.check(other, &self.position)
+    }
+
+    /// Checks, reads and interprets one event. Returns false at the end of the log.
+    pub(crate) fn advance(
+        &mut self,
+        other: &mut Session,
+        visit: impl FnOnce(&Event<'_>) -> Result<(), Gap>,
+    ) -> Result<bool, Gap> {
+        self.check_next(other)??;
         let Some(event) = self.dump.next_event()? else { return Ok(false) };
         self.interpret(&event, visit)?.transpose().map(|_| true)
     }
@@ -246,7 +260,9 @@ impl Reader {
             // MariaDB's flags follow the sequence number and the domain.
             let has_several_events =
                 self.is_mariadb && event.data().get(12).is_some_and(|flags| flags & STANDALONE == 0);
-            return Ok(Some(visit(&Event::Begin { time: logged_time(event), has_several_events })));
+            let gtid = mysql_gtid(event);
+            self.lookahead.announced_bytes = gtid.as_ref().map_or(0, GtidEvent::tx_length);
+            return Ok(Some(visit(&Event::Begin { time: logged_time(event, gtid.as_ref()), has_several_events })));
         }
         Ok(match event.read_data().map_err(Gap::unreadable)? {
             Some(EventData::XidEvent(_)) => Some(visit(&Event::Commit)),
@@ -273,14 +289,18 @@ impl Reader {
     }
 }
 
-fn logged_time(gtid: &events::Event) -> LoggedTime {
-    let exact = match gtid.read_data() {
-        Ok(Some(EventData::GtidEvent(event))) => event.immediate_commit_timestamp(),
-        Ok(Some(EventData::AnonymousGtidEvent(event))) => event.0.immediate_commit_timestamp(),
-        _ => 0,
-    };
+fn mysql_gtid(event: &events::Event) -> Option<GtidEvent> {
+    match event.read_data().ok()?? {
+        EventData::GtidEvent(gtid) => Some(gtid),
+        EventData::AnonymousGtidEvent(anonymous) => Some(anonymous.0),
+        _ => None,
+    }
+}
+
+fn logged_time(event: &events::Event, gtid: Option<&GtidEvent>) -> LoggedTime {
+    let exact = gtid.map_or(0, GtidEvent::immediate_commit_timestamp);
     if exact == 0 {
-        LoggedTime::Second(WallTime(i64::from(gtid.header().timestamp()) * 1_000_000))
+        LoggedTime::Second(WallTime(i64::from(event.header().timestamp()) * 1_000_000))
     } else {
         LoggedTime::Exact(WallTime(exact.cast_signed()))
     }

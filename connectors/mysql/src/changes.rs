@@ -7,7 +7,7 @@ mod keys;
 mod touched;
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use strongroom_connector::changes::{Baseline, ClassChanges, Stamp};
 use strongroom_connector::source::{RowWriter, SourceClass, SourceError};
@@ -114,10 +114,20 @@ impl Tracker {
         stamp
     }
 
-    /// `must_end` says whether other sessions have waited too long for the view.
-    pub(crate) fn plan(&self, class: &str, baseline: &Baseline<'_>, must_end: &dyn Fn() -> bool) -> ClassChanges {
+    /// `session` is one of the view's. `must_end` says whether other sessions have waited too long for the view.
+    pub(crate) fn plan(
+        &self,
+        session: &Mutex<Session>,
+        class: &str,
+        baseline: &Baseline<'_>,
+        must_end: &dyn Fn() -> bool,
+    ) -> ClassChanges {
         let read_all = |reason: &str| ClassChanges::ReadAll(reason.to_owned());
-        let changes = match self.changes.get_or_init(|| self.collect(self.open_log(baseline)?, must_end)) {
+        let collect = || {
+            let reader = self.open_log(baseline)?;
+            self.collect(reader, &mut session.lock().unwrap_or_else(PoisonError::into_inner), must_end)
+        };
+        let changes = match self.changes.get_or_init(collect) {
             Ok(changes) => changes,
             Err(gap) => return read_all(&gap.0),
         };
@@ -148,7 +158,7 @@ impl Tracker {
         Ok(Reader::start(session, &from, time, AtEnd::Stop)?)
     }
 
-    fn collect(&self, mut reader: Reader, must_end: &dyn Fn() -> bool) -> Result<Changes, Gap> {
+    fn collect(&self, mut reader: Reader, session: &mut Session, must_end: &dyn Fn() -> bool) -> Result<Changes, Gap> {
         let mut changes: Changes = self.tables.keys().map(|name| (name.clone(), Touched::default())).collect();
         let (own, mut budget) = (self.fold(&self.endpoint.database), KEY_BYTES_MAX);
         let mut visit = |event: &Event<'_>| match event {
@@ -165,7 +175,7 @@ impl Tracker {
             }
         };
         let (mut covers_view, mut checked) = (false, 0);
-        while reader.advance(&mut visit)? {
+        while reader.advance(session, &mut visit)? {
             covers_view |= reader.position.file == self.position.file && reader.position.offset >= self.position.offset;
             if reader.bytes - checked > CHECK_BYTES {
                 checked = reader.bytes;

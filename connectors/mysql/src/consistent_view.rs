@@ -129,9 +129,9 @@ impl ChangeTracker for MysqlView {
     }
 
     fn plan(&self, class: usize, baseline: &Baseline<'_>) -> Result<ClassChanges, SourceError> {
-        let class = self.classes.get(class).ok_or_else(|| self.no_such_class())?;
+        let (class, session) = self.classes.get(class).zip(self.readers.first()).ok_or_else(|| self.no_such_class())?;
         Ok(match &self.tracker {
-            Ok(tracker) => tracker.plan(&class.schema.name, baseline, &|| self.check().is_err()),
+            Ok(tracker) => tracker.plan(session, &class.schema.name, baseline, &|| self.check().is_err()),
             Err(gap) => ClassChanges::ReadAll(gap.0.clone()),
         })
     }

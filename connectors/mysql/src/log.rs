@@ -9,6 +9,7 @@
 //! The server keeps no state for a reader, so there is nothing to create, acknowledge or remove.
 
 pub(crate) mod base;
+mod commit_times;
 mod foreign_keys;
 mod members;
 mod reader;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{BlobId, HeadHash};
 use strongroom_core::time::WallTime;
-use strongroom_journal::{Coverage, Entry, EntryTooLarge, Gap, Mark, PART_BYTES_TARGET, Position};
+use strongroom_journal::{Coverage, Entry, EntryTooLarge, Gap, Mark, PART_BYTES_TARGET, Position, TransactionId};
 
 use super::state::Base;
 
@@ -33,6 +33,12 @@ pub(super) struct Interval {
     idle_mark: Vec<u8>,
     sequences: Option<BlobId>,
     has_unmarked_parts: bool,
+    /// A binlog reader may estimate commit times, and reports their error only with its next mark.
+    #[serde(default)]
+    is_binlog: bool,
+    /// Whether such a reader ended before that mark, and left transactions in a part.
+    #[serde(skip)]
+    has_lost_error_bound: bool,
     #[serde(skip)]
     buffer: Vec<u8>,
     #[serde(skip)]
@@ -54,6 +60,8 @@ impl Interval {
             start: Vec::new(),
             idle_mark: Vec::new(),
             has_unmarked_parts: false,
+            is_binlog: false,
+            has_lost_error_bound: false,
             buffer: Vec::new(),
             buffered_commit: None,
         };
@@ -64,6 +72,7 @@ impl Interval {
     /// Prepares for a new reader, which starts at [`Self::resume`].
     pub(super) fn connected(&mut self, coverage: Coverage) -> Result<(), EntryTooLarge> {
         self.discard_buffer();
+        self.has_lost_error_bound = self.is_binlog && self.has_unmarked_parts;
         if self.parts == 0 {
             self.start = encoded(&Entry::Start(coverage))?;
         }
@@ -73,6 +82,7 @@ impl Interval {
     /// Adds an entry of a transaction. Returns a part when one is full.
     pub(super) fn push(&mut self, entry: &Entry) -> Result<Option<Vec<u8>>, EntryTooLarge> {
         entry.encode(&mut self.buffer)?;
+        self.is_binlog |= matches!(entry, Entry::Begin(TransactionId::Binlog(_)));
         if let Entry::Commit(commit) = entry {
             self.buffered_commit = Some(commit.position);
         }
@@ -87,6 +97,9 @@ impl Interval {
         mark.sequences.take_if(|_| sequences == self.sequences);
         let is_idle = self.buffer.is_empty() && !self.has_unmarked_parts && mark.sequences.is_none();
         let (position, until) = (mark.position, mark.until());
+        if take(&mut self.has_lost_error_bound) {
+            mark.error_us = mark.error_us.saturating_add(until.0.abs_diff(self.base.time.0));
+        }
         let bytes = encoded(&Entry::Mark(mark))?;
         let part = if is_idle {
             self.idle_mark = bytes;

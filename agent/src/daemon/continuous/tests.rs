@@ -140,6 +140,20 @@ fn log(sizes: &[usize], resume: Option<Position>) -> Vec<Entry> {
     log
 }
 
+#[test]
+fn a_mark_covers_the_estimated_times_of_an_interrupted_reader() {
+    for (id, expected) in [(TransactionId::Binlog(Position(1)), 49), (TransactionId::Xid(1), 0)] {
+        let mut interval = Interval::new(base(1));
+        for entry in [Entry::Begin(id)].iter().chain(&log(&[1, 3], None)[1..7]) {
+            interval.push(entry).unwrap();
+        }
+        let mut resumed: Interval = serde_json::from_slice(&serde_json::to_vec(&interval).unwrap()).unwrap();
+        resumed.connected(strongroom_journal::Coverage::default()).unwrap();
+        let part = resumed.mark(mark(50, b"base"), &ids()).unwrap().unwrap();
+        assert_eq!(entries(&part), [Entry::Mark(Mark { error_us: expected, sequences: None, ..mark(50, b"") })]);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use strongroom_connector::server_clock::ServerClock;
+use strongroom_connector::view_time;
 use strongroom_core::time::WallTime;
 
 use crate::binlog::Position;
@@ -19,6 +20,8 @@ const TABLE_CHECKSUM: &str = "table_checksum";
 pub(crate) struct Base {
     pub(super) position: Position,
     pub(super) time: WallTime,
+    /// By this host's clock. Every transaction after `position` was committed later.
+    pub(super) view_requested: WallTime,
     pub(super) identity: BTreeMap<String, String>,
     pub(super) table_checksum: u32,
     /// The end of the log once the tables were locked. The snapshot may show DDL from before it.
@@ -48,6 +51,7 @@ impl Base {
         Some(Self {
             position: Position::of(position)?,
             time: ServerClock::reported_time(position)?,
+            view_requested: view_time::of(position)?.lo,
             identity: identity.collect(),
             table_checksum: position.get(TABLE_CHECKSUM)?.parse().ok()?,
             locked_at: Position { file: file.to_owned(), offset: offset.parse().ok()? }.numbered(),

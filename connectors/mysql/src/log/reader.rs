@@ -13,17 +13,16 @@ use strongroom_journal::{Coverage, Entry, Gap, Mark, Position, TransactionId};
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use super::base::Base;
+use super::commit_times::{CommitTimes, Sample, on_server};
 use super::transactions::Transactions;
 use crate::binlog::state::LogState;
-use crate::binlog::{self, LoggedTime, Reader};
+use crate::binlog::{self, Reader};
 use crate::endpoint::Endpoint;
 use crate::failure::number;
 use crate::metadata;
 use crate::session::{BINLOG_TIMEOUT, Session};
 
-const SECOND_US: i64 = 1_000_000;
-
-/// A second connection, which asks for the server's time and the end of its log.
+/// A second connection, which asks for the server's time, the end of its log and the types of events.
 ///
 /// It never runs `SHOW STATUS`, which on MariaDB can falsify the position that a concurrent snapshot reads.
 pub(super) struct Probe {
@@ -31,14 +30,6 @@ pub(super) struct Probe {
     pub(super) state: LogState,
     pub(super) endpoint: Endpoint,
     pub(super) lag_max: Option<Duration>,
-}
-
-/// Everything that was committed by `time` precedes `end`.
-#[derive(Clone, Copy)]
-struct Sample {
-    time: WallTime,
-    clock: ServerClock,
-    end: Position,
 }
 
 impl Probe {
@@ -53,7 +44,9 @@ impl Probe {
             ServerClock::of(&measured),
             binlog::Position::end(&mut self.session)?,
         ) {
-            (Some(time), Some(clock), Some(end)) => Ok(Sample { time, clock, end: end.numbered() }),
+            (Some(time), Some(clock), Some(end)) => {
+                Ok(Sample { time, finished: on_server(clock, SystemClock.wall()), clock, end: end.numbered() })
+            }
             _ => Err(self.lost("the server reports no time or no binlog position")),
         }
     }
@@ -63,45 +56,12 @@ impl Probe {
     }
 }
 
-/// What is known about the server's clock at the reader's position.
-struct Times {
-    sample: Sample,
-    /// That of the last mark or commit.
-    latest: WallTime,
-    /// The widest range of an estimated commit time since the last mark.
-    error_us: u64,
-}
-
-impl Times {
-    /// A time by which the log had reached a position that has been read.
-    fn reached(&self, position: Position) -> WallTime {
-        if position <= self.sample.end {
-            return self.sample.time;
-        }
-        WallTime(SystemClock.wall().0.saturating_add(self.sample.clock.ahead_us))
-    }
-
-    /// An estimate is as late as its second allows, so that a restore to a time excludes statements that began after it.
-    fn commit(&mut self, logged: LoggedTime, position: Position) -> WallTime {
-        self.latest = match logged {
-            LoggedTime::Exact(time) => time,
-            LoggedTime::Second(second) => {
-                let earliest = second.max(self.latest).0;
-                let time = self.reached(position).min(WallTime(earliest - earliest % SECOND_US + SECOND_US - 1));
-                self.error_us = self.error_us.max((time.0 % SECOND_US).unsigned_abs());
-                time
-            }
-        };
-        self.latest
-    }
-}
-
 /// The [`LogReader`] for MySQL and MariaDB.
 pub(super) struct BinlogReader {
     log: Reader,
     probe: Probe,
     transactions: Transactions,
-    times: Times,
+    times: CommitTimes,
     is_mark_requested: bool,
     /// See [`Base::locked_at`].
     locked_at: Position,
@@ -118,7 +78,7 @@ impl BinlogReader {
         transactions: Transactions,
         base: &Base,
     ) -> Result<Self, SourceError> {
-        let times = Times { sample: probe.sample()?, latest: base.time, error_us: 0 };
+        let times = CommitTimes::new(probe.sample()?, base.view_requested, base.time);
         Ok(Self {
             log,
             probe,
@@ -144,13 +104,12 @@ impl BinlogReader {
 
     /// DDL is in the log, so a mark needs no look at the catalog.
     fn mark(&mut self, time: WallTime) {
-        let Times { sample, latest, error_us } = &mut self.times;
-        (self.is_mark_requested, *latest) = (false, time);
+        self.is_mark_requested = false;
         self.transactions.entries.push_back(Entry::Mark(Mark {
             position: self.transactions.boundary,
             time,
-            ahead_us: sample.clock.ahead_us,
-            error_us: sample.clock.error_us + std::mem::take(error_us),
+            ahead_us: self.times.sample.clock.ahead_us,
+            error_us: self.times.mark(time),
             sequences: self.transactions.tables.sequences(),
         }));
     }
@@ -160,7 +119,11 @@ impl BinlogReader {
         match self.log.poll(timeout) {
             Ok(Some(event)) => {
                 self.stalled = Duration::ZERO;
-                self.interpret(&event).unwrap_or_else(|gap| self.interrupt(gap));
+                if let Err(gap) = self.interpret(&event) {
+                    self.interrupt(gap);
+                } else if let Err(gap) = self.log.check_next(&mut self.probe.session)? {
+                    self.interrupt(Gap::new(gap.0));
+                }
             }
             Ok(None) if self.is_behind() => self.stalled += SystemClock.monotonic().since(started),
             Ok(None) => {}
@@ -174,13 +137,17 @@ impl BinlogReader {
     }
 
     fn interpret(&mut self, event: &Event) -> Result<(), Gap> {
+        let is_first = self.transactions.open.is_none();
         self.log.interpret(event, |event| self.transactions.add(event)).map_err(|gap| Gap::new(gap.0))?.transpose()?;
         let (_, start) = self.transactions.boundary.file_and_offset();
         if u32::try_from(u64::from(start) + self.log.bytes - self.boundary_bytes).is_err() {
             return Err(Gap::new("a binlog file has grown beyond 4 GiB, where the protocol has no positions"));
         }
         let position = self.log.position.numbered();
-        self.transactions.reach(position, |logged| self.times.commit(logged, position));
+        if is_first && let Some(open) = &self.transactions.open {
+            self.times.begin(open.time, position, SystemClock.wall());
+        }
+        self.transactions.reach(position, || self.times.commit());
         if self.transactions.open.is_none() {
             self.boundary_bytes = self.log.bytes;
         }
@@ -189,12 +156,8 @@ impl BinlogReader {
 
     /// Ends the interval at a transaction that can't be journalled. Those before it remain recovery points.
     fn interrupt(&mut self, gap: Gap) {
-        if let Some(open) = &self.transactions.open
-            && self.transactions.boundary >= self.locked_at
-        {
-            let (LoggedTime::Exact(began) | LoggedTime::Second(began)) = open.time;
-            let before = WallTime(began.0 - 1).min(self.times.reached(self.log.position.numbered()));
-            self.mark(before.max(self.times.latest));
+        if self.transactions.open.is_some() && self.transactions.boundary >= self.locked_at {
+            self.mark(self.times.before_open());
         }
         let reason = format!("at {}, {}", TransactionId::Binlog(self.transactions.boundary), gap.reason);
         self.transactions.entries.push_back(Entry::Gap(Gap { reason, ..gap }));

@@ -65,9 +65,9 @@ impl Transactions {
     }
 
     /// Notes the position after an event, and commits a transaction that has ended there.
-    pub(super) fn reach(&mut self, position: Position, commit_time: impl FnOnce(LoggedTime) -> WallTime) {
-        if let Some(ended) = self.open.take_if(|open| open.has_ended).filter(|ended| ended.has_changes) {
-            self.entries.push_back(Entry::Commit(Commit { position, time: commit_time(ended.time) }));
+    pub(super) fn reach(&mut self, position: Position, commit_time: impl FnOnce() -> WallTime) {
+        if self.open.take_if(|open| open.has_ended).is_some_and(|ended| ended.has_changes) {
+            self.entries.push_back(Entry::Commit(Commit { position, time: commit_time() }));
         }
         if self.open.is_none() {
             self.boundary = position;

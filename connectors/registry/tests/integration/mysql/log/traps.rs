@@ -10,6 +10,7 @@ use strongroom_testkit::wait;
 
 use super::{Journal, SOURCE, TIMEOUT, changes, follow, log, options, read_until, view};
 use crate::conformance::reading::open;
+use crate::differential::Differential;
 
 const TABLES: &str = "CREATE TABLE t (id int AUTO_INCREMENT PRIMARY KEY, v int, doc json); CREATE TABLE twin LIKE t;
     INSERT INTO t VALUES (1, 0, JSON_OBJECT('a', 1, 'b', REPEAT('x', 900)));
@@ -25,6 +26,7 @@ fn servers(test: &str) -> impl Iterator<Item = Server> + use<> {
 fn transactions_are_read_once_and_nothing_waits_for_the_reader() {
     for server in servers("transactions_are_read_once_and_nothing_waits_for_the_reader") {
         check_positions(&server);
+        check_commit_times(&server);
         check_counters(&server);
         check_foreign_keys(&server);
         check_semi_synchronous(&server);
@@ -63,6 +65,22 @@ fn check_positions(server: &Server) {
     journal.options.schemas.remove("t");
     journal.reconnect();
     assert_eq!(journal.read(UPDATE).len(), 1);
+}
+
+/// MariaDB logs when a statement began. This one commits at least two seconds later.
+fn check_commit_times(server: &Server) {
+    let mut journal = Journal::new(server, "cmdb");
+    let earliest = SystemClock.wall().0 + 2_000_000;
+    server.query("cmdb", "UPDATE t SET v = v + 1 + SLEEP(2) WHERE id = 1");
+    let latest = SystemClock.wall().0;
+    for was_connected in [true, false] {
+        let entries = journal.read("");
+        let [.., Entry::Commit(commit), Entry::Mark(mark)] = entries.as_slice() else { panic!("{entries:?}") };
+        let (time, error) = (mark.correct(commit.time).0, mark.error_us.cast_signed());
+        assert!(time - error <= latest && earliest <= time + error, "{earliest}..{latest}: {commit:?} {mark:?}");
+        assert!(!was_connected || earliest <= commit.time.0, "{earliest}: {commit:?}");
+        journal.reconnect();
+    }
 }
 
 fn check_counters(server: &Server) {
@@ -178,6 +196,41 @@ fn what_is_not_understood_is_a_gap_after_the_last_good_transaction() {
         server.query("cmdb", format!("XA START 'y'; {UPDATE}; XA END 'y'; XA PREPARE 'y'"));
         Journal::new(&server, "cmdb").assert_gap("XA COMMIT 'y'", "XA");
         check_ddl_before_the_locks(&Arc::new(server));
+    }
+}
+
+/// Measures its own process, so it relies on nextest's process for each test.
+#[test]
+fn neither_reader_inflates_a_large_compressed_transaction() {
+    const MILLION_ROWS: &str = "SET binlog_transaction_compression = 1; INSERT INTO other.sink
+        WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 1000)
+        SELECT REPEAT('x', 300) FROM s a, s b";
+    let installations = installations("neither_reader_inflates_a_large_compressed_transaction");
+    for installation in installations.iter().filter(|it| !it.is_mariadb()) {
+        let server = installation.start(&[]);
+        server.create("cmdb", TABLES);
+        server.create("other", "CREATE TABLE sink (v varchar(300)) ENGINE = BLACKHOLE");
+        let source = MysqlSource::new(&server.url("cmdb"), MysqlOptions::default()).unwrap();
+        let (mut journal, mut backups) = (Journal::new(&server, "cmdb"), Differential::new());
+        backups.step(&source);
+        // These are large enough to be looked up, and need several listings.
+        let uncompressed = "UPDATE t SET v = v + 1, doc = JSON_ARRAY(REPEAT('x', 9000));".repeat(30);
+        journal.assert_follows(&format!("{uncompressed} FLUSH BINARY LOGS; {uncompressed}"));
+        assert_eq!(backups.step(&source).method, "binlog");
+
+        let mut late = Journal::new(&server, "cmdb");
+        let entries = journal.assert_gap(&format!("{uncompressed} {MILLION_ROWS}"), "compressed");
+        assert_eq!(changes(&entries).count(), 30);
+        let scan = backups.step(&source);
+        assert!(scan.full_scans.iter().any(|it| it.reason.contains("compressed")), "{scan:?}");
+        // The server now refuses to list the event.
+        server.query("cmdb", "SET GLOBAL max_allowed_packet = 24576");
+        late.reconnect();
+        assert_eq!(changes(&late.assert_gap("", "compressed")).count(), 30);
+
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let peak_kib = status.split_whitespace().skip_while(|word| *word != "VmHWM:").nth(1).unwrap();
+        assert!(peak_kib.parse::<u64>().unwrap() < 256 << 10, "{peak_kib} KiB");
     }
 }
 
