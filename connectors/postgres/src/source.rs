@@ -148,8 +148,11 @@ fn table_findings(table: &Table) -> Vec<Finding> {
         findings.push(note(Severity::Info, format!("belongs to the extension {extension}: its rows are not captured")));
     }
     if let Some(reason) = table.unavailable {
-        let message = format!("the table is {reason}: it will be restored empty. Back up the primary to capture them");
-        findings.push(Caveat::NotCaptured.finding(class_name(&table.schema, &table.name), message));
+        let message = format!(
+            "that it has no rows. It is {reason}, and will be restored empty. Back up the primary, or give it the role \
+             `transient` in the source's profile"
+        );
+        findings.push(Caveat::NotConfirmed.finding(class_name(&table.schema, &table.name), message));
     } else if table.is_unlogged {
         findings.push(note(
             Severity::Info,

@@ -122,6 +122,26 @@ fn an_atlas_catalog_is_saved_before_it_is_overwritten() {
 }
 
 #[test]
+fn an_unlogged_table_on_a_standby_is_reported_until_a_profile_leaves_it_out() {
+    for cluster in clusters("an_unlogged_table_on_a_standby_is_reported_until_a_profile_leaves_it_out") {
+        let (standby, place) = (cluster.again(), crate::harness::Place::empty());
+        let database =
+            standby.database("app", "CREATE TABLE ci (id int); CREATE UNLOGGED TABLE seen AS SELECT 1 AS id;");
+        standby.recover("standby.signal");
+        place.run(&["init"]).done();
+        place.run(&["source", "add", "cmdb", &standby.url(&database)]).done();
+        place.run(&["backup", "cmdb"]).done();
+        assert_prints(&place.run(&["status"]), &["unconfirmed", "public.seen"]);
+
+        let profile = "name = \"own\"\nproduct = \"Own\"\nabout = \"\"\n[classes.seen]\nrole = \"transient\"\n";
+        std::fs::write(place.path("own.toml"), profile).unwrap();
+        place.run(&["source", "set", "cmdb", "--profile", "own.toml"]).done();
+        place.run(&["backup", "cmdb"]).done();
+        assert!(!place.run(&["status"]).out.contains("public.seen"));
+    }
+}
+
+#[test]
 fn what_a_backup_could_not_confirm_is_reported_until_one_can() {
     for cluster in clusters("what_a_backup_could_not_confirm_is_reported_until_one_can") {
         let standby = cluster.again();

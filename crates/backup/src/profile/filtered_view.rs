@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::changes::ChangeTracker;
 use strongroom_connector::profile::AppliedProfile;
 use strongroom_connector::source::{
@@ -28,7 +29,7 @@ impl FilteredView {
 
     /// The cut under a profile.
     pub(super) fn under(mut self, profile: Arc<AppliedProfile>) -> Self {
-        self.facts.findings.extend(profile.findings().iter().cloned());
+        apply_to_findings(&profile, &self.classes, &mut self.facts);
         self.profile = Some(profile);
         self
     }
@@ -36,6 +37,17 @@ impl FilteredView {
     pub(super) const fn facts_mut(&mut self) -> &mut SourceMetadata {
         &mut self.facts
     }
+}
+
+/// Adds a profile's findings. A class that it leaves out needs no confirmation.
+pub(super) fn apply_to_findings(profile: &AppliedProfile, classes: &[SourceClass], facts: &mut SourceMetadata) {
+    // The profile's selection lacks the classes that the source itself skips.
+    let is_left_out = |name: &str| {
+        classes.iter().any(|class| class.skipped.is_some() && class.schema.name == name)
+            && profile.profile().facts(name).role.is_left_out()
+    };
+    facts.findings.retain(|it| Caveat::of(&it.message) != Some(Caveat::NotConfirmed) || !is_left_out(&it.subject));
+    facts.findings.extend(profile.findings().iter().cloned());
 }
 
 /// Skips classes for which there is a reason, and which are not skipped for another.

@@ -10,7 +10,7 @@ use strongroom_connector::time_zone::{POSITION_KEY, SourceZone};
 use strongroom_core::error::Code;
 use strongroom_core::profile::{Profile, Scope, unqualified};
 
-use super::filtered_view::{FilteredView, leave_out};
+use super::filtered_view::{FilteredView, apply_to_findings, leave_out};
 use super::known::known_profiles;
 use crate::masking::MaskedView;
 
@@ -128,7 +128,7 @@ impl Source for ProfiledSource {
         let mut seen = self.inner.inspect()?;
         if let Some(applied) = self.apply(&seen.facts.database, &seen.classes)? {
             leave_out(&mut seen.classes, |class| applied.left_out(class));
-            seen.facts.findings.extend(applied.findings().iter().cloned());
+            apply_to_findings(&applied, &seen.classes, &mut seen.facts);
             seen.profile = Some(applied);
         }
         self.record_zone(&mut seen.facts, seen.profile.as_deref());
