@@ -262,7 +262,7 @@ impl JobContext {
     pub(super) fn connect_options(&self, source: &RegisteredSource) -> Result<ConnectOptions, JobError> {
         let RegisteredSource { facts, secrets, .. } = source;
         let copies = format!("cache/copies/{}", facts.id);
-        self.folder.disk().create_dir_all(&copies)?;
+        self.folder.create_cache_dir(&copies)?;
         let mut options = ConnectOptions {
             password: strongroom_keys::password(facts.password_file.as_deref(), secrets.password.as_ref())?,
             scratch_dir: Some(self.folder.path().join(copies)),

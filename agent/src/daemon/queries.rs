@@ -153,6 +153,7 @@ fn check_references(site: &Site, job: &Job) -> Result<Report, Failed> {
     let source = site.context().registered(job.source)?;
     let readers = job.readers().unwrap_or(site.settings().readers).max(1);
     let spill = format!("{}/spill", AgentFolder::cache_of(job.source));
+    folder.create_cache_dir(&spill).map_err(JobError::from)?;
     let spool = SpillArea::new(Arc::clone(folder.disk()), &spill, entropy)
         .map_err(|error| Failed::of(Code::VolumeFailed, &error))?;
     let key = TupleKey(random_array(entropy).map_err(|error| Failed::of(Code::Internal, &error))?);

@@ -330,6 +330,17 @@ impl AgentFolder {
         format!("cache/{source}")
     }
 
+    /// Creates a directory of the cache. In a room, `cache` is a symbolic link, whose target may have been deleted.
+    pub fn create_cache_dir(&self, directory: &str) -> Result<(), DiskError> {
+        if let Ok(target) = std::fs::read_link(self.path.join("cache")).map(|target| self.path.join(target))
+            && !target.exists()
+            && let Some((parent, name)) = target.parent().zip(target.file_name())
+        {
+            RealDisk::open(parent)?.for_its_owner()?.create_dir_all(&name.to_string_lossy())?;
+        }
+        self.disk.create_dir_all(directory)
+    }
+
     /// Where packs and manifests of a source wait for depots.
     pub fn spool_of(source: SourceId) -> String {
         format!("spool/{source}")

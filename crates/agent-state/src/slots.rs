@@ -62,11 +62,17 @@ impl AgentFolder {
 
     /// Drops the slots at a source's former URLs.
     pub fn release_former_slots(&self, source: &RegisteredSource, drop_slot: DropSlot<'_>) -> Result<(), Failure> {
+        self.refresh_slot_login(source)?;
+        self.release_except(source.facts.id, Some(&self.slot_file(source)?), drop_slot)
+    }
+
+    /// Updates the login in the record of the slot at a source's current URL, if there is one.
+    pub fn refresh_slot_login(&self, source: &RegisteredSource) -> Result<(), Failure> {
         let current = self.slot_file(source)?;
         if self.disk().exists(&current).unwrap_or(false) && !self.has_login(source, &current) {
             self.record_slot(source)?;
         }
-        self.release_except(source.facts.id, Some(&current), drop_slot)
+        Ok(())
     }
 
     /// Drops all slots of a source, and deletes this host's copy of its open interval.

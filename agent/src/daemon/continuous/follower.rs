@@ -55,7 +55,8 @@ impl Follower<'_> {
         loop {
             let signals = control.signals();
             let result = Session::open(self).and_then(|mut session| session.run(signals));
-            if signals.stop.is_some() {
+            // `source rm` on this host drops the slot and deletes the files without waiting for the follower.
+            if signals.stop.is_some() || matches!(self.context.folder.source(self.source), Ok(None)) {
                 return;
             }
             let Err(failure) = result else { continue };
@@ -294,7 +295,9 @@ impl<'a> Session<'a> {
     fn end(&mut self, gap: Gap) -> Result<(), Failure> {
         let reason = gap.to_string();
         let Some(part) = self.state.end(gap) else { return self.save() };
-        tracing::warn!(source = %self.follower.source, reason, "the journal has a gap until the next snapshot");
+        if self.follower.control.signals().stop != Some(Stop::Retire) {
+            tracing::warn!(source = %self.follower.source, reason, "the journal has a gap until the next snapshot");
+        }
         self.store_part(&part)
     }
 

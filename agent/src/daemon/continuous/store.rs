@@ -59,7 +59,7 @@ impl<'a> Store<'a> {
     }
 
     pub(super) fn create_directory(&self) -> Result<(), Failure> {
-        self.context.folder.disk().create_dir_all(&AgentFolder::journal_of(self.source)).attempt(|| WRITE_FAILED)
+        self.context.folder.create_cache_dir(&AgentFolder::journal_of(self.source)).attempt(|| WRITE_FAILED)
     }
 
     /// The state, and the bytes of the segment that the spool may lack.

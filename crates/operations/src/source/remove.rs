@@ -75,11 +75,16 @@ impl Removal {
                 let retire = Command::RetireSource(RetireSource { source: id.0.to_vec() });
                 Coordinator::open(client)?.execute(retire, &format!("the source {name} was not removed"))?;
             }
-            super::log::release(client, id);
             if let Some(folder) = client.local_agent()? {
                 super::thresholds::ThresholdChange::plan(&folder, name, &[])?.save()?;
                 super::time_zone::TimeZoneChange::plan(&folder, name, None)?.save()?;
+                // If this fails, the slot is dropped with the login that was recorded earlier.
+                if let Ok(Some(source)) = folder.source(id) {
+                    folder.refresh_slot_login(&source).ok();
+                }
+                // A follower that still found the source would report the loss of its slot, and create another.
                 registration::forget(&folder, id)?;
+                super::log::release(client, id);
                 let state = [AgentFolder::cache_of(id), AgentFolder::spool_of(id), copies_of(id), folder.state_of(id)];
                 remove_directories(client, state.map(|path| folder.path().join(path)));
             }
