@@ -13,6 +13,7 @@ mod clocks;
 mod tests;
 
 use serde::Serialize;
+use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text::rough;
 use strongroom_operations::coordinator::Coordinator;
@@ -21,7 +22,7 @@ use strongroom_operations::finding::{Finding, Gravity};
 use strongroom_operations::keys::listing;
 use strongroom_operations::status::findings::code;
 use strongroom_operations::status::model::{
-    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, RegionSeen, SourceSeen,
+    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, GapSeen, MemberSeen, Overview, RegionSeen, SourceSeen,
 };
 use strongroom_operations::status::{self, residency, retention};
 
@@ -162,11 +163,22 @@ fn sources(overview: &Overview) -> Table {
     table
 }
 
+/// The ends of a recovery window, as `--at` accepts them: rounded inwards to seconds, or exact if that leads into a gap.
+fn window_ends(from: WallTime, until: WallTime, gaps: &[GapSeen]) -> [String; 2] {
+    const SECOND_US: i64 = 1_000_000;
+    [(from, SECOND_US - 1), (until, 0)].map(|(exact, added_us)| {
+        let rounded = WallTime(exact.0.saturating_add(added_us) / SECOND_US * SECOND_US);
+        let is_in_gap = gaps.iter().any(|gap| gap.from < rounded && gap.until.is_none_or(|end| rounded < end));
+        if (from..=until).contains(&rounded) && !is_in_gap { text::time(rounded) } else { exact.to_string() }
+    })
+}
+
 fn journals(overview: &Overview) -> Table {
     let mut table = Table::new(&["source", "journal", "recoverable from", "until", "gaps"]);
     for (source, it) in overview.sources.iter().filter_map(|source| Some((source, source.journal.as_ref()?))) {
+        let window = it.recoverable_from.zip(it.recoverable_until);
         let [from, until] =
-            [it.recoverable_from, it.recoverable_until].map(|it| it.map_or_else(|| "-".to_owned(), text::time));
+            window.map_or_else(|| ["-"; 2].map(str::to_owned), |(from, until)| window_ends(from, until, &it.gaps));
         let (more, none) = if it.has_more_gaps { ("+", "see `log`") } else { ("", "none") };
         let gaps = it.gaps.last().map(|last| {
             let length = last.until.map(|until| format!("for {}", rough(until.0.abs_diff(last.from.0) / 1_000)));

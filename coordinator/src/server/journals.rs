@@ -124,8 +124,8 @@ impl Observation<'_> {
         self.cluster_ms.saturating_sub(cluster_ms).max(elapsed_ms(wall, self.wall))
     }
 
-    /// The sequence number and age of the newest complete snapshot that has all its copies, one of them reachable.
-    fn base(&self, rows: &Rows, source: SourceId) -> Result<Option<(u64, u64)>, Unreadable> {
+    /// The sequence number, age and time of the newest complete snapshot that has all its copies, one of them reachable.
+    fn base(&self, rows: &Rows, source: SourceId) -> Result<Option<(u64, u64, WallTime)>, Unreadable> {
         let forgotten = retention::tombstones(rows, source)?.forgotten;
         for (id, row) in query::snapshots(rows, source, None, SNAPSHOTS_SEARCHED_MAX)?.rows {
             if row.facts.is_complete
@@ -133,7 +133,8 @@ impl Observation<'_> {
                 && (is_protected(rows, &id, &row)? || is_protected_now(rows, &id, &row, self.depots)?)
                 && snapshot_holders(rows, &id, &row)?.iter().any(|it| self.depots.of(it).is_reachable())
             {
-                return Ok(Some((row.facts.sequence, self.age_ms(row.cut_ms, retention::taken(rows, &row)?))));
+                let taken = retention::taken(rows, &row)?;
+                return Ok(Some((row.facts.sequence, self.age_ms(row.cut_ms, taken), taken)));
             }
         }
         Ok(None)
@@ -183,7 +184,7 @@ impl Observation<'_> {
             progress.confirmed_age_ms = None;
             "its depots are in fewer regions than the policy requires".clone_into(&mut progress.reason);
         }
-        let lag_ms = base.map(|(sequence, age_ms)| {
+        let lag_ms = base.map(|(sequence, age_ms, _)| {
             progress
                 .confirmed_age_ms
                 .filter(|_| sequence >= progress.unbroken_since)
@@ -205,9 +206,9 @@ impl Observation<'_> {
         let ago = |ms: u64| WallTime(self.wall.0.saturating_sub_unsigned(ms.saturating_mul(1_000)));
         // An age omits the heartbeat's delay, so the reader's own time limits it.
         let confirmed = progress.confirmed_age_ms.map(ago).map(|at| progress.tip.map_or(at, |(.., read)| at.min(read)));
-        let until = if lag_ms == progress.confirmed_age_ms { confirmed } else { lag_ms.map(ago) };
+        let until = confirmed.filter(|_| lag_ms == progress.confirmed_age_ms).max(base.map(|(.., taken)| taken));
         let window = journal::window_start(rows, source, &history)?.zip(until);
-        let is_unreported = base.is_some_and(|(sequence, _)| sequence > history.reported);
+        let is_unreported = base.is_some_and(|(sequence, ..)| sequence > history.reported);
         let history =
             History { unlisted_until: is_unreported.then_some(self.wall).or(history.unlisted_until), ..history };
         let depots = self.view.into_iter().flat_map(|it| it.reports.depots.values());
@@ -217,7 +218,7 @@ impl Observation<'_> {
             lag_ms,
             confirmed,
             debt_ms,
-            snapshot_debt_ms: beyond(base.map(|(_, age_ms)| age_ms), policy.snapshot_rpo_s()),
+            snapshot_debt_ms: beyond(base.map(|(_, age_ms, _)| age_ms), policy.snapshot_rpo_s()),
             tips: depots.filter_map(|tips| tips.get(&source).copied()).collect(),
             history,
             progress,

@@ -9,7 +9,7 @@ use crate::folder::AgentFolder;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The part of the follower's `recovery` file that `status` needs.
+/// The part of the follower's `recovery` file that commands need.
 #[derive(Deserialize)]
 struct Saved {
     confirmed: WallTime,
@@ -19,10 +19,18 @@ struct Saved {
 impl AgentFolder {
     /// The newest point of a source's journal that its depots have confirmed, if that can be read.
     pub fn recovery_point(&self, source: SourceId) -> Option<WallTime> {
+        self.saved_recovery(source).map(|saved| saved.confirmed.min(saved.tip.2))
+    }
+
+    /// The journal's base snapshot, its number of segments, and the time until which nothing else happened.
+    pub fn journal_tip(&self, source: SourceId) -> Option<(u64, u64, WallTime)> {
+        self.saved_recovery(source).map(|saved| saved.tip)
+    }
+
+    fn saved_recovery(&self, source: SourceId) -> Option<Saved> {
         let path = format!("{}/recovery", Self::journal_of(source));
         let stored = self.disk().read(&path, FILE_BYTES_MAX).ok()?;
         let plain = self.host_key().ok()??.unwrap(path.as_bytes(), &stored).ok()?;
-        let saved: Saved = serde_json::from_slice(Reader::new(&plain, "follower state").bytes().ok()?).ok()?;
-        Some(saved.confirmed.min(saved.tip.2))
+        serde_json::from_slice(Reader::new(&plain, "follower state").bytes().ok()?).ok()
     }
 }

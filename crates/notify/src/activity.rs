@@ -13,6 +13,7 @@ use strongroom_model::restores::{RESTORE_ACTION, ReportRestore};
 use strongroom_model::runs::{RUN_RESULT_ACTION, RunOutcome, RunResult};
 use strongroom_operations::coordinator::audit::events;
 use strongroom_operations::coordinator::{Coordinator, operators};
+use strongroom_operations::status::journal::GAP_ACTION;
 use strongroom_operations::status::model::Overview;
 
 use crate::alerts::Event;
@@ -88,8 +89,8 @@ pub(super) struct Activity {
     /// The position of the first new event; the size of the log if there is none.
     pub(super) first: u64,
     pub(super) operations: Vec<Operation>,
-    /// One event for each copy in which damage was found.
-    pub(super) damage: Vec<Event>,
+    /// One event for each copy in which damage was found, and for each long gap in a journal.
+    pub(super) warnings: Vec<Event>,
     pub(super) starts: Starts,
 }
 
@@ -105,12 +106,15 @@ impl Activity {
         let end = overview.audit.events;
         let known = next.filter(|next| *next <= end);
         let (mut first, mut operations, mut damage) = (end, Vec::new(), BTreeMap::new());
+        let mut warnings = Vec::new();
         read(coordinator, known.unwrap_or_else(|| end.saturating_sub(AUDIT_PAGE.into()))..end, |leaf, event| {
             if known.is_some() || since.is_none_or(|since| event.wall >= since) {
                 first = first.min(leaf);
                 operations.extend(operation(&event, overview, &mut starts));
                 if event.action.as_str() == DAMAGE_ACTION {
                     damage.insert(event.object.as_str().to_owned(), event.wall);
+                } else if event.action.as_str() == GAP_ACTION {
+                    warnings.extend(Event::gap(event.object.as_str(), event.wall, &overview.sources));
                 }
             }
         })?;
@@ -124,8 +128,8 @@ impl Activity {
                 restore.operator.clone_from(&operator.name);
             }
         }
-        let damage = damage.iter().filter_map(|(object, time)| Event::damage(object, *time, overview)).collect();
-        Ok(Self { first, operations, damage, starts })
+        warnings.extend(damage.iter().filter_map(|(object, time)| Event::damage(object, *time, overview)));
+        Ok(Self { first, operations, warnings, starts })
     }
 }
 

@@ -49,6 +49,10 @@ pub(super) const RECOVERED: &str = "recovered";
 pub(super) const WARNING: &str = "warning";
 /// The kind of warning for newly found damage. It is no finding, so no recovery follows it.
 const DAMAGE_FOUND: &str = "damage_found";
+/// The same for a gap that is longer than the RPO. A snapshot may have closed it before any finding was due.
+const JOURNAL_GAP: &str = "journal_gap";
+/// How long a journal must have had no gap before its interruption is over. A recurring cause opens one each minute.
+const GAP_SETTLED_US: i64 = 120_000_000;
 
 /// The kinds of finding with which a source gets no restorable backups. They stop the heartbeat.
 const STOP_HEARTBEAT: [&str; 9] = [
@@ -119,6 +123,21 @@ impl Event {
             next: Some("Check that depot's disk. `strongroom status` shows what could not be repaired.".to_owned()),
             owner: source.owner.clone(),
             ..Self::new(WARNING, format!("source {}", source.name), message, time)
+        })
+    }
+
+    /// The event for a gap in the audit log, whose object is `SOURCE FROM UNTIL`.
+    pub(super) fn gap(object: &str, time: WallTime, sources: &[SourceSeen]) -> Option<Self> {
+        let (source, period) = object.split_once(' ')?;
+        let SourceSeen { name, owner, .. } = sources.iter().find(|it| it.source == source)?;
+        let (from, until) = period.split_once(' ')?;
+        let [from, until] = [WallTime::parse(from)?, WallTime::parse(until)?].map(text::time);
+        let message = format!("its journal has a gap between {from} and {until}, a period longer than its RPO");
+        Some(Self {
+            kind: Some(JOURNAL_GAP.to_owned()),
+            next: Some(format!("The snapshots are not affected. See what can be recovered: strongroom log {name}")),
+            owner: owner.clone(),
+            ..Self::new(WARNING, format!("source {name}"), message, time)
         })
     }
 
@@ -193,13 +212,16 @@ fn key(finding: &Finding) -> String {
 }
 
 /// Whether an alert about a journal stays open without its finding: a new leader does not know of a breach yet, and an
-/// interruption that became a breach is not over.
-fn is_journal_in_doubt(key: &str, sources: &[SourceSeen]) -> bool {
+/// interruption that became a breach or may recur at once is not over.
+fn is_journal_in_doubt(key: &str, alert: &Alert, sources: &[SourceSeen], now: WallTime) -> bool {
     let Some((kind, about)) = key.split_once(' ') else { return false };
     let journal = source_of(about, sources).filter(|it| !it.disabled).and_then(|it| it.journal.as_ref());
     journal.is_some_and(|it| match kind {
         RPO_BREACHED => it.state == JournalState::Unknown,
-        JOURNAL_INTERRUPTED => it.state != JournalState::Following,
+        JOURNAL_INTERRUPTED => {
+            let closed = it.gaps.last().and_then(|gap| gap.until).filter(|_| alert.announced.is_some());
+            it.state != JournalState::Following || closed.is_some_and(|at| now.0.saturating_sub(at.0) < GAP_SETTLED_US)
+        }
         _ => false,
     })
 }
@@ -207,8 +229,8 @@ fn is_journal_in_doubt(key: &str, sources: &[SourceSeen]) -> bool {
 impl Alerts {
     /// The events that follow from a complete status.
     pub(super) fn observe(&mut self, findings: &[Finding], sources: &[SourceSeen], now: WallTime) -> Vec<Event> {
-        let over = self.0.extract_if(.., |known, _| {
-            findings.iter().all(|finding| key(finding) != *known) && !is_journal_in_doubt(known, sources)
+        let over = self.0.extract_if(.., |known, alert| {
+            findings.iter().all(|finding| key(finding) != *known) && !is_journal_in_doubt(known, alert, sources, now)
         });
         let recovered = |event: Event| {
             let message = match event.event.as_str() {
@@ -223,6 +245,9 @@ impl Alerts {
                 }
                 _ if event.kind.as_deref() == Some(JOURNAL_MISMATCH) => {
                     "its journal has no new mismatch; the gap remains".to_owned()
+                }
+                _ if event.kind.as_deref() == Some(JOURNAL_INTERRUPTED) => {
+                    "its journal is no longer interrupted; any gap remains".to_owned()
                 }
                 _ => format!("no longer true: {}", event.message),
             };
@@ -286,8 +311,9 @@ impl Alerts {
         if finding.kind == SUSPECT_SNAPSHOT && suspect > alert.suspect {
             *alert = Alert { suspect, ..Alert::new(now) };
         }
-        // If the interval equals the RPO, every run ends after it.
+        // If the interval equals the RPO, every run ends after it. A run does not repair a journal that has stalled.
         let is_catching_up = finding.kind == RPO_BREACHED
+            && source.and_then(|it| it.journal.as_ref()).is_none_or(|it| it.state == JournalState::Starting)
             && source.is_some_and(|it| it.running.is_some() && it.over_ms == 0 && it.failures == 0);
         let is_due =
             IMMEDIATE.contains(&finding.kind) || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
@@ -321,6 +347,8 @@ impl Alerts {
 
 #[cfg(test)]
 mod tests {
+    use strongroom_operations::status::model::{GapSeen, JournalSeen};
+
     use super::*;
 
     fn observe(alerts: &mut Alerts, kinds: &[&'static str], source: &SourceSeen, seconds: i64) -> Vec<String> {
@@ -367,6 +395,37 @@ mod tests {
         assert!(observe(&mut alerts, &[RPO_BREACHED], &running, 0).is_empty());
         assert!(observe(&mut alerts, &[RPO_BREACHED], &running, 100).is_empty());
         assert_eq!(observe(&mut alerts, &[RPO_BREACHED], &SourceSeen { over_ms: 1, ..running }, 110), ["rpo_breached"]);
+    }
+
+    fn continuous(state: JournalState, gap_closed_s: i64) -> SourceSeen {
+        let gaps = vec![GapSeen { from: WallTime(0), until: Some(WallTime(gap_closed_s * 1_000_000)) }];
+        SourceSeen { journal: Some(JournalSeen { state, gaps, ..JournalSeen::default() }), ..idle() }
+    }
+
+    #[test]
+    fn a_running_snapshot_does_not_hide_a_stalled_journal() {
+        let mut alerts = Alerts::default();
+        let source = SourceSeen { running: Some("1".into()), ..continuous(JournalState::Stalled, 0) };
+        observe(&mut alerts, &[RPO_BREACHED], &source, 0);
+        assert_eq!(observe(&mut alerts, &[RPO_BREACHED], &source, 30), ["rpo_breached"]);
+    }
+
+    #[test]
+    fn a_gap_in_every_minute_is_one_alert() {
+        let (mut alerts, mut events) = (Alerts::default(), Vec::new());
+        for start in [0, 60, 120] {
+            for seconds in [start + 10, start + 50] {
+                events.extend(observe(
+                    &mut alerts,
+                    &[JOURNAL_INTERRUPTED],
+                    &continuous(JournalState::Gap, start),
+                    seconds,
+                ));
+            }
+            events.extend(observe(&mut alerts, &[], &continuous(JournalState::Following, start + 60), start + 62));
+        }
+        assert_eq!(events, ["warning"]);
+        assert_eq!(observe(&mut alerts, &[], &continuous(JournalState::Following, 180), 300), ["recovered"]);
     }
 
     #[test]

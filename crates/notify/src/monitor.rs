@@ -277,7 +277,7 @@ impl Monitor {
                 state.announce(vec![event], false, &self.routes, now);
             }
         }
-        state.announce(activity.damage, false, &self.routes, now);
+        state.announce(activity.warnings, false, &self.routes, now);
         let events = state.alerts.observe(&findings, &overview.sources, now);
         let cluster = ClusterIds { current: state.cluster.as_deref(), previous: previous.as_deref() };
         state.common.outbox.add_alerts(&events, &state.alerts, cluster, now);

@@ -13,6 +13,8 @@ use crate::{Sequences, elapsed_ms};
 pub const SPANS_MAX: usize = 32;
 /// The audit action for a time in which the journal did not meet the RPO. Its object is `SOURCE FROM UNTIL`.
 pub const BREACH_ACTION: &str = "journal.breach";
+/// The audit action for a gap that is longer than the RPO, with the same object.
+pub const GAP_ACTION: &str = "journal.gap";
 
 /// A period of time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,6 +26,11 @@ pub struct Span {
 }
 
 impl Span {
+    /// Whether it is longer than an RPO.
+    pub fn exceeds(self, rpo_s: u64) -> bool {
+        elapsed_ms(self.from, self.until) / 1_000 > rpo_s
+    }
+
     /// Sorts spans, and joins those that overlap.
     pub fn merged(spans: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut spans: Vec<Self> = spans.into_iter().filter(|it| it.from < it.until).collect();
@@ -96,6 +103,8 @@ pub struct IntervalReport {
     pub gaps: Vec<Span>,
     /// The recent breaches of the RPO.
     pub breaches: Vec<Span>,
+    /// The earliest time that a point-in-time recovery can reach from the snapshot.
+    pub taken: Option<WallTime>,
 }
 
 /// The replicated state of a source's journal.
@@ -126,7 +135,8 @@ pub struct History {
 impl History {
     /// Applies the report on the interval that a snapshot ends. Returns the breaches that are not audited yet.
     pub fn apply(&mut self, sequence: u64, interval: Span, report: Option<&IntervalReport>, rpo_s: u64) -> Vec<Span> {
-        let IntervalReport { is_absorbed, is_mismatch, mut gaps, mut breaches } = report.cloned().unwrap_or_default();
+        let IntervalReport { is_absorbed, is_mismatch, mut gaps, mut breaches, .. } =
+            report.cloned().unwrap_or_default();
         if is_absorbed {
             self.absorbed = self.absorbed.union(&Sequences::range(sequence, sequence));
         }
@@ -142,7 +152,7 @@ impl History {
         if is_mismatch || (!is_absorbed && gaps.is_empty()) {
             gaps.push(interval);
         }
-        breaches.extend(gaps.iter().filter(|it| elapsed_ms(it.from, it.until) / 1_000 > rpo_s));
+        breaches.extend(gaps.iter().filter(|it| it.exceeds(rpo_s)));
         self.mismatch = is_mismatch.then_some(interval).or(self.mismatch);
         self.gaps = Span::merged(self.gaps.iter().copied().chain(gaps));
         let dropped = self.gaps.drain(..self.gaps.len().saturating_sub(SPANS_MAX)).next_back();

@@ -8,9 +8,11 @@ use std::time::Duration;
 use strongroom_backup::backup::{BackupOutcome, ClosedInterval, OpenJournal};
 use strongroom_backup::checkpoint::Checkpoint;
 use strongroom_backup::profile::is_masking;
+use strongroom_backup::recovery_set::corrected;
 use strongroom_backup::replay::Parts;
 use strongroom_backup::scan::ScanMode;
 use strongroom_connector::source::Finding;
+use strongroom_connector::view_time;
 use strongroom_core::contract::Contract;
 use strongroom_core::manifest::{AbsorbedJournal, JournalCheck, ManifestBody};
 use strongroom_core::time::WallTime;
@@ -90,7 +92,9 @@ impl OpenJournal for SnapshotJournal<'_> {
 
     fn offer(&self, snapshot: &Checkpoint, body: &ManifestBody, is_complete: bool) -> Option<IntervalReport> {
         let (store, previous) = (self.store.as_ref()?, self.closed.get());
-        let time = WallTime(body.clock.wall?.0.saturating_add(body.clock.offset_us.unwrap_or_default()));
+        let opened = view_time::of(&body.source_position).map(|it| corrected(it, &body.clock).hi);
+        let started = WallTime(body.clock.wall?.0.saturating_add(body.clock.offset_us.unwrap_or_default()));
+        let time = opened.unwrap_or(started);
         let report = report(previous, body.journal().as_ref(), time);
         let report = IntervalReport { breaches: self.control.lock().recovery.breaches.spans(), ..report };
         let Some(slot) = self.before.slot.clone() else { return previous.map(|_| report) };
@@ -127,7 +131,7 @@ pub(super) fn report(
         absorbed.is_none_or(|it| it.gap.is_some()).then(|| interval.reach())
     });
     let gaps = gap_start.map(|from| Span { from: from.min(time), until: time }).into_iter().collect();
-    IntervalReport { is_absorbed: absorbed.is_some(), is_mismatch, gaps, breaches: Vec::new() }
+    IntervalReport { is_absorbed: absorbed.is_some(), is_mismatch, gaps, breaches: Vec::new(), taken: Some(time) }
 }
 
 fn store_of<'a>(context: &'a JobContext, options: &JobOptions<'_>) -> Option<Store<'a>> {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use strongroom_backup::profile::is_masking;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::{Contract, QUOTA_REACHED};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
@@ -211,7 +211,10 @@ impl Supervised {
         if let Some(confirmed) = recovery.confirmed {
             recovery.breaches.observe(confirmed, now, policy.rpo_s);
         }
-        let failure = uploads.and_then(|it| Some((it.failure?.0, "the agent can't upload the journal to a depot")));
+        let failure = uploads.and_then(|it| it.failure).map(|(code, why)| {
+            let is_quota = why.contains(QUOTA_REACHED);
+            (code, if is_quota { QUOTA_REACHED } else { "the agent can't upload the journal to a depot" })
+        });
         let shortage = lacks_depots.then_some((Code::NotProtected, "fewer depots are up than the policy requires"));
         Some(progress(&shared, failure.or(shortage), now))
     }

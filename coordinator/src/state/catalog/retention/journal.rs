@@ -2,10 +2,10 @@
 
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
-use strongroom_retention::Sequences;
-use strongroom_retention::journal::{BREACH_ACTION, History, Span};
+use strongroom_retention::journal::{BREACH_ACTION, GAP_ACTION, History, Span};
 use strongroom_retention::state::SourceState;
 use strongroom_retention::suspects::ComparisonReport;
+use strongroom_retention::{Sequences, elapsed_ms};
 
 use super::{Forgotten, SEARCHED_MAX, SnapshotTimes, snapshot_at};
 use crate::state::base::context::Context;
@@ -14,6 +14,9 @@ use crate::state::base::rows::{Lookup, Rows, Unreadable};
 use crate::state::catalog::damage::DamagedCopies;
 use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
 use crate::state::registry::contracts::{Contracts, Journals};
+
+/// How far a snapshot's reported time may be outside its run, by the leader's clock.
+const CLOCK_TOLERANCE_MS: u64 = 60_000;
 
 /// The history of a source's journal.
 pub fn history(rows: &Rows, source: SourceId) -> Result<History, Unreadable> {
@@ -32,13 +35,25 @@ pub(super) fn record(cx: &mut Context<'_>, source: SourceId, report: &Comparison
         return Ok(());
     };
     let (sequence, journal) = (report.sequence, report.journal.as_ref());
-    let until = taken(&cx.change, source, sequence)?.unwrap_or(cx.wall);
+    let started = taken(&cx.change, source, sequence)?.unwrap_or(cx.wall);
+    // The catalog has the start of the backup, but the recovery window begins only when its view was open.
+    let is_plausible = |it: &WallTime| elapsed_ms(*it, started).max(elapsed_ms(cx.wall, *it)) <= CLOCK_TOLERANCE_MS;
+    let until = journal.and_then(|it| it.taken).filter(is_plausible).unwrap_or(started);
+    if until != started {
+        cx.put::<SnapshotTimes>(&(source, sequence), &until)?;
+    }
+    let (rpo_s, had_started, last_gap) =
+        (policy.contract().rpo_s, history.started.is_some(), history.gaps.last().copied());
     let from = taken(&cx.change, source, sequence.saturating_sub(1))?.unwrap_or(until);
-    for breach in history.apply(sequence, Span { from, until }, journal, policy.contract().rpo_s) {
+    for breach in history.apply(sequence, Span { from, until }, journal, rpo_s) {
         cx.audit((BREACH_ACTION, format!("{source} {} {}", breach.from, breach.until)));
     }
     if journal.is_some_and(|it| it.is_mismatch) {
         cx.audit(("journal.mismatch", format!("{source} number {sequence}")));
+    } else if let Some(gap) =
+        history.gaps.last().filter(|it| had_started && Some(**it) != last_gap && it.exceeds(rpo_s))
+    {
+        cx.audit((GAP_ACTION, format!("{source} {} {}", gap.from, gap.until)));
     }
     history.absorbed = history.absorbed.without(&cx.change.get::<Forgotten>(&source)?.unwrap_or_default().collected);
     cx.put::<Journals>(&source, &history)
