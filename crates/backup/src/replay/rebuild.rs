@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use strongroom_core::frame::ObjectKind;
 use strongroom_core::id::RecordDigest;
@@ -23,13 +24,13 @@ use super::overlay::Overlay;
 use super::table::{LeafCache, Table, Tree, leaf_position};
 use crate::capture::SpillArea;
 use crate::view::ViewError;
-use crate::view::parallel::in_order;
+use crate::view::parallel::{in_order, split_evenly};
 
 /// The records that are decoded, or encoded, on several threads at a time.
 const BATCH_RECORDS: usize = if cfg!(test) { 100 } else { 8192 };
 
-/// The leaves of one task. Neighbours share compressed frames.
-const TASK_LEAVES: usize = 16;
+/// The records of some new leaves.
+type Batch = Vec<Vec<Item>>;
 
 pub(super) const fn params_of(entry: &ClassEntry) -> TreeParams {
     TreeParams { leaf_records_target: entry.leaf_records_target, node_children_target: entry.node_children_target }
@@ -48,22 +49,16 @@ pub(super) fn rebuild(
         return Ok(table.entry.clone());
     }
     let numbered = table.context.key_plan.is_none().then(|| number_copies(table, edits, area)).transpose()?;
-    let (edits, leaves) = (numbered.as_ref().unwrap_or(edits), table.leaves()?);
-    let mut old = OldLeaves::new(table.tree.as_ref(), leaves, edits.of_list(table.list)?, params)?;
-    let mut new = NewLeaves::new(&table.context, params, overlay);
-    let (mut cursor, mut at) = (edits.of_list(table.list)?, 0);
-    while let Some(child) = leaves.get(at) {
-        if keeps_shape && let Some((position, stable)) = old.stable_before(at, new.cutter.waiting()) {
-            new.reuse(stable);
-            at = position + 1;
-        } else {
-            let end = leaves.get(at + 1).map(|next| &*next.first_key);
-            merge(table, &old.read(at, child)?, end, &mut cursor, &mut new)?;
-            at += 1;
-        }
-    }
-    merge(table, &Arc::default(), None, &mut cursor, &mut new)?;
-    let top = new.finish()?;
+    let (edits, context) = (numbered.as_ref().unwrap_or(edits), &table.context);
+    // One batch is encoded while the next is read and merged.
+    let leaves = std::thread::scope(|scope| -> Result<_, ReplayError> {
+        let (sender, batches) = sync_channel(0);
+        let encoder = scope.spawn(move || encode_batches(context, overlay, batches));
+        let mut leaves = merge_class(table, edits, NewLeaves::new(context, params, sender))?;
+        leaves.extend(encoder.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
+        Ok(leaves)
+    })?;
+    let top = build_nodes(context, params, overlay, leaves)?;
     Ok(ClassEntry {
         records: top.map_or(0, |top| top.records),
         expected: None,
@@ -91,6 +86,25 @@ fn number_copies(table: &Table<'_>, edits: &Edits, area: &Arc<SpillArea>) -> Res
     Ok(numbered)
 }
 
+/// Merges the old leaves with their edits, and returns those that are reused.
+fn merge_class(table: &Table<'_>, edits: &Edits, mut new: NewLeaves<'_>) -> Result<Vec<Child>, ReplayError> {
+    let (leaves, keeps_shape) = (table.leaves()?, new.params == params_of(table.entry));
+    let mut old = OldLeaves::new(table.tree.as_ref(), leaves, edits.of_list(table.list)?, new.params)?;
+    let (mut cursor, mut at) = (edits.of_list(table.list)?, 0);
+    while let Some(child) = leaves.get(at) {
+        if keeps_shape && let Some((position, stable)) = old.stable_before(at, new.cutter.waiting()) {
+            new.reuse(stable);
+            at = position + 1;
+        } else {
+            let end = leaves.get(at + 1).map(|next| &*next.first_key);
+            merge(table, &old.read(at, child)?, end, &mut cursor, &mut new)?;
+            at += 1;
+        }
+    }
+    merge(table, &Arc::default(), None, &mut cursor, &mut new)?;
+    Ok(new.finish())
+}
+
 /// Merges an old leaf with the edits before `end`.
 fn merge(
     table: &Table<'_>,
@@ -102,17 +116,18 @@ fn merge(
     let (ids, mut next) = (&table.context.ids, 0);
     while let Some(key) = cursor.key().filter(|key| end.is_none_or(|end| *key < end)).map(Key::from_bytes) {
         let found @ (Ok(position) | Err(position)) = leaf.find(&key);
-        (next..position).try_for_each(|at| new.push(Item::Kept(Arc::clone(leaf), at)))?;
+        (next..position).for_each(|at| new.push(Item::Kept(Arc::clone(leaf), at)));
         next = position + usize::from(found.is_ok());
         let mut records = Records(found.iter().map(|at| (leaf.record(*at).to_vec(), 1)).collect());
         cursor.apply(ids, table.name(), &mut records)?;
         match records.0.pop() {
-            Some((record, 1)) if records.0.is_empty() => new.push(Item::Edited(key, record))?,
+            Some((record, 1)) if records.0.is_empty() => new.push(Item::Edited(key, record)),
             Some(_) => return Err(ReplayError::mismatch(table.name(), "two records have the same key")),
             None => {}
         }
     }
-    (next..leaf.len()).try_for_each(|at| new.push(Item::Kept(Arc::clone(leaf), at)))
+    (next..leaf.len()).for_each(|at| new.push(Item::Kept(Arc::clone(leaf), at)));
+    Ok(())
 }
 
 /// The leaves of the base snapshot.
@@ -173,7 +188,7 @@ impl<'a> OldLeaves<'a> {
                 break;
             }
         }
-        let tasks: Vec<&[(usize, PartId)]> = wanted.chunks(TASK_LEAVES).collect();
+        let tasks = split_evenly(&wanted);
         let read = |task: &&[(usize, PartId)]| -> Result<Vec<_>, ViewError> {
             task.iter().map(|(at, id)| Ok((*at, tree.leaf(*id)?))).collect()
         };
@@ -212,18 +227,17 @@ impl Item {
 struct NewLeaves<'a> {
     context: &'a LeafContext,
     params: TreeParams,
-    overlay: Option<&'a Overlay>,
     cutter: Cutter<Item>,
     /// Leaves that wait to be encoded.
-    batch: Vec<Vec<Item>>,
-    /// The finished leaves, in any order.
-    finished: Vec<Child>,
+    batch: Batch,
+    encoder: SyncSender<Batch>,
+    reused: Vec<Child>,
 }
 
 impl<'a> NewLeaves<'a> {
-    fn new(context: &'a LeafContext, params: TreeParams, overlay: Option<&'a Overlay>) -> Self {
+    fn new(context: &'a LeafContext, params: TreeParams, encoder: SyncSender<Batch>) -> Self {
         let cutter = Cutter::new(params.leaf_records_target);
-        Self { context, params, overlay, cutter, batch: Vec::new(), finished: Vec::new() }
+        Self { context, params, cutter, batch: Vec::new(), encoder, reused: Vec::new() }
     }
 
     /// Adds an old leaf in place of the waiting records.
@@ -231,40 +245,63 @@ impl<'a> NewLeaves<'a> {
         if self.cutter.waiting() > 0 {
             self.cutter = Cutter::new(self.params.leaf_records_target);
         }
-        self.finished.push(leaf.clone());
+        self.reused.push(leaf.clone());
     }
 
-    fn push(&mut self, item: Item) -> Result<(), ReplayError> {
+    fn push(&mut self, item: Item) {
         self.batch.extend(self.cutter.push(self.context.ids.border(0, item.key()), item));
-        if self.batch.len() * self.params.leaf_records_target as usize >= BATCH_RECORDS { self.flush() } else { Ok(()) }
+        if self.batch.len() * self.params.leaf_records_target as usize >= BATCH_RECORDS {
+            self.flush();
+        }
     }
 
-    fn flush(&mut self) -> Result<(), ReplayError> {
-        let (context, overlay, batch) = (self.context, self.overlay, std::mem::take(&mut self.batch));
-        let tasks: Vec<&[Vec<Item>]> = batch.chunks(TASK_LEAVES).collect();
+    fn flush(&mut self) {
+        // An encoder that has failed returns its error when it is joined.
+        drop(self.encoder.send(std::mem::take(&mut self.batch)));
+    }
+
+    /// Passes on the last leaves, and returns the reused ones.
+    fn finish(mut self) -> Vec<Child> {
+        self.batch.extend(std::mem::replace(&mut self.cutter, Cutter::new(0)).finish());
+        self.flush();
+        self.reused
+    }
+}
+
+fn encode_batches(
+    context: &LeafContext,
+    overlay: Option<&Overlay>,
+    batches: Receiver<Batch>,
+) -> Result<Vec<Child>, ReplayError> {
+    let mut children = Vec::new();
+    for batch in batches {
         let worker = || {
             let mut encoder = LeafEncoder { context, overlay, leaf: Leaf::default(), writer: BlockWriter::new() };
             move |task: &&[Vec<Item>]| task.iter().map(|items| encoder.encode(items)).collect::<Result<Vec<_>, _>>()
         };
-        in_order(&tasks, worker, |leaves| leaves.map(|leaves| self.finished.extend(leaves)))
+        in_order(&split_evenly(&batch), worker, |leaves| leaves.map(|leaves| children.extend(leaves)))?;
     }
+    Ok(children)
+}
 
-    /// Builds the inner nodes, and returns the top.
-    fn finish(mut self) -> Result<Option<Top>, ReplayError> {
-        self.batch.extend(std::mem::replace(&mut self.cutter, Cutter::new(0)).finish());
-        self.flush()?;
-        self.finished.sort_by(|a, b| a.first_key.cmp(&b.first_key));
-        let mut store = |id: PartId, node: Node| {
-            let mut body = Vec::new();
-            node.put_full(&mut body);
-            self.overlay.map_or(Ok(()), |overlay| overlay.put_part(id, ObjectKind::FullNode, &body))
-        };
-        let mut scaffold = Scaffold::new(&self.context.ids, self.params);
-        for leaf in self.finished {
-            scaffold.push_leaf(leaf, &mut store)?;
-        }
-        Ok(scaffold.finish(&mut store)?)
+/// Builds the inner nodes above leaves that are in any order, and returns the top.
+fn build_nodes(
+    context: &LeafContext,
+    params: TreeParams,
+    overlay: Option<&Overlay>,
+    mut leaves: Vec<Child>,
+) -> Result<Option<Top>, ReplayError> {
+    leaves.sort_by(|a, b| a.first_key.cmp(&b.first_key));
+    let mut store = |id: PartId, node: Node| {
+        let mut body = Vec::new();
+        node.put_full(&mut body);
+        overlay.map_or(Ok(()), |overlay| overlay.put_part(id, ObjectKind::FullNode, &body))
+    };
+    let mut scaffold = Scaffold::new(&context.ids, params);
+    for leaf in leaves {
+        scaffold.push_leaf(leaf, &mut store)?;
     }
+    Ok(scaffold.finish(&mut store)?)
 }
 
 /// Computes the ids of new leaves and stores them, on one thread.

@@ -11,6 +11,15 @@ const WAITING_MAX: usize = 1;
 /// More threads would only wait for the one that takes.
 const THREADS_MAX: usize = 8;
 
+fn threads() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX)
+}
+
+/// Divides items into one task of neighbours for each thread.
+pub(crate) fn split_evenly<T>(items: &[T]) -> Vec<&[T]> {
+    items.chunks(items.len().div_ceil(threads()).max(1)).collect()
+}
+
 /// Does the tasks side by side and hands each result on, in the order of the tasks, until `take` fails. `worker` makes
 /// what one thread works with.
 pub(crate) fn in_order<T, R, E, W>(
@@ -23,8 +32,7 @@ where
     R: Send,
     W: FnMut(&T) -> R,
 {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = processors.min(THREADS_MAX).min(tasks.len());
+    let threads = threads().min(tasks.len());
     if threads <= 1 {
         let mut work = worker();
         return tasks.iter().try_for_each(|task| take(work(task)));
