@@ -33,6 +33,11 @@ pub trait Agents: Send + Sync {
     /// Takes a snapshot of a registered source, and waits until it can be read.
     fn backup(&self, client: &Client, request: &BackupRequest<'_>, run: RunId) -> Result<BackupReport, Failure>;
 
+    /// Waits until a source has no run that the coordinator has queued or started.
+    fn wait_until_idle(&self, _client: &Client, _name: &str) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// A backup job for each member of a recovery set. The jobs wait for each other, so each needs a thread.
     fn set_backups(&self, capture: SetCapture) -> Vec<MemberBackup>;
 

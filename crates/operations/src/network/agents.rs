@@ -24,6 +24,10 @@ impl Agents for RemoteAgents {
         super::backup::backup(client, request, client.location.timeout)
     }
 
+    fn wait_until_idle(&self, client: &Client, name: &str) -> Result<(), Failure> {
+        super::backup::wait_until_idle(client, name)
+    }
+
     fn set_backups(&self, capture: SetCapture) -> Vec<MemberBackup> {
         capture.members.iter().map(|_| Box::new(super::backup::backup_with_set) as _).collect()
     }

@@ -39,6 +39,16 @@ pub(crate) fn backup_with_set(client: &Client, request: &BackupRequest<'_>) -> R
     take(client, request, client.location.timeout, true)
 }
 
+/// Waits for a source's current run, if it has one.
+pub(crate) fn wait_until_idle(client: &Client, name: &str) -> Result<(), Failure> {
+    let job = RemoteJob::new(client, name, JobKind::Backup)?;
+    if job.source.current_run().is_err() {
+        return Ok(());
+    }
+    let _tracker = client.track(Operation::Query, format!("waiting for {name}"), &job.progress);
+    Run { client, job, what: format!("the backup of {name} failed") }.wait_until_idle()
+}
+
 fn take(client: &Client, request: &BackupRequest<'_>, wait: Duration, with_set: bool) -> Result<BackupReport, Failure> {
     let began = client.clock.monotonic();
     let name = request.source;
