@@ -10,4 +10,7 @@ mod transactions;
 mod policy;
 mod postgres_replace;
 mod points;
+mod sets;
+mod unattended;
+mod key_changes;
 mod mysql;

@@ -11,6 +11,7 @@ mod authors;
 mod class;
 mod filter;
 mod json;
+mod key_changes;
 pub(crate) mod merge;
 mod notes;
 mod related;
@@ -22,6 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use class::ChangedClass;
 pub(crate) use filter::overlaps;
 pub use filter::{ChangeFilter, ClassFilter, Part};
+pub use key_changes::KeyChanges;
+pub(crate) use key_changes::KeyHash;
 pub use merge::changed_fields;
 pub use step::Collector;
 use strongroom_connector::row::Row;
@@ -148,6 +151,7 @@ pub struct ChangeSet {
     pub findings: Vec<Finding>,
     /// If they are the changes of one transaction: the selector of the wanted state, for suggested commands.
     pub point: Option<String>,
+    pub(crate) key_changes: KeyChanges,
 }
 
 /// Changes that can't be collected.

@@ -21,10 +21,12 @@ mod overlay;
 mod derive;
 mod check;
 mod summary;
+mod key_changes;
 
 pub use check::check_interval;
 pub use derive::{Replayed, replay};
-pub use locate::{Base, History, Point, StoredInterval, Target, locate};
+pub use key_changes::key_changes;
+pub use locate::{Base, History, Point, StoredInterval, Target, common_time, locate};
 pub use outline::{Parts, Transaction};
 pub use overlay::Overlay;
 pub use summary::{ClassCounts, IntervalSummary, RecordFilter, TransactionSummary, summarize};

@@ -91,8 +91,12 @@ pub(super) fn selectors(client: &Client, drill: &Drill, members: &[Member]) -> R
         return Ok(members.iter().map(|member| format!("{}@latest", member.name())).collect());
     }
     if uses_journal || selector.starts_with("at:") {
-        let point = set::select_point(client, name, if uses_journal { point::LATEST } else { selector })?;
-        return Ok(point.members.into_iter().map(|(_, selector)| selector).collect());
+        match set::select_point(client, name, if uses_journal { point::LATEST } else { selector }) {
+            Err(failure) if uses_journal && failure.code() == Code::JournalGap => {
+                client.warn(format!("{failure}, so its newest snapshot is used"));
+            }
+            point => return Ok(point?.members.into_iter().map(|(_, selector)| selector).collect()),
+        }
     }
     let taken = set::select(client, name, selector)?;
     let of = |member: &Member| {
@@ -161,7 +165,7 @@ impl Member {
     }
 
     /// Whether the application could use the standby's database. Only the standby's host has its login.
-    fn target_check(&self, client: &Client, selector: &str) -> Result<Check, Failure> {
+    fn target_check(&self, client: &Client, selector: &str, region: &str) -> Result<Check, Failure> {
         let warning = |message: String| Check::new(CheckKind::Failover, Verdict::Warning, message);
         let Some(standby) = LocalStandby::of(client, &self.row)? else {
             let agent = &self.row.standby;
@@ -171,7 +175,8 @@ impl Member {
         };
         let check = |replace| {
             let options = failover::Options { replace, ..failover::Options::default() };
-            standby.readiness(client, self.open(client, selector)?.0, options)
+            // The journal changes no owners or grants, so it is not replayed again.
+            standby.readiness(client, self.open_outside(client, selector, region)?, options)
         };
         let (Readiness { problems, unchecked }, is_occupied) = match check(false) {
             Err(failure) if failure.code() == Code::TargetNotEmpty => (check(true)?, true),
@@ -208,7 +213,7 @@ impl Member {
         };
         let mut checks: Vec<Check> = plan.sources.iter().filter(|it| it.source == self.name()).map(check).collect();
         if plan.sources.iter().any(|it| it.source == self.name() && it.outcome == Outcome::FailsOver) {
-            let check = match self.target_check(client, selector) {
+            let check = match self.target_check(client, selector, region) {
                 Err(failure) if failure.code() != Code::Interrupted => Check::error(CheckKind::Failover, &failure),
                 check => check?,
             };

@@ -4,6 +4,7 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::reader::SelectedSnapshot;
 use strongroom_operations::restore::freeze::Freeze;
+use strongroom_operations::restore::full::{FullPlan, FullRestore};
 use strongroom_operations::set::{self, SetSnapshotMember};
 
 use super::{hooks, whole};
@@ -12,6 +13,31 @@ use crate::args::Restore;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::text;
+
+/// A member between its plan and its restore.
+enum Planned<'a> {
+    /// A snapshot is closed meanwhile, to save memory.
+    Snapshot(Box<FullPlan>),
+    /// A point stays open, so that its journal is replayed once, and before any application is frozen.
+    Point(Box<FullRestore<'a>>),
+}
+
+impl<'a> Planned<'a> {
+    fn new(restore: FullRestore<'a>) -> Self {
+        if restore.plan().point.is_some() {
+            Self::Point(Box::new(restore))
+        } else {
+            Self::Snapshot(Box::new(restore.into_plan()))
+        }
+    }
+
+    fn plan(&self) -> &FullPlan {
+        match self {
+            Self::Snapshot(plan) => plan,
+            Self::Point(restore) => restore.plan(),
+        }
+    }
+}
 
 /// A heading, and the name and the selector of each member.
 fn select(options: &Restore, app: &App, name: &str) -> Result<(String, Vec<(String, String)>), Failure> {
@@ -43,13 +69,13 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
     output.say(heading);
     let mut plans = Vec::new();
     for (member, target) in members.iter().zip(&targets) {
-        plans.push(prepare(member, target)?.into_plan());
+        plans.push(Planned::new(prepare(member, target)?));
     }
-    for plan in &plans {
+    for plan in plans.iter().map(Planned::plan) {
         whole::show_plan(output, plan);
     }
     if options.plan {
-        output.documents(Schema::RestorePlan, &plans);
+        output.documents(Schema::RestorePlan, &plans.iter().map(Planned::plan).collect::<Vec<_>>());
         return Ok(Exit::Done);
     }
     if options.over && !options.yes {
@@ -60,8 +86,11 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
     }
     // All requests are filed at once, so that they can be approved together.
     let mut pending = Vec::new();
-    for (member, target) in members.iter().zip(&targets).filter(|_| options.over) {
-        pending.extend(prepare(member, target)?.request_approval().err());
+    for ((member, target), plan) in members.iter().zip(&targets).zip(&plans).filter(|_| options.over) {
+        pending.extend(match plan {
+            Planned::Snapshot(_) => prepare(member, target)?.request_approval().err(),
+            Planned::Point(restore) => restore.request_approval().err(),
+        });
     }
     if let Some(last) = pending.pop() {
         for other in pending {
@@ -72,7 +101,11 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
     freeze.as_mut().map(Freeze::start).transpose()?;
     let (mut exit, mut due) = (Ok(Exit::Done), Vec::new());
     for (at, ((member, target), plan)) in members.iter().zip(&targets).zip(plans).enumerate() {
-        exit = prepare(member, target).and_then(|restore| whole::execute(output, restore.under(plan), &mut due));
+        let restore = match plan {
+            Planned::Snapshot(plan) => prepare(member, target).map(|restore| restore.under(*plan)),
+            Planned::Point(restore) => Ok(*restore),
+        };
+        exit = restore.and_then(|restore| whole::execute(output, restore, &mut due));
         if !matches!(exit, Ok(Exit::Done)) {
             for (source, selector) in members.iter().skip(at + 1) {
                 let snapshot = if selector.contains('@') { selector.clone() } else { text::short(selector) };

@@ -39,6 +39,8 @@ fn every_reader_opens_the_same_point() {
     for database in Database::postgres("every_reader_opens_the_same_point", &script) {
         let mut it = Continuous::up(database);
         it.database.commit("INSERT INTO device VALUES (2, 'b')");
+        // The time must be outside the error bound of the commit.
+        it.sync();
         let time = it.sync();
         let deletion = it.database.commit("DELETE FROM device WHERE id = 2; INSERT INTO device VALUES (3, 'c')");
         it.sync();
@@ -124,6 +126,9 @@ mod slow {
             it.database.commit("INSERT INTO device VALUES (2, 'b')");
             it.sync();
             assert_eq!(restored(&it, "restore cmdb --at latest", "copy", &["1 transaction"]), "ab");
+            let drill = "drill run cmdb --kind region-loss --identity bob --key room/keys/room.key";
+            let ran = on(&it.place, "bonn", &drill.split(' ').collect::<Vec<_>>()).done();
+            assert_prints(&ran, &["1 transaction", "is ready for the restore"]);
 
             it.running = None;
             let plan = "failover plan --region berlin --identity bob --timeout 2m --json";

@@ -9,6 +9,7 @@ use strongroom_core::record::KeyPlan;
 use super::authors::{Share, users};
 use super::class::{ChangedClass, Translation};
 use super::filter::{ChangeFilter, overlaps};
+use super::key_changes::KeyChanges;
 use super::merge::changed_fields;
 use super::notes::Note;
 use super::related::{Relation, Relations};
@@ -112,9 +113,22 @@ where
     ) -> Result<Self, ChangeSetError> {
         let graph = snapshot_graph(reference, &profile.map(|it| it.references.clone()).unwrap_or_default())?;
         let relations = Relations::new(graph, Entities::new(reference, profile).into_links().links, profile, purpose);
-        let set = ChangeSet { purpose, classes: BTreeMap::new(), findings: Vec::new(), point: None };
+        let set = ChangeSet {
+            purpose,
+            classes: BTreeMap::new(),
+            findings: Vec::new(),
+            point: None,
+            key_changes: KeyChanges::default(),
+        };
         let (notes, authors) = (BTreeMap::new(), BTreeSet::new());
         Ok(Self { reference, profile, filter, relations, set, notes, authors, records: 0, bytes: 0 })
+    }
+
+    /// Keeps the parts of each key change together, whichever of them the filter selects.
+    #[must_use]
+    pub fn with_key_changes(mut self, key_changes: KeyChanges) -> Self {
+        self.set.key_changes = key_changes;
+        self
     }
 
     /// Adds the changes between two snapshots. Steps are added oldest first.
@@ -146,6 +160,9 @@ where
         }
         if self.set.purpose != Purpose::Inspect && self.is_within_limits() && all.iter().any(|it| it.has_rest) {
             self.add_related(&step, &mut all)?;
+            while self.is_within_limits() && self.complete_key_changes(&step, &mut all)? {
+                self.add_related(&step, &mut all)?;
+            }
         }
         for Found { class, records, reused, mut notes, .. } in all {
             notes.insert(Note::Reused, reused.len());
@@ -320,6 +337,27 @@ where
         if self.is_within_limits() {
             records.insert(key, delta);
         }
+    }
+
+    /// Adds the rest of each key change that is selected in part. Returns whether that has added records.
+    fn complete_key_changes(&mut self, step: &Step<'_, S>, all: &mut [Found]) -> Result<bool, ChangeSetError> {
+        let (mut groups, before) = (BTreeSet::new(), self.records);
+        for Found { class, records, .. } in all.iter() {
+            groups.extend(records.values().flat_map(|delta| self.set.key_changes.groups_of(&class.schema, delta)));
+        }
+        for Found { class, records, notes, .. } in all.iter_mut().filter(|it| it.has_rest && !groups.is_empty()) {
+            if class.filter.is_none() && records.is_empty() {
+                continue;
+            }
+            step.read(class, &mut |key, delta, _| {
+                if self.set.key_changes.groups_of(&class.schema, &delta).any(|group| groups.contains(&group)) {
+                    *notes.entry(Note::Related).or_default() += usize::from(!records.contains_key(&key));
+                    self.keep(records, key, delta);
+                }
+                Ok(())
+            })?;
+        }
+        Ok(self.records > before)
     }
 
     /// Reads the unselected changes again and again, until no more of them belong to the selected ones.

@@ -24,6 +24,8 @@ pub struct Dependencies {
     pub(super) records: Vec<Option<usize>>,
     /// The nodes that the user named.
     pub(super) roots: HashSet<usize>,
+    /// The nodes of key changes. If one is skipped, whatever has its key is another record.
+    pub(super) rekeyed: HashSet<usize>,
     pub(super) edges: Vec<(usize, Dependency, usize)>,
 }
 
@@ -47,7 +49,7 @@ impl Dependencies {
             };
             next.entry(from).or_default().extend(is_followed.then_some(to));
             let (dependent, cause) = if dependency == Dependency::Owns { (to, from) } else { (from, to) };
-            if let Some(cause) = skipped(cause).filter(|cause| is_absent(cause)) {
+            if let Some(cause) = skipped(cause).filter(|it| is_absent(it) || self.rekeyed.contains(&cause)) {
                 skip(dependent, Some(cause));
             }
         }

@@ -11,6 +11,7 @@ mod counterparts;
 mod entity_parts;
 mod extra_parts;
 mod extracted;
+mod key_changes;
 mod natural_keys;
 mod new_keys;
 mod omissions;
@@ -20,7 +21,7 @@ mod removals;
 mod triples;
 
 use std::cell::RefCell;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem::take;
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
@@ -44,7 +45,7 @@ use super::request::{Asked, Gathered};
 use super::session::{CachedSession, RECORDS_MAX, ROW_BYTES_MAX, too_much};
 use super::snapshot::{KeyedRows, Rows};
 use super::values::is_soft_deleted;
-use crate::changeset::{ChangeFilter, ChangeSet};
+use crate::changeset::{ChangeFilter, ChangeSet, KeyHash};
 use crate::entity::EntityLinks;
 use crate::identity::Likeness;
 
@@ -208,6 +209,8 @@ pub(super) struct Selection<'a, 's> {
     waiting: BTreeSet<NodeId>,
     /// Rows of the target to delete, each with the named record that it belongs to, if any.
     deletions: Vec<(Rc<Class>, Row, Option<NodeId>)>,
+    /// The records of each group of a transaction's key changes.
+    key_changes: BTreeMap<KeyHash, BTreeSet<NodeId>>,
     omissions: Omissions,
 }
 
@@ -226,6 +229,7 @@ impl<'a, 's> Selection<'a, 's> {
             upward: Vec::new(),
             waiting: BTreeSet::new(),
             deletions: Vec::new(),
+            key_changes: BTreeMap::new(),
             omissions: Omissions::default(),
         }
     }
@@ -285,6 +289,7 @@ impl<'a, 's> Selection<'a, 's> {
             }
         }
         self.build_triples()?;
+        self.check_key_changes();
         self.check_removals()?;
         self.extract_records()?;
         Ok((self.gathered, self.dependencies))

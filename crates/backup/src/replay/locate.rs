@@ -187,10 +187,13 @@ impl Candidate {
             Target::After(id) => last.filter(|it| it.id == id).map(|it| it.time),
             Target::Latest => Some(last.map_or(span.until, |it| it.time.max(span.until))),
         };
+        // The last included commit may be later than the point, by more than the next one's error bound.
+        let overshoot =
+            last.zip(time).map_or(0, |(last, time)| last.error_us.saturating_sub(time.0.abs_diff(last.time.0)));
         let point = Point {
             base: base.sequence,
             time: time.unwrap_or(span.until),
-            error_us: next.or(last).map_or(span.error_us, |it| it.error_us),
+            error_us: next.map_or(span.error_us, |it| it.error_us).max(overshoot),
             transactions: selection.count(),
             last,
             next,
@@ -215,6 +218,21 @@ pub fn locate(history: &dyn History, target: Target) -> Result<Point, Failure> {
         Target::At(time) => search.at(time),
         Target::Before(id) | Target::After(id) => search.transaction(id),
         Target::Latest => search.latest(&history.base(*newest)?),
+    }
+}
+
+/// The newest time, not after `time`, to which all of these sources can be recovered.
+pub fn common_time(histories: &[impl History], mut time: WallTime) -> Result<Option<WallTime>, Failure> {
+    loop {
+        let tried = time;
+        for history in histories {
+            let search = Search { history, sequences: &history.sequences(), target: Target::At(time) };
+            let Some(nearest) = search.nearest_until(time)? else { return Ok(None) };
+            time = nearest;
+        }
+        if time == tried {
+            return Ok(Some(time));
+        }
     }
 }
 
@@ -270,6 +288,14 @@ impl Search<'_> {
         };
         let point = earlier.filter(|it| it.is_reached).map(|it| it.point);
         point.ok_or_else(|| refusal(&what, &reason, Some(until), next.as_ref()))
+    }
+
+    /// The time itself if it is recoverable, or else the nearest earlier one.
+    fn nearest_until(&self, time: WallTime) -> Result<Option<WallTime>, Failure> {
+        let [Some(base), next] = self.snapshots_around(time)? else { return Ok(None) };
+        let own = Candidate::read(self.history, &base, next.as_ref(), self.target)?;
+        let earlier = if own.is_reached { None } else { self.overlapping(&base).ok().flatten() };
+        Ok(earlier.map(|(_, it)| it.point.time).max(Some(own.point.time)))
     }
 
     /// The newest snapshot by a time, and the one after it. The search starts at the newest and doubles its steps.

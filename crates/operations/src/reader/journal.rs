@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_backup::capture::Progress;
-use strongroom_backup::replay::{Base, History, Parts, Point, StoredInterval, Target, locate, replay};
+use strongroom_backup::changeset::KeyChanges;
+use strongroom_backup::replay::{Base, History, Parts, Point, StoredInterval, Target, key_changes, locate, replay};
 use strongroom_core::blob::BlobLength;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -58,6 +59,8 @@ impl<'a> SourceJournal<'a> {
         let sources =
             reader.is_managed().then(|| Coordinator::look(client).ok()?.sources().ok()).flatten().unwrap_or_default();
         let tip = sources.values().find(|row| row.source == source.to_string()).and_then(rows::journal_tip);
+        // A stopped room has no heartbeats, but its agent has saved the same information.
+        let tip = tip.or_else(|| reader.is_managed().then(|| client.local_agent().ok()??.journal_tip(source))?);
         // Reading the newest manifest removes it from the sequences if it is invalid.
         reader.manifests().newest(source)?;
         Ok(Self {
@@ -102,6 +105,12 @@ impl<'a> SourceJournal<'a> {
             replay(&snapshot.view()?, self.interval(point.base)?.parts, &point, &scratch.spill_area(self.client)?)?;
         snapshot.advance(point, replayed);
         Ok(snapshot)
+    }
+
+    /// The key changes of a point's last transaction.
+    pub(crate) fn key_changes(&self, point: &Point) -> Result<KeyChanges, Failure> {
+        let (base, scratch) = (self.snapshot(self.manifest(point.base)?)?, self.reader.spool(self.client)?);
+        key_changes(&base.view()?, self.interval(point.base)?.parts, point, &scratch.spill_area(self.client)?)
     }
 
     fn manifest(&self, sequence: u64) -> Result<&'a VerifiedManifest, Failure> {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_backup::changeset::{ChangeSet, Collector, Purpose};
+use strongroom_backup::changeset::{ChangeSet, Collector, KeyChanges, Purpose};
 use strongroom_backup::partial::{Action, Asked, Conflict, FromSnapshot, OnConflict, Plan, Policy};
 use strongroom_backup::view::RecordChange;
 use strongroom_connector::source::{Finding, Severity};
@@ -26,6 +26,7 @@ use super::snapshot_run::SnapshotRun;
 use crate::Client;
 use crate::change_filter::{FilterRequest, collect_between, split_range};
 use crate::observer::Operation;
+use crate::reader::journal::SourceJournal;
 use crate::reader::{SnapshotReader, locate};
 use crate::upload_route::UploadRoute;
 
@@ -190,6 +191,7 @@ fn run(
     let RevertRequest { reapply, values, ignored_columns, to, on_conflict, .. } = *request;
     let range @ RevertRange { before, after, transaction, .. } = RevertRange::new(&ends, reapply);
     let [first, last] = ends;
+    let key_changes = key_changes(client, reader, &last)?;
     // A rollback usually goes to the snapshot before the accident, at which the lost work begins.
     let baseline = predecessor(reader, &first.manifest).ok().filter(|_| reapply && transaction.is_none());
     let (purpose, wanted, mut other) =
@@ -205,8 +207,8 @@ fn run(
     other.heed(Arc::clone(&progress));
     let watch = client.track(Operation::Query, "comparing the snapshots".to_owned(), &progress);
     let ends = if reapply { [&other, &run.snapshot] } else { [&run.snapshot, &other] };
-    let mut changes =
-        collect_between(reader, ends, Collector::new(&view, profile, &filter, purpose), &filter, &progress)?;
+    let collector = Collector::new(&view, profile, &filter, purpose).map(|it| it.with_key_changes(key_changes));
+    let mut changes = collect_between(reader, ends, collector, &filter, &progress)?;
     drop((watch, other));
     let side = if reapply { "after" } else { "before" };
     changes.point = transaction.map(|id| text::quoted(&format!("{}@{side}:{id}", request.range)));
@@ -236,6 +238,12 @@ fn run(
     details.extend(to.role.map(|role| format!("--role {role}")));
     let report = run.run(&records, details, request.is_plan_only, &|subject, plan| approve(range, subject, plan))?;
     Ok(report.map(|report| PartialReport { took: client.clock.monotonic().since(began), ..report }))
+}
+
+/// The key changes of the transaction that led to a point. Between snapshots they are not known.
+fn key_changes(client: &Client, reader: &SnapshotReader, after: &OpenSnapshot) -> Result<KeyChanges, Failure> {
+    let Some(point) = &after.point else { return Ok(KeyChanges::default()) };
+    SourceJournal::open(client, reader, after.manifest.head().source)?.key_changes(point)
 }
 
 /// A record that an incomplete snapshot lacks may have existed all the same, so its absence is no reason to delete it.

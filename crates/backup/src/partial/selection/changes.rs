@@ -1,7 +1,7 @@
 //! Selects the records of a revert. A field is written if it still has the expected value, passed over if it has the
 //! wanted one, and a conflict otherwise.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use strongroom_connector::caveat::Caveat;
@@ -10,7 +10,7 @@ use strongroom_connector::row::Row;
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::profile::Role;
-use strongroom_core::record::{ColumnId, KeyPlan};
+use strongroom_core::record::ColumnId;
 
 use super::classes::{Class, Table};
 use super::triples::with_restored_fields;
@@ -19,7 +19,6 @@ use crate::changeset::merge::{merge, with_selected};
 use crate::changeset::{ChangedClass, Deltas, Purpose, RecordDelta, changed_fields, overlaps};
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
-use crate::partial::orphans::Dependency;
 use crate::partial::plan::{Base, OnConflict, Origin, Triple};
 use crate::values::{text, with_fields_of};
 
@@ -107,6 +106,7 @@ impl Selection<'_, '_> {
                 Ok(_) => self.add_deltas(&class, &changes.records, set.purpose)?,
             }
         }
+        self.mark_key_changes();
         Ok(())
     }
 
@@ -163,10 +163,12 @@ impl Selection<'_, '_> {
             self.nodes[id].change =
                 Some(PendingChange { expected: expected.cloned(), is_removal: wanted.is_none(), mixed });
             self.nodes[id].parents = (!has_new_parents).then(Vec::new);
+            for group in self.inputs.changes.iter().flat_map(|set| set.key_changes.groups_of(&class.schema, delta)) {
+                self.key_changes.entry(group).or_default().insert(id);
+            }
             nodes.push(id);
         }
         self.dependencies.roots.extend(nodes.iter().map(|id| id.0));
-        self.link_key_changes(class, &nodes);
         self.locate(&nodes, Hold::Change)?;
         let mut unidentified = 0;
         for id in nodes {
@@ -188,32 +190,6 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
-    /// A transaction that changes a key appears to remove one record and add an equal one. Both are written or neither:
-    /// one alone would duplicate the record, or lose it.
-    fn link_key_changes(&mut self, class: &Class, nodes: &[NodeId]) {
-        let transaction = self.inputs.changes.filter(|set| set.point.is_some());
-        let changes = transaction.and_then(|set| set.classes.get(&class.schema.name));
-        let Some((changes, key)) = changes.zip(KeyPlan::new(&class.schema)) else { return };
-        let content = class.schema.columns.iter().filter(|it| !key.has(it.id) && !changes.class.is_automatic(&it.name));
-        let stamps = self.session.session.update_stamps(&class.schema.name);
-        let content: Vec<ColumnId> = content.filter(|it| !stamps.contains(&it.name)).map(|it| it.id).collect();
-        let mut by_content: BTreeMap<Vec<u8>, [Vec<NodeId>; 2]> = BTreeMap::new();
-        for id in nodes {
-            let node = &self.nodes[*id];
-            let Some(change) = node.change.as_ref().filter(|it| it.is_removal || it.expected.is_none()) else {
-                continue;
-            };
-            let values = node.row.only(|column| content.contains(&column));
-            let [created, removed] = by_content.entry(values.as_bytes().to_vec()).or_default();
-            let side = if change.is_removal { removed } else { created };
-            side.push(*id);
-        }
-        for (created, removed) in by_content.into_values().flat_map(|[new, old]| new.into_iter().zip(old)) {
-            self.depend(created, Dependency::Needs, removed);
-            self.depend(removed, Dependency::Needs, created);
-        }
-    }
-
     /// The triple of a changed record; `None` if the target already has it as wanted.
     pub(super) fn change_triple(
         &mut self,
@@ -227,15 +203,7 @@ impl Selection<'_, '_> {
         let (Some(change), Some(rules)) = (&node.change, rules) else { return Ok(None) };
         let stamped = rules.with_stamps(self.session.session.update_stamps(&table.schema().name));
         let rules = stamped.as_ref().unwrap_or(rules);
-        let edits = |row: &Row, live: &Row| {
-            let common = &table.planned.common;
-            let (row, mut fields) = (table.map.over(row, live, common), BTreeSet::new());
-            let live = live.only(|column| common.contains(&column));
-            merge(table.schema(), &row, &live, &live, &mut |it, _| {
-                !rules.is_automatic(it) && fields.insert(it.to_owned())
-            });
-            (!fields.is_empty()).then(|| Conflict::Edited { fields: Vec::from_iter(fields), are_kept: false })
-        };
+        let edits = |row: &Row, live: &Row| later_edits(rules, table, row, live);
         if let Some((mut triple, mut conflicts)) = created {
             if let Some((wanted, live)) = triple.wanted.as_ref().zip(node.live()) {
                 let Some(edited) = edits(wanted, live) else { return Ok(None) };
@@ -256,6 +224,14 @@ impl Selection<'_, '_> {
             let edited = edits(&rolled_back, live).or_else(|| filled_new_columns(rules, table, live));
             conflicts.extend(edited.into_iter().chain(change.mixed_conflict(Vec::new(), false)));
             None
+        } else if self.dependencies.rekeyed.contains(&id.0) {
+            // The key passes to another record, so a merge of fields would mix the two.
+            let wanted = table.map.translate(self.session.session, &node.row)?;
+            if edits(&wanted, live).is_none() {
+                return Ok(None);
+            }
+            conflicts.extend(edits(&expected, live).or_else(|| filled_new_columns(rules, table, live)));
+            Some(table.map.over(&wanted, live, &table.planned.common))
         } else {
             let wanted = table.map.translate(self.session.session, &node.row)?;
             let is_changed = |id: ColumnId| node.row.value(id) != stored.value(id);
@@ -308,6 +284,15 @@ impl Selection<'_, '_> {
             }
         }
     }
+}
+
+/// The conflict if the target's record differs from a row in fields that are not automatic.
+fn later_edits(class: &ChangedClass, table: &Table, row: &Row, live: &Row) -> Option<Conflict> {
+    let common = &table.planned.common;
+    let (row, mut fields) = (table.map.over(row, live, common), BTreeSet::new());
+    let live = live.only(|column| common.contains(&column));
+    merge(table.schema(), &row, &live, &live, &mut |it, _| !class.is_automatic(it) && fields.insert(it.to_owned()));
+    (!fields.is_empty()).then(|| Conflict::Edited { fields: Vec::from_iter(fields), are_kept: false })
 }
 
 /// The conflict if a record has values in optional columns that were added after the range.

@@ -130,7 +130,7 @@ impl Selection<'_, '_> {
     }
 
     /// Some records by class, with their keys.
-    fn list(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<String> {
+    pub(super) fn list(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<String> {
         let groups = self.by_class(nodes).into_iter().map(|(class, nodes)| {
             let keys = nodes.iter().take(KEYS_SHOWN_MAX).map(|id| self.nodes[*id].row.key_text(&class.schema));
             let keys: Vec<String> = keys.chain((nodes.len() > KEYS_SHOWN_MAX).then(|| "…".to_owned())).collect();

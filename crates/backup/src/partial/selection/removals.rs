@@ -20,7 +20,7 @@ use crate::values::{parse, text};
 type Reference = (String, String, Vec<ColumnId>);
 
 impl Selection<'_, '_> {
-    fn position(&self, id: NodeId) -> Option<usize> {
+    pub(super) fn position(&self, id: NodeId) -> Option<usize> {
         self.dependencies.records.get(id.0).copied().flatten()
     }
 

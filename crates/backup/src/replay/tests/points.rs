@@ -7,7 +7,7 @@ use strongroom_journal::TransactionId::Xid;
 use strongroom_journal::{Entry, Gap};
 
 use super::fixture::{Intervals, mark, transaction};
-use crate::replay::{Target, locate};
+use crate::replay::{Target, common_time, locate};
 
 const PASSED: Option<JournalCheck> = Some(JournalCheck::Passed);
 
@@ -43,6 +43,16 @@ fn a_time_stops_before_the_first_later_commit() {
 }
 
 #[test]
+fn the_error_bound_of_a_point_covers_its_last_transaction() {
+    let mut estimated = marked(&[(1, 110)], 160);
+    let Some(Entry::Mark(wide)) = estimated.last_mut() else { unreachable!() };
+    wide.error_us = 50;
+    let history = Intervals(vec![(100, "1:1:", [estimated, marked(&[(2, 180)], 190)].concat(), None)]);
+    let bounds = [Target::After(Xid(1)), at(120), at(170)].map(|it| locate(&history, it).unwrap().error_us);
+    assert_eq!(bounds, [50, 40, 0]);
+}
+
+#[test]
 fn a_gap_is_refused_with_the_nearest_points() {
     let gap = vec![Entry::Gap(Gap::new("the schema changed"))];
     let history = Intervals(vec![
@@ -67,6 +77,18 @@ fn a_gap_is_refused_with_the_nearest_points() {
             locate(&history, at(time)).unwrap();
         }
     }
+}
+
+#[test]
+fn the_common_time_of_sources_is_in_none_of_their_gaps() {
+    let source = |spans: [(i64, i64); 2]| {
+        Intervals(spans.into_iter().map(|(from, until)| (from, "1:1:", marked(&[], until), None)).collect())
+    };
+    let common = |other| common_time(&[source([(100, 150), (200, 250)]), source(other)], WallTime(250)).unwrap();
+    assert_eq!(common([(100, 150), (200, 300)]), Some(WallTime(250)));
+    assert_eq!(common([(100, 240), (260, 300)]), Some(WallTime(240)));
+    assert_eq!(common([(100, 180), (260, 300)]), Some(WallTime(150)));
+    assert_eq!(common([(160, 180), (260, 300)]), None);
 }
 
 #[test]

@@ -1,0 +1,88 @@
+//! `revert --transaction` neither duplicates nor loses a record whose key was changed.
+
+mod slow {
+    use crate::continuous::database::Database;
+    use crate::continuous::fixture::Continuous;
+
+    const MOVE: &str = "UPDATE @ SET id = 101, name = 'x' WHERE id = 1";
+    const SHIFT: &str = "UPDATE @ SET id = 3 WHERE id = 2; UPDATE @ SET id = 2 WHERE id = 1";
+    const EDIT: &str = "UPDATE @ SET note = 'edited' WHERE name <> 'b'";
+
+    /// The table, the transaction, a later one, options of the revert, and whether it conflicts. `@` is the table.
+    const CASES: [(&str, &str, &str, &str, bool); 13] = [
+        ("plain", MOVE, "", "", false),
+        ("edited", MOVE, EDIT, "", true),
+        ("overwritten", MOVE, EDIT, " --on-conflict overwrite", false),
+        ("again", MOVE, "UPDATE @ SET id = 102 WHERE id = 101", "", true),
+        ("reused", MOVE, "INSERT INTO @ VALUES (1, 'other', '-')", "", true),
+        ("referred", MOVE, "INSERT INTO @_port VALUES (101, 3)", "", true),
+        ("filtered", MOVE, "", " --class @ --where name=a", false),
+        ("by_child", MOVE, "", " --class @_port", false),
+        ("shifted", SHIFT, "", "", false),
+        ("shifted_edited", SHIFT, EDIT, "", true),
+        ("keyless", MOVE, EDIT, "", true),
+        ("split", MOVE, "", "", false),
+        ("split_edited", MOVE, EDIT, "", true),
+    ];
+
+    fn script(is_postgres: bool) -> String {
+        let tables = CASES.map(|(table, ..)| {
+            let definition = match table {
+                "keyless" if is_postgres => "UNIQUE (id)); ALTER TABLE @ REPLICA IDENTITY FULL",
+                "split" | "split_edited" if is_postgres => {
+                    "PRIMARY KEY (id)) PARTITION BY RANGE (id); CREATE TABLE @_high PARTITION OF @ DEFAULT;
+                    CREATE TABLE @_low PARTITION OF @ FOR VALUES FROM (0) TO (100)"
+                }
+                _ => "PRIMARY KEY (id))",
+            };
+            // Before PostgreSQL 15, a move to another partition does not cascade as an update.
+            let ports = if table.starts_with("split") { "(2, 2)" } else { "(1, 1), (2, 2)" };
+            format!(
+                "CREATE TABLE @ (id int, name varchar(9), note varchar(9), {definition};
+                CREATE TABLE @_port (owner int, slot int, PRIMARY KEY (owner, slot),
+                    FOREIGN KEY (owner) REFERENCES @ (id) ON UPDATE CASCADE);
+                INSERT INTO @ VALUES (1, 'a', '-'), (2, 'b', '-'); INSERT INTO @_port VALUES {ports};"
+            )
+            .replace('@', table)
+        });
+        tables.concat()
+    }
+
+    fn revert_each(it: &Continuous) {
+        let rows = |table: &str| {
+            it.database
+                .query("cmdb", &format!("SELECT * FROM {table} ORDER BY 1; SELECT * FROM {table}_port ORDER BY 1, 2"))
+        };
+        let commits = CASES.map(|(table, change, later, _, conflicts)| {
+            let (before, id) = (rows(table), it.database.commit(&change.replace('@', table)));
+            if !later.is_empty() {
+                it.database.commit(&later.replace('@', table));
+            }
+            (id, if conflicts { rows(table) } else { before })
+        });
+        it.sync();
+        let mut failures = Vec::new();
+        for ((table, _, _, options, conflicts), (id, expected)) in CASES.into_iter().zip(commits) {
+            let ran = it.run(&format!("revert cmdb --transaction {id} --to cmdb --yes{}", options.replace('@', table)));
+            if rows(table) != expected || ran.code != Some(if conflicts { 3 } else { 0 }) {
+                failures.push(format!("{table} has {:?}: {ran:?}", rows(table)));
+            }
+        }
+        assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    }
+
+    #[test]
+    fn a_postgres_key_change_is_reverted_completely_or_not_at_all() {
+        for database in Database::postgres("a_postgres_key_change_is_reverted_completely_or_not_at_all", &script(true))
+        {
+            revert_each(&Continuous::up(database));
+        }
+    }
+
+    #[test]
+    fn a_mysql_key_change_is_reverted_completely_or_not_at_all() {
+        for database in Database::mysql("a_mysql_key_change_is_reverted_completely_or_not_at_all", &script(false)) {
+            revert_each(&Continuous::up(database));
+        }
+    }
+}
