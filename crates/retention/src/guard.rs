@@ -134,6 +134,17 @@ impl Guard {
         *self = Self::new(now, self.records, self.full_bytes);
     }
 
+    /// The same observations in a rebuilt coordinator, whose cluster time and count of recoveries start again.
+    #[must_use]
+    pub const fn rebased(self, now: Now) -> Self {
+        Self { cluster_ms: now.cluster_ms, recoveries: now.recoveries, ..self }
+    }
+
+    /// Pauses deletion because it is not known whether it was paused.
+    pub const fn pause_on_doubt(&mut self) {
+        self.mass_change = Some(Pause::Recovered);
+    }
+
     /// When the clocks were last compared.
     pub const fn observed(&self) -> WallTime {
         self.wall

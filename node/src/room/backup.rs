@@ -50,14 +50,12 @@ pub fn backup(
     let (outcome, early_findings) = take(client, room, source, request, run, set)?;
     // The snapshot is committed and stored, even if the rest fails.
     let finished = room.open_coordinator().and_then(|mut coordinator| {
-        let findings = suspects::summary(coordinator.rows(), source.facts.id, None).attempt(state_unreadable)?;
+        if let Err(failure) = room.save_findings(source.facts.id, coordinator.rows()) {
+            client.warn(failure.chain().join(": "));
+        }
+        let findings = suspects::state(coordinator.rows(), source.facts.id).attempt(state_unreadable)?;
         Ok((coordinator.finish_run(run, outcome.snapshot)?, findings))
     });
-    if let Ok((_, findings)) = &finished
-        && let Err(failure) = room.save_findings(source.facts.id, findings)
-    {
-        client.warn(failure.chain().join(": "));
-    }
     let (protected, findings) =
         finished.inspect_err(|failure| client.warn(failure.chain().join(": "))).unwrap_or_default();
     let duration_ms = text::ms(client.clock.monotonic().since(began));
@@ -74,7 +72,7 @@ pub fn backup(
         details: outcome.details(),
         duration_ms,
         protected,
-        comparison: findings.state.assess(outcome.sequence),
+        comparison: findings.assess(outcome.sequence),
         places: vec![room.settings().site.clone()],
         interval: None,
         early_findings,

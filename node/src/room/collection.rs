@@ -133,7 +133,11 @@ impl Room {
 
     /// Carries out the coordinator's order for a source. With `idle`, its orphaned packs are deleted too.
     pub(crate) fn collect(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
-        let swept = self.execute_order(source, idle)?;
+        // Every change of retention ends here. The deletion comes first, because the volume may be full.
+        let swept = self.execute_order(source, idle);
+        let saved = self.save_findings(source, self.read_coordinator()?.rows());
+        let swept = swept?;
+        saved?;
         self.take_inventory(source).map(|()| swept)
     }
 

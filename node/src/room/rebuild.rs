@@ -13,6 +13,7 @@
 //! A room that has been `up` starts from its depot's newest state backup instead of an empty state.
 
 mod history;
+mod pause;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -244,7 +245,7 @@ impl Room {
         }
         coordinator.restore_findings(id, newest)?;
         if is_new {
-            coordinator.end_replayed_pause(id)?;
+            coordinator.restore_pause(id)?;
         }
         if source.is_retired {
             coordinator.submit(vec![RetireSource { source: source.id }.into()], what)?;

@@ -5,7 +5,7 @@
 //!   state/agent/<source>/retired   the same, of a source that is being removed
 //!   state/agent/<source>/keyring   the public keys that its snapshots are encrypted to
 //!   state/agent/<source>/runs      bytes and time of the newest runs
-//!   state/agent/<source>/suspects  its suspect snapshots after the newest backup, for a rebuild of the coordinator
+//!   state/agent/<source>/suspects  its suspect snapshots and deletion pause, for a rebuild of the coordinator
 //! ```
 //!
 //! The coordinator knows a source's id and name, but none of these details. Files are replaced atomically. Only backups
@@ -16,6 +16,8 @@
 
 use serde::{Deserialize, Serialize};
 use strongroom_agent_state::registered::RegisteredSource;
+use strongroom_coordinator::state::catalog::retention::{Tracked, suspects};
+use strongroom_coordinator::state::{Rows, query};
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::Keyring;
@@ -23,6 +25,7 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::source::local::RETIRED_FILE;
 use strongroom_platform::disk::durable_replace;
 use strongroom_repository::manifests::RunFacts;
+use strongroom_retention::guard::Guard;
 use strongroom_retention::suspects::{StaleMarks, SuspectSummary, Suspects};
 
 use super::Room;
@@ -151,12 +154,23 @@ impl Room {
         read.and_then(|json| serde_json::from_slice::<Runs>(&json).ok()).unwrap_or_default().runs
     }
 
-    /// Saves a copy of the coordinator's findings about a source.
-    pub(super) fn save_findings(&self, source: SourceId, summary: &SuspectSummary) -> Result<(), Failure> {
-        let SuspectSummary { state, unconfirmed, may_lack_changes, .. } = summary.clone();
-        let findings = &SavedFindings { findings: state, stale: StaleMarks { unconfirmed, may_lack_changes } };
-        let what = || "can't save a copy of the source's suspect snapshots";
-        durable_replace(self.disk(), &self.findings_file(source), &serde_json::to_vec(findings).attempt(what)?)
+    /// Saves a copy of the coordinator's findings and guard, if they have changed. A removed source has no directory for it.
+    pub(super) fn save_findings(&self, source: SourceId, rows: &Rows) -> Result<(), Failure> {
+        let what = || "can't save a copy of the source's suspect snapshots and deletion pause";
+        let SuspectSummary { state, unconfirmed, may_lack_changes, .. } =
+            suspects::summary(rows, source, None).attempt(what)?;
+        let current = SavedFindings {
+            findings: state,
+            stale: StaleMarks { unconfirmed, may_lack_changes },
+            guard: rows.get::<Tracked>(&source).attempt(what)?.map(|it| it.guard),
+            newest: query::head(rows, &source).attempt(what)?.map_or(0, |head| head.sequence),
+        };
+        if self.saved_findings(source).as_ref() == Some(&current)
+            || !self.disk().exists(&self.source_file(source)).attempt(what)?
+        {
+            return Ok(());
+        }
+        durable_replace(self.disk(), &self.findings_file(source), &serde_json::to_vec(&current).attempt(what)?)
             .attempt(what)
     }
 
@@ -183,10 +197,14 @@ impl Room {
 }
 
 /// The room's copy of what the coordinator knows about a source's snapshots.
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SavedFindings {
     #[serde(flatten)]
     pub(super) findings: Suspects,
     #[serde(default)]
     pub(super) stale: StaleMarks,
+    pub(super) guard: Option<Guard>,
+    /// The newest snapshot that the guard has observed.
+    #[serde(default)]
+    pub(super) newest: u64,
 }

@@ -105,6 +105,9 @@ fn a_finding_outlasts_the_loss_of_the_coordinator_and_then_of_the_cache() {
     assert_eq!(last_good(&place), good);
     place.run(&["accept", "cmdb@latest", "--with-earlier"]).done();
     assert_eq!(comparisons(&place)[3], "not_compared");
+    // The guard has outlasted the rebuild too.
+    assert!(place.run(&["status"]).out.contains("the agent's cache was lost"));
+    place.run(&["forget", "cmdb", "--resume", "--yes"]).done();
     place.run(&["status"]).done();
 }
 

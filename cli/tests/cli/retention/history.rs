@@ -111,3 +111,28 @@ fn a_rebuild_revives_no_resumed_pause_and_counts_no_deleted_snapshot() {
     assert!(status.err.contains("1 source, 2 snapshots"), "{}", status.err);
     assert!(!status.out.contains("deletion is paused"), "{}", status.out);
 }
+
+#[test]
+fn a_rebuild_keeps_a_pause_until_it_is_resumed_or_its_snapshot_is_accepted() {
+    let place = room(&[], "last=1");
+    let pause_after_rebuild = || {
+        std::fs::remove_dir_all(place.room().join("state/coordinator")).unwrap();
+        place.run(&["status", "--json"]).documents()[0]["sources"][0]["retention"]["paused"].to_string()
+    };
+    back_up(&place, &[]);
+    place.change("cmdb.db", "DELETE FROM ci WHERE id > 20");
+    back_up(&place, &[]);
+    assert!(pause_after_rebuild().contains("from 200 to 20 records"));
+    place.run(&["forget", "cmdb", "--yes"]).ended_with(20);
+    let saved = files_below(&place.room().join("state/agent")).into_iter().find(|it| it.ends_with("suspects"));
+    std::fs::remove_file(saved.unwrap()).unwrap();
+    assert!(pause_after_rebuild().contains("from 200 to 20 records"));
+    place.run(&["accept", "cmdb@latest"]).done();
+    assert_eq!(pause_after_rebuild(), "null");
+
+    place.set_clocks_ahead(100);
+    back_up(&place, &[]);
+    assert!(pause_after_rebuild().contains("jumped forward"));
+    place.run(&["forget", "cmdb", "--resume", "--yes"]).done();
+    assert_eq!(pause_after_rebuild(), "null");
+}

@@ -53,6 +53,8 @@ fn a_lost_state_is_rebuilt_without_a_backup_and_without_the_root_key() {
     take_root_key_offline(&it.place);
 
     assert!(it.run("snapshots").done().err.contains("cmdb has the default backup policy"));
+    assert!(it.run("status").out.contains("deletion is paused"));
+    it.must("forget cmdb --resume --yes");
     it.back_up();
     it.assert_restores();
     assert!(it.run("up").ended_with(12).err.contains(ROOT_KEY));

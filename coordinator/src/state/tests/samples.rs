@@ -152,7 +152,7 @@ fn damage() -> Vec<Command> {
             target: None,
         }
         .into(),
-        ImportFindings { source, findings, stale: StaleMarks::default() }.into(),
+        ImportFindings { source, findings, stale: StaleMarks::default(), guard: None }.into(),
     ]
 }
 

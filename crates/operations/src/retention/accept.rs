@@ -85,6 +85,10 @@ impl AcceptPlan {
         let mut coordinator = Coordinator::open(client)?;
         self.snapshots.iter().try_for_each(|it| coordinator.accept(self.source_id, it.sequence))?;
         drop(coordinator);
+        // As after every change of retention, so that a stopped room saves it for a rebuild of its coordinator.
+        if let Err(failure) = client.installation().depots.collect(client, &[self.source_id], false) {
+            client.warn(failure.chain().join(": "));
+        }
         client.installation().host.notify(client);
         self.done = true;
         Ok(())

@@ -8,7 +8,6 @@ use strongroom_coordinator::state::base::bytes::Signature;
 use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
 use strongroom_coordinator::state::catalog::packs::PackDifference;
 use strongroom_coordinator::state::catalog::receipts::RegisterReceipt;
-use strongroom_coordinator::state::catalog::retention::Tracked;
 use strongroom_coordinator::state::catalog::retention::suspects::{ImportFindings, ReportComparison};
 use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
 use strongroom_coordinator::state::catalog::uploads::CloseUpload;
@@ -54,26 +53,18 @@ impl RoomCoordinator<'_> {
             .try_for_each(|times| self.change_retention(source, Change::CorrectTimes(times.to_vec()), what))
     }
 
-    /// Restores the findings as of the stopped room's last backup, and repeats the agent's report on any newer one.
+    /// Restores the findings that the stopped room has saved, and repeats the agent's report on any newer snapshot.
     pub(super) fn restore_findings(&mut self, source: SourceId, newest: u64) -> Result<(), Failure> {
         let what = || "can't restore the suspect snapshots";
         let report = spooled_comparison(self.room().agent().disk().as_ref(), source, newest).attempt(what)?;
         let saved = self.room().saved_findings(source).filter(|it| it.findings.reported() > 0);
-        let import = saved.map(|it| Command::from(ImportFindings { source, findings: it.findings, stale: it.stale }));
+        let import = saved
+            .map(|it| Command::from(ImportFindings { source, findings: it.findings, stale: it.stale, guard: None }));
         let repeat = report.map(|report| Command::from(ReportComparison { source, report }));
         let commands: Vec<Command> = import.into_iter().chain(repeat).collect();
         let Some(command) = commands.first() else { return Ok(()) };
         self.submit(vec![EnableFeatures { level: command.feature_level() }.into()], what)?;
         self.submit(commands, what).map(drop)
-    }
-
-    /// Ends a pause of deletions that only the replay of old snapshots has caused.
-    pub(super) fn end_replayed_pause(&mut self, source: SourceId) -> Result<(), Failure> {
-        if self.rows().get::<Tracked>(&source).attempt(state_unreadable)?.and_then(|it| it.guard.paused_by()).is_none()
-        {
-            return Ok(());
-        }
-        self.change_retention(source, Change::Resume, "can't restore the state of retention")
     }
 
     /// Commits the rest of a damaged chain, so that the full snapshot which replaced it can follow. A lost manifest gets an

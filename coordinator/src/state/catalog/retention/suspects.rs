@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::id::{RestoreId, SnapshotId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_retention::Sequences;
-use strongroom_retention::guard::Now;
+use strongroom_retention::guard::{Guard, Now};
 use strongroom_retention::suspects::{
     ComparisonContext, ComparisonReport, LISTED_MAX, LastGood, OpenFinding, SEQUENCES_MAX, StaleMarks, SuspectSummary,
     Suspects, WatchedRestore,
 };
 
-use super::{Findings, Forgotten, SEARCHED_MAX, Tracked, newest, snapshot_at};
+use super::{Findings, Forgotten, SEARCHED_MAX, Tracked, Tracking, newest, snapshot_at, tracking};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
@@ -80,6 +80,9 @@ pub struct ImportFindings {
     /// Its snapshots that may be out of date.
     #[serde(default, deserialize_with = "strongroom_retention::suspects::appended")]
     pub stale: StaleMarks,
+    /// Replaces its guard, and with it any pause of its deletions.
+    #[serde(default, deserialize_with = "strongroom_retention::suspects::appended")]
+    pub guard: Option<Guard>,
 }
 
 impl Effect for ImportFindings {
@@ -106,6 +109,12 @@ impl Effect for ImportFindings {
             let (is_open, known) = cx.change.get::<MissedChanges>(&self.source)?.unwrap_or_default();
             let all = known.union(&self.stale.may_lack_changes.within(&committed));
             cx.put::<MissedChanges>(&self.source, &(is_open, all))?;
+        }
+        if let Some(guard) = self.guard {
+            let now = tracking::now(cx, true)?;
+            let mut tracked = Tracking { guard: guard.rebased(now), ..tracking::load(cx, self.source, now)? };
+            tracking::index(cx, self.source, &mut tracked, usize::MAX)?;
+            cx.put::<Tracked>(&self.source, &tracked)?;
         }
         Ok(Answer::Applied)
     }
