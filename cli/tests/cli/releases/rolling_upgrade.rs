@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::sync::mpsc::{TryRecvError, sync_channel};
 
 use serde_json::Value;
+use strongroom_testkit::postgres::logical_clusters;
 
 use crate::harness::{Place, Ran, program};
 use crate::up::{Running, free_address, wait_for};
@@ -40,6 +41,13 @@ impl Release<'_> {
     fn up(&self, host: &str, options: &str) -> Running {
         let log = std::fs::File::options().create(true).append(true).open(self.place.path(&format!("{host}.log")));
         Running::of(self.command(&format!("--room {host} up {options}")).stderr(log.unwrap()).spawn().unwrap())
+    }
+
+    /// Whether a command is refused because a host lacks the feature level of continuous protection.
+    fn refuses_continuous(&self, line: &str, host: &str) -> bool {
+        let ran = self.run(line);
+        assert_ne!(ran.code, Some(0), "{}", ran.out);
+        ran.err.contains("needs feature level 12") && ran.err.contains(host)
     }
 
     /// Starts three hosts and registers a source. Also returns the options that reach the cluster.
@@ -96,6 +104,8 @@ fn three_sites_are_upgraded_one_at_a_time_while_backups_run() {
         });
         wait_for_backups("backups before the upgrade");
         for host in HOSTS {
+            let line = format!("source set cmdb --continuous {cluster}");
+            wait_for(place, "the refusal of --continuous", || new.refuses_continuous(&line, host));
             drop(hosts.remove(host));
             hosts.insert(host, new.up(host, ""));
             wait_for_backups(&format!("backups after the upgrade of {host}"));
@@ -130,7 +140,16 @@ fn status_names_the_hosts_that_hold_back_a_feature_level() {
     wait_for(place, "both findings", || {
         status().matches("paris: it has not reported the current feature level").count() == 2
     });
+    let server = logical_clusters("status_names_the_hosts_that_hold_back_a_feature_level").next();
+    let add = server.as_ref().map(|it| format!("--room berlin source add cmdb {} --continuous", it.url("postgres")));
+    if let Some(add) = &add {
+        assert!(new.refuses_continuous(&format!("{add} --plan"), "depot paris"));
+        assert!(new.refuses_continuous(add, "agent paris"));
+    }
     drop(paris);
     let _paris = new.up("paris", "");
     wait_for(place, "a healthy status", || status().contains("No problems found"));
+    if let Some(add) = &add {
+        new.run(add).done();
+    }
 }
