@@ -71,3 +71,104 @@ fn an_absorbed_interval_outlives_its_segments_and_erasure_leaves_none() {
         assert_eq!(segments(&it.place.room()), Vec::<PathBuf>::new());
     }
 }
+
+mod slow {
+    use super::*;
+
+    fn packs(depot: &Path) -> Vec<PathBuf> {
+        files_below(&depot.join("packs"))
+    }
+
+    /// Restores the state before a transaction from one depot alone.
+    fn rescued(it: &Continuous, depot: &Path, transaction: &str, database: &str) -> String {
+        let (depot, target) = (depot.display(), it.database.url(database));
+        let line = format!("rescue --depot {depot} --key keys/DE.key --before {transaction} --to {target}");
+        it.place.run(&line.split(' ').collect::<Vec<_>>()).done();
+        it.database.query(database, "SELECT id FROM device").trim().to_owned()
+    }
+
+    #[test]
+    fn a_journal_is_replicated_repaired_and_removed_from_a_forbidden_depot() {
+        for database in Database::postgres("a_journal_is_replicated_repaired_and_removed", SCRIPT) {
+            let mut it = Continuous::cluster(database);
+            let [first, ohio] = ["d1", "d3"].map(|name| it.site.as_ref().unwrap().depot_of(name, "cmdb"));
+            it.database.commit("INSERT INTO device VALUES (1)");
+            let absorbed = it.database.commit("DELETE FROM device");
+            it.sync();
+            it.run("backup cmdb").done();
+            it.database.commit("INSERT INTO device VALUES (2)");
+            let open = it.database.commit("DELETE FROM device");
+            it.sync();
+
+            it.run("site add ohio --region ohio --jurisdiction US").done();
+            it.site.as_mut().unwrap().enrol_depot_at("d3", "ohio");
+            it.run("schedule set cmdb --jurisdictions DE,US --copies 3").done();
+            wait_for(&it.place, "a third copy", || {
+                let snapshots = it.site.as_ref().unwrap().snapshots("cmdb");
+                snapshots.iter().all(|it| it["places"].to_string().contains("d3")) && !segments(&ohio).is_empty()
+            });
+            it.sync();
+            assert_eq!(rescued(&it, &ohio, &absorbed, "replicated"), "1");
+            assert_eq!(rescued(&it, &ohio, &open, "refilled"), "2");
+
+            let intact: Vec<_> = packs(&ohio).into_iter().map(|file| (std::fs::read(&file).unwrap(), file)).collect();
+            for (mut bytes, file) in intact.clone() {
+                let middle = bytes.len() / 2;
+                bytes[middle] ^= 1;
+                std::fs::remove_file(&file).unwrap();
+                std::fs::write(file, bytes).unwrap();
+            }
+            it.place.run(&["depot", "scrub", "d3"]).done();
+            wait_for(&it.place, "the repair", || {
+                intact.iter().all(|(bytes, file)| std::fs::read(file).is_ok_and(|found| found == *bytes))
+            });
+            assert_eq!(rescued(&it, &ohio, &absorbed, "repaired"), "1");
+
+            it.run("schedule set cmdb --jurisdictions DE --copies 2").done();
+            wait_for(&it.place, "the removal while the source is written", || {
+                it.database.commit("INSERT INTO device VALUES (3); DELETE FROM device");
+                let placement = it.json("placement cmdb");
+                let mut copies = placement["copies"].as_array().unwrap().iter();
+                copies.any(|it| it["depot"] == "d3" && it["removal_signature"].is_string())
+            });
+            it.database.commit("INSERT INTO device VALUES (4)");
+            let later = it.database.commit("DELETE FROM device");
+            it.sync();
+            assert_eq!([segments(&ohio), packs(&ohio)].concat(), Vec::<PathBuf>::new());
+            assert_eq!(rescued(&it, &first, &later, "narrowed"), "4");
+        }
+    }
+
+    #[test]
+    fn a_journal_obeys_the_quota_and_a_hold_on_its_period() {
+        let script = "CREATE TABLE device (id int PRIMARY KEY, name text)";
+        for database in Database::postgres("a_journal_obeys_the_quota_and_a_hold_on_its_period", script) {
+            let it = Continuous::up(database);
+            it.run("source set cmdb --quota 100kB").done();
+            it.database
+                .commit("INSERT INTO device SELECT 1, string_agg(md5(i::text), '') FROM generate_series(1, 10000) i");
+            let stored = || -> u64 {
+                segments(&it.place.room().join("depot")).iter().map(|file| file.metadata().unwrap().len()).sum()
+            };
+            wait_for(&it.place, "a segment that uses up the quota", || stored() > 100_000);
+            let before = stored();
+            let refused = it.database.commit("DELETE FROM device");
+            wait_for(&it.place, "the advice", || it.run("status").out.contains("source set cmdb --quota SIZE"));
+            assert_eq!(stored(), before);
+            it.run("source set cmdb --quota 1GB").done();
+            let (from, until) = (it.sync(), it.sync());
+
+            it.sync();
+            it.run("backup cmdb").done();
+            it.run("backup cmdb --full").done();
+            assert_eq!(it.json(&format!("hold add cmdb --from {from} --until {until} --reason case"))["snapshots"], 2);
+            it.run("source set cmdb --no-continuous --keep last=1").done();
+            for line in ["forget cmdb@latest~1 --plan", "forget cmdb@latest~2 --yes"] {
+                assert!(it.run(line).ended_with(20).err.contains("is needed to recover the period under hold"));
+            }
+            it.run("forget cmdb --yes").done();
+            it.run(&format!("restore cmdb --before {refused} --to {}", it.database.url("back"))).done();
+            assert_eq!(it.database.query("back", "SELECT id FROM device").trim(), "1");
+        }
+    }
+}

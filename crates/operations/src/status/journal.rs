@@ -1,7 +1,8 @@
 //! The findings about a continuous source's journal.
 
+use strongroom_core::contract::QUOTA_REACHED;
 use strongroom_model::text::{self, rough};
-pub use strongroom_retention::journal::JournalState;
+pub use strongroom_retention::journal::{GAP_ACTION, JournalState};
 use strongroom_retention::{DAY_MS, elapsed_ms};
 
 use super::model::{GapSeen, JournalSeen, Overview, SourceSeen};
@@ -33,6 +34,10 @@ impl JournalSeen {
             ),
             JournalState::Starting => ("its journal waits for its first snapshot", snapshot),
             JournalState::Gap => ("its journal has a gap, and waits for a snapshot", snapshot),
+            JournalState::Stalled if self.reason.as_ref().is_some_and(|it| it.contains(QUOTA_REACHED)) => (
+                "its journal is stalled",
+                format!("Journal segments count too. Raise the quota: strongroom source set {name} --quota SIZE"),
+            ),
             JournalState::Stalled | JournalState::Following => ("its journal is stalled", check),
         };
         (self.reason.as_ref().map_or_else(|| what.to_owned(), |reason| format!("{what} ({reason})")), next)
