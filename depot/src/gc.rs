@@ -8,7 +8,7 @@ use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::manifest::{ManifestHead, Predecessor, UnverifiedManifest};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::time::WallTime;
-use strongroom_host::segments::StoredSegment;
+use strongroom_host::segments::{SegmentName, StoredSegment};
 use strongroom_residency::inventory::Inventory;
 use strongroom_retention::order::{Order, Role};
 use strongroom_retention::{DAY_MS, Sequences, elapsed_ms};
@@ -244,18 +244,20 @@ impl Collector<'_> {
         Ok(swept)
     }
 
-    /// Renews the Object Lock of everything that a retained snapshot needs, if the order asks for it.
+    /// Renews the Object Lock of everything that a retained snapshot and its journal need, if the order asks for it.
     pub fn renew_locks(&self, order: &Order, now: WallTime) -> Result<(), BackendError> {
         let backend = self.depot.backend();
         let Some(days_min) = order.lock_days_min.filter(|_| backend.locks_packs()) else { return Ok(()) };
         let mut by_days: BTreeMap<u32, Vec<StoredFile>> = BTreeMap::new();
         // What the later snapshots of the chain ask for; `None` while none of them is retained.
         let mut days = None;
+        let mut retained = BTreeMap::new();
         for read in self.heads(self.sequences()?.without(&order.tombstones.collected).numbers().rev()) {
             let (sequence, Some(head)) = read? else { continue };
             if !order.tombstones.forgotten.contains(sequence) {
                 let age_days = u32::try_from(elapsed_ms(head.started, now) / DAY_MS).unwrap_or(u32::MAX);
                 days = days.max(Some(days_min.saturating_sub(age_days)));
+                retained.insert(sequence, days_min.saturating_sub(age_days));
             }
             if let Some(days) = days {
                 let packs = head.packs_added.iter().map(|added| StoredFile::Pack(added.pack));
@@ -263,6 +265,24 @@ impl Collector<'_> {
             }
             days = days.filter(|_| !head.restarts_packs);
         }
-        by_days.into_iter().try_for_each(|(days, files)| backend.renew_locks(&files, days))
+        by_days.into_iter().try_for_each(|(days, files)| backend.renew_locks(&files, days))?;
+        self.renew_segment_locks(order, &retained)
+    }
+
+    /// Renews the locks of the segments that are this depot's only copy of an interval. `retained` has the days that each
+    /// retained snapshot must still be kept.
+    fn renew_segment_locks(&self, order: &Order, retained: &BTreeMap<u64, u32>) -> Result<(), BackendError> {
+        let backend = self.depot.backend();
+        let mut by_days: BTreeMap<u32, Vec<SegmentName>> = BTreeMap::new();
+        for StoredSegment { name, .. } in backend.list_segments(self.source, 0)? {
+            let (base, next) = (name.base_sequence, name.base_sequence.saturating_add(1));
+            let Some(days) = retained.get(&base).filter(|_| !order.journal.contains(base)) else { continue };
+            let is_absorbed = order.absorbing.contains(next);
+            if !(is_absorbed && retained.contains_key(&next)) {
+                // A long lock would delay the deletion of segments whose absorbing snapshot is still to come.
+                by_days.entry(if is_absorbed || next > order.newest { 0 } else { *days }).or_default().push(name);
+            }
+        }
+        by_days.into_iter().try_for_each(|(days, names)| backend.renew_segment_locks(self.source, &names, days))
     }
 }

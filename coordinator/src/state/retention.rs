@@ -12,6 +12,7 @@ use strongroom_retention::state::{QUOTA_BYTES_DEFAULT, SourceState};
 
 use crate::state::base::counters::{Counter, count};
 use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::catalog::damage::DamagedCopies;
 use crate::state::catalog::heads::SnapshotRow;
 use crate::state::catalog::retention::pruning::{self, Pruned};
 use crate::state::catalog::retention::tracking::RECOVERIES_MAX;
@@ -21,6 +22,7 @@ use crate::state::catalog::retention::{
 use crate::state::cluster::forced_bootstrap::Refoundings;
 use crate::state::placement::{DepotConditions, Placement};
 use crate::state::query::{self, PAGE_ROWS_MAX};
+use crate::state::registry::contracts::Journals;
 use crate::state::registry::depots::DepotState;
 use crate::state::residency;
 
@@ -97,6 +99,7 @@ pub fn state(rows: &Rows, source: SourceId, now: Now) -> Result<Option<SourceSta
         policy: policy.map(|it| it.contract().clone()),
         policy_version: registered.map_or(0, |row| row.terms_version),
         holds: holds(rows, source)?,
+        has_journal: rows.get::<Journals>(&source)?.is_some(),
         pause: tracking.as_ref().and_then(|it| it.guard.pause(now)),
         observed: tracking.as_ref().map_or(now.wall, |it| it.guard.observed()),
         indispensable: indispensable(rows, source, &unordered, &deletions.tombstones().forgotten)?,
@@ -147,9 +150,16 @@ pub fn order(
         lock_days_min: (!is_forbidden && (state.is_active || !state.holds.is_empty())).then_some(days_min),
         prunes_manifests: pruning::is_enabled(rows)?,
         unproven: rows.get::<Pruned>(&source)?.filter(|_| role != Role::Erased).unwrap_or_default().unproven,
+        absorbing: absorbing(rows, source)?,
         journal: tables::journal::obsolete_bases(rows, &state)?,
         reported: state.reports.into_iter().find(|(by, ..)| *by == depot).map(|(_, report, _)| report),
     })
+}
+
+fn absorbing(rows: &Rows, source: SourceId) -> Result<Sequences, Unreadable> {
+    let damaged = rows.get::<DamagedCopies>(&source)?.unwrap_or_default();
+    let all = tables::journal::history(rows, source)?.absorbed;
+    Ok(damaged.into_iter().fold(all, |intact, (_, copy)| intact.without(&copy.affected)))
 }
 
 fn role(

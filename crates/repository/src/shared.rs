@@ -339,6 +339,10 @@ impl PackRetention for SourceView {
         self.whole().renew_locks(files, days_min)
     }
 
+    fn renew_segment_locks(&self, source: SourceId, names: &[SegmentName], days_min: u32) -> Result<(), BackendError> {
+        self.whole().renew_segment_locks(source, names, days_min)
+    }
+
     fn delete_segment(&self, source: SourceId, name: SegmentName) -> Result<Deletion, BackendError> {
         self.whole().delete_segment(source, name)
     }

@@ -27,10 +27,9 @@ pub enum Unbounded {
 pub fn recoverable_until(state: &SourceState, history: &[Entry]) -> Result<WallTime, Unbounded> {
     let policy = state.policy.as_ref().filter(|_| state.is_active).ok_or(Unbounded::Inactive)?;
     // A hold on a past period without snapshots retains nothing.
-    let is_present = |it: &&Entry| !state.deletions.expired.contains(it.sequence);
     let applies = |scope: Scope| match scope {
         Scope::Period { until: Some(until), .. } if until < state.expiry.now.wall => {
-            history.iter().filter(is_present).any(|it| scope.covers(it.sequence, it.taken))
+            !state.held(scope, history).is_empty()
         }
         _ => true,
     };

@@ -52,6 +52,8 @@ pub struct Order {
     pub unproven: Sequences,
     /// The base snapshots whose journal segments are to be deleted. It changes without a new version.
     pub journal: Sequences,
+    /// The undamaged snapshots that store the journal before them, whose segments therefore need no Object Lock.
+    pub absorbing: Sequences,
 }
 
 impl Order {

@@ -20,7 +20,7 @@ use strongroom_core::id::SnapshotId;
 use strongroom_core::time::WallTime;
 
 use crate::holds::{Hold, Scope};
-use crate::{DAY_MS, HOUR_MS, elapsed_ms};
+use crate::{DAY_MS, HOUR_MS, Sequences, elapsed_ms};
 
 /// A snapshot, as the catalog knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +42,21 @@ pub struct Entry {
     pub is_full: bool,
     /// The size of the packs that it added.
     pub pack_bytes: u64,
+}
+
+/// The snapshots that the journal of a held period needs: from the last complete one before the period, which is replayed
+/// from, to the first complete one after it, which stores its end. `snapshots` are those that have not expired, ascending.
+pub fn needed_by_journal(scope: Scope, snapshots: &[Entry]) -> Sequences {
+    let Scope::Period { from, until } = scope else { return Sequences::default() };
+    let mut complete = snapshots.iter().filter(|it| it.is_complete).peekable();
+    let mut intervals = Vec::new();
+    while let Some(base) = complete.next() {
+        let next = complete.peek().copied();
+        if until.is_none_or(|it| it > base.taken) && from.zip(next).is_none_or(|(from, next)| from < next.taken) {
+            intervals.extend(next.or(snapshots.last()).map(|last| (base.sequence, last.sequence)));
+        }
+    }
+    intervals.into()
 }
 
 /// Why a snapshot is kept or forgotten. The first that applies is given.
@@ -160,25 +175,17 @@ impl Rules<'_> {
         reasons
     }
 
-    /// Also keeps what point-in-time recovery needs: the snapshot before those that are younger than `days_min`, and
-    /// those on both sides of a held period.
+    /// Also keeps what point-in-time recovery needs: the snapshot before those that are younger than `days_min`.
     pub(crate) fn keep_recovery_window(&self, snapshots: &[Entry], reasons: &mut [Reason]) {
         let times = self.corrected_times(snapshots);
         let all = snapshots.iter().zip(times).zip(reasons);
         let mut complete = all.filter(|((entry, _), _)| entry.is_complete).map(|((_, time), reason)| (time, reason));
-        let Some((mut start, mut before)) = complete.next() else { return };
+        let Some((_, mut before)) = complete.next() else { return };
         for (end, after) in complete {
             if *before == Reason::NoRule && elapsed_ms(end, self.now) / DAY_MS < self.retention.days_min.into() {
                 *before = Reason::Age;
             }
-            let overlaps = |hold: &Hold| match hold.scope {
-                Scope::Period { from, until } => from.is_none_or(|it| it < end) && until.is_none_or(|it| it > start),
-                Scope::Source | Scope::Snapshot(_) => false,
-            };
-            if self.holds.iter().any(overlaps) {
-                (*before, *after) = (Reason::Hold, Reason::Hold);
-            }
-            (start, before) = (end, after);
+            before = after;
         }
     }
 

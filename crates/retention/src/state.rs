@@ -9,9 +9,9 @@ use strongroom_core::time::WallTime;
 use crate::change::{BATCH_MAX, Change};
 use crate::deletions::{Chains, Deletions, Expiry};
 use crate::guard::Pause;
-use crate::holds::Hold;
+use crate::holds::{Hold, Scope};
 use crate::order::Report;
-use crate::rules::{Entry, Reason, Rules};
+use crate::rules::{Entry, Reason, Rules, needed_by_journal};
 use crate::{DAY_MS, Sequences, elapsed_ms};
 
 /// The quota of a new source whose policy sets none.
@@ -30,6 +30,9 @@ pub struct SourceState {
     pub policy_version: u32,
     /// Its holds.
     pub holds: Vec<Hold>,
+    /// Whether its policy is or was continuous.
+    #[serde(default)]
+    pub has_journal: bool,
     /// Its forgotten snapshots.
     pub deletions: Deletions,
     /// Why its deletions are paused.
@@ -45,6 +48,15 @@ pub struct SourceState {
 }
 
 impl SourceState {
+    /// The snapshots that a hold keeps: those that it covers, and those that the journal of its period needs.
+    pub fn held(&self, scope: Scope, history: &[Entry]) -> Sequences {
+        let present: Vec<Entry> =
+            history.iter().copied().filter(|it| !self.deletions.expired.contains(it.sequence)).collect();
+        let needed = if self.has_journal { needed_by_journal(scope, &present) } else { Sequences::default() };
+        let held = present.iter().filter(|it| scope.covers(it.sequence, it.taken) || needed.contains(it.sequence));
+        held.map(|it| it.sequence).collect()
+    }
+
     /// The decision at a time for each snapshot that is not forgotten. `history` has the snapshots that are not collected,
     /// ascending. A source without a policy has no decisions.
     pub fn decide(&self, history: &[Entry], zones: &TimeZoneDatabase, now: WallTime) -> Vec<(Entry, Reason)> {
@@ -61,11 +73,11 @@ impl SourceState {
         if policy.is_continuous() {
             rules.keep_recovery_window(&retained, &mut reasons);
         }
-        let spare = |(entry, reason): (Entry, Reason)| {
-            (
-                entry,
-                if !reason.keeps() && self.indispensable.contains(entry.sequence) { Reason::Newest } else { reason },
-            )
+        let held = self.holds.iter().fold(Sequences::default(), |all, it| all.union(&self.held(it.scope, history)));
+        let spare = |(entry, reason): (Entry, Reason)| match entry.sequence {
+            it if held.contains(it) => (entry, Reason::Hold),
+            it if !reason.keeps() && self.indispensable.contains(it) => (entry, Reason::Newest),
+            _ => (entry, reason),
         };
         retained.into_iter().zip(reasons).map(spare).collect()
     }

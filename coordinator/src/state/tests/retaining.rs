@@ -240,3 +240,29 @@ fn absorbed_segments_are_deleted_after_the_trash_period_and_never_under_a_hold()
     world.done(change(Change::AddHold { id: 1, scope: Scope::Snapshot(4), reason }));
     assert!(ordered(&world, 60_000).is_empty());
 }
+
+#[test]
+fn a_held_period_keeps_the_snapshots_of_its_journal_even_after_the_option_is_turned_off() {
+    for was_continuous in [false, true] {
+        let (mut world, source) = (active(), source_id(1));
+        let mut policy = query::contract(world.machine.rows(), &source).unwrap().unwrap().contract().clone();
+        for is_continuous in [was_continuous, false] {
+            policy.cadence = Cadence::new(policy.cadence.snapshots(), is_continuous);
+            world.done(SetContract { source, contract: ContractDocument::new(policy.clone()).unwrap() });
+        }
+        (1..=5).for_each(|number| run(&mut world, number));
+        world.done(change(Change::CorrectTimes((1..=5).zip([10, 20, 30, 40, 50].map(WallTime)).collect())));
+        world.done(forget(3, 3));
+        let scope = Scope::Period { from: Some(WallTime(22)), until: Some(WallTime(28)) };
+        let reason = HoldReason::try_from("case 7".to_owned()).unwrap();
+        world.done(change(Change::AddHold { id: 1, scope, reason }));
+        if was_continuous {
+            assert!(retention::tombstones(world.machine.rows(), source).unwrap().forgotten.is_empty());
+            assert_eq!([world.refused(forget(2, 2)), world.refused(forget(3, 3))], [Refusal::Held; 2]);
+        }
+        assert_eq!(due(&world), if was_continuous { vec![1, 4] } else { vec![1, 2, 4] });
+        for sequence in due(&world) {
+            world.done(forget(sequence, sequence));
+        }
+    }
+}

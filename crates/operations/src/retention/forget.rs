@@ -247,8 +247,10 @@ fn one(subject: &Subject, sequence: u64, changes: &mut Vec<Change>) -> Result<So
         if state.deletions.tombstones().forgotten.contains(sequence) {
             return Err(refused(Code::Forgotten, "is forgotten already"));
         }
-        if let Some(hold) = state.holds.iter().find(|hold| hold.scope.covers(sequence, entry.taken)) {
-            let why = format!("is under hold {:08x}: {}", hold.id, hold.reason.as_str());
+        if let Some(hold) = state.holds.iter().find(|hold| state.held(hold.scope, &subject.history).contains(sequence))
+        {
+            let how = if hold.scope.covers(sequence, entry.taken) { "is" } else { "is needed to recover the period" };
+            let why = format!("{how} under hold {:08x}: {}", hold.id, hold.reason.as_str());
             let next = format!("If the hold no longer applies: strongroom hold release {:08x} --reason TEXT", hold.id);
             return Err(refused(Code::DeletionRefused, &why).advise(next));
         }

@@ -65,11 +65,9 @@ pub struct HoldChange {
 
 impl HoldLine {
     fn new(subject: &Subject, hold: &Hold) -> Self {
-        let is_covered = |it: &&strongroom_retention::rules::Entry| {
-            hold.scope.covers(it.sequence, it.taken) && !subject.state.deletions.expired.contains(it.sequence)
-        };
-        let mut covered = subject.history.iter().filter(is_covered);
-        let snapshots = covered.clone().count() as u64;
+        let kept = subject.state.held(hold.scope, &subject.history);
+        let mut covered = subject.history.iter().filter(|it| kept.contains(it.sequence));
+        let snapshots = kept.count();
         let covers = match hold.scope {
             Scope::Source => "all snapshots".to_owned(),
             Scope::Snapshot(_) => {

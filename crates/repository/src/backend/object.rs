@@ -372,6 +372,10 @@ impl PackRetention for ObjectBackend {
         Ok(self.extend(files.iter().copied().map(file_path).collect(), days_min)?)
     }
 
+    fn renew_segment_locks(&self, source: SourceId, names: &[SegmentName], days_min: u32) -> Result<(), BackendError> {
+        Ok(self.extend(names.iter().map(|name| segment_path(source, *name)).collect(), days_min)?)
+    }
+
     fn delete_segment(&self, source: SourceId, name: SegmentName) -> Result<Deletion, BackendError> {
         Ok(self.delete_object(&segment_path(source, name))?)
     }

@@ -218,6 +218,16 @@ pub trait PackRetention: Send + Sync {
         Ok(())
     }
 
+    /// Renews the locks of journal segments, as [`Self::renew_locks`] does those of other files.
+    fn renew_segment_locks(
+        &self,
+        _source: SourceId,
+        _names: &[SegmentName],
+        _days_min: u32,
+    ) -> Result<(), BackendError> {
+        Ok(())
+    }
+
     /// Deletes a journal segment, as [`Self::delete`] does other files.
     fn delete_segment(&self, _source: SourceId, _name: SegmentName) -> Result<Deletion, BackendError> {
         Err(BackendError::OnlyRead)

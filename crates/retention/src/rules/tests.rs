@@ -191,15 +191,29 @@ proptest! {
 }
 
 #[test]
-fn a_journal_keeps_the_snapshot_before_the_window_and_both_sides_of_a_held_period() {
-    let kept = |days_max, holds: &[Hold]| -> Vec<u64> {
+fn a_journal_keeps_the_snapshot_before_the_window() {
+    let kept = |days_max| -> Vec<u64> {
         let (retention, snapshots) = (Retention { days_min: 2, days_max, ..Retention::default() }, daily(9));
-        let rules = Rules { retention, zone: &TimeZone::UTC, holds, is_removed: false, now: at("2026-01-09T13:00Z") };
+        let rules =
+            Rules { retention, zone: &TimeZone::UTC, holds: &[], is_removed: false, now: at("2026-01-09T13:00Z") };
         let mut reasons = rules.decide(&snapshots);
         rules.keep_recovery_window(&snapshots, &mut reasons);
         (1..).zip(reasons).filter(|(_, reason)| reason.keeps()).map(|(sequence, _)| sequence).collect()
     };
-    let hour = Scope::Period { from: Some(at("2026-01-02T14:00Z")), until: Some(at("2026-01-02T15:00Z")) };
-    assert_eq!(kept(0, &[]), [7, 8, 9]);
-    assert_eq!(kept(2, &[hold(hour)]), [2, 3, 8, 9]);
+    assert_eq!(kept(0), [7, 8, 9]);
+    assert_eq!(kept(2), [8, 9]);
+}
+
+#[test]
+fn the_journal_of_a_held_period_needs_the_snapshots_on_both_sides() {
+    let mut snapshots = daily(9);
+    snapshots[5].is_complete = false;
+    let needed = |day: &str| -> Vec<u64> {
+        let [from, until] = ["14", "15"].map(|hour| Some(at(&format!("{day}T{hour}:00Z"))));
+        needed_by_journal(Scope::Period { from, until }, &snapshots).numbers().collect()
+    };
+    assert!(needed("2025-12-31").is_empty());
+    assert_eq!(needed("2026-01-02"), [2, 3]);
+    assert_eq!(needed("2026-01-05"), [5, 6, 7]);
+    assert_eq!(needed("2026-01-09"), [9]);
 }

@@ -3,6 +3,8 @@
 use strongroom_host::Home;
 use strongroom_host::program::Ending as _;
 use strongroom_platform::clock::SystemClock;
+use strongroom_retention::Sequences;
+use strongroom_retention::order::Order;
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 use tempfile::TempDir;
 
@@ -13,6 +15,7 @@ use crate::backend::{ObjectBackend, RepositoryWriter as _};
 use crate::daemon::scrubbing::slice;
 use crate::daemon::{Repositories, Settings};
 use crate::discover::repositories;
+use crate::gc::Collector;
 
 const LOCKED: &str = "x-amz-bucket-object-lock-enabled: true\r\n";
 
@@ -52,7 +55,11 @@ impl Bucket {
     }
 
     fn retained_until(&self, pack: PackId) -> String {
-        let response = self.request("HEAD", &pack_path(pack)).to_lowercase();
+        self.locked_until(&pack_path(pack))
+    }
+
+    fn locked_until(&self, path: &str) -> String {
+        let response = self.request("HEAD", path).to_lowercase();
         response.lines().find_map(|line| line.strip_prefix("x-amz-object-lock-retain-until-date:")).unwrap().to_owned()
     }
 }
@@ -203,6 +210,35 @@ async fn a_new_manifest_extends_the_retention_of_the_older_packs_that_it_needs()
     carry(&shipping, dial(&daemon.serve(&world), 1)).await.0.unwrap();
     assert!(bucket.retained_until(needed) > before[0]);
     assert_eq!(bucket.retained_until(dropped), before[1]);
+}
+
+#[test]
+fn the_locks_of_segments_are_renewed_unless_they_are_absorbed_or_forgotten() {
+    let Some(bucket) = Bucket::start("server::object_store::the_locks_of_segments", LOCKED) else { return };
+    let locking =
+        |days: u32| Daemon::open(&settings(Some(format!("{}&lock=compliance&lock_days={days}", bucket.url("p")))));
+    let (domain, daemon) = (Domain::new(Profile::Blake3, 1), locking(1));
+    let (depot, mut previous) = (daemon.repositories.of(SOURCE, Domain::id(), Profile::Blake3).unwrap(), None);
+    let paths = [1_u8, 2, 3, 4].map(|base| {
+        let manifest = domain.manifest(base.into(), previous, &[]);
+        previous = Some(manifest.head_hash);
+        depot.put_manifest(&manifest.bytes).unwrap();
+        let (name, bytes) = domain.segments(base, 1).remove(0);
+        depot.backend().put_segment(SOURCE, name, &bytes).unwrap();
+        format!("journal/{SOURCE}/{}", name.file_name())
+    });
+    let locks = || paths.each_ref().map(|path| bucket.locked_until(path));
+    let before = locks();
+
+    let mut order =
+        Order { newest: 4, absorbing: Sequences::range(3, 3), lock_days_min: Some(400), ..Order::default() };
+    order.tombstones.forgotten = Sequences::range(1, 1);
+    let daemon = locking(30);
+    let collector = Collector { depot: &daemon.depot(SOURCE).unwrap(), source: SOURCE, signers: &domain.signers() };
+    collector.renew_locks(&order, WallTime(0)).unwrap();
+    let [forgotten, absorbed, never_absorbed, open] = locks();
+    assert_eq!([forgotten, absorbed], before[..2]);
+    assert!(open > before[3] && never_absorbed.trim()[..4] > open.trim()[..4], "{open} {never_absorbed}");
 }
 
 #[test]

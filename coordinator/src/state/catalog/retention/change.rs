@@ -12,6 +12,7 @@ use strongroom_retention::change::{BATCH_MAX, Change};
 use strongroom_retention::deletions::{Deletions, Expiry};
 use strongroom_retention::holds::{Hold, Scope};
 use strongroom_retention::order::Tombstones;
+use strongroom_retention::rules::needed_by_journal;
 
 use super::{
     Forgotten, Holds, RetentionSettings, Settings, SnapshotTimes, Tracked, Tracking, entry, holds, indispensable,
@@ -22,6 +23,7 @@ use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::catalog::heads::Heads;
 use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
+use crate::state::registry::contracts::Journals;
 use crate::state::registry::settings::announce;
 use crate::state::registry::sources::{RetiredSources, Sources};
 
@@ -191,7 +193,21 @@ impl Changing {
                 covered.push(sequence);
             }
         }
-        Ok(covered.into_iter().collect())
+        Ok(self.needed_by_journal(cx, holds)?.within(sequences).union(&covered.into_iter().collect()))
+    }
+
+    /// The snapshots that the journals of held periods need. No source has a journal while a member of an older release
+    /// could apply the same entry.
+    fn needed_by_journal(&self, cx: &Context<'_>, holds: &[Hold]) -> Result<Sequences, Fault> {
+        let has_period = holds.iter().any(|hold| matches!(hold.scope, Scope::Period { .. }));
+        if !has_period || cx.change.get::<Journals>(&self.source)?.is_none() {
+            return Ok(Sequences::default());
+        }
+        let mut present = Vec::new();
+        for sequence in Sequences::range(1, self.expiry.newest).without(&self.deletions.expired).numbers() {
+            present.extend(entry(&cx.change, self.source, sequence, &self.tracking.unordered)?);
+        }
+        Ok(holds.iter().fold(Sequences::default(), |all, hold| all.union(&needed_by_journal(hold.scope, &present))))
     }
 
     fn forget(&mut self, cx: &Context<'_>, sequences: &Sequences, policy_version: Option<u32>) -> Result<(), Fault> {

@@ -1,9 +1,9 @@
 //! S3 features that `object_store` lacks: retention, conditional completion of uploads, and bucket queries.
 //!
 //! Requests pass through [`ObjectLockService`] on their way out. It adds the headers of Object Lock to those that put a pack, a
-//! manifest, a keyring or the format, and signs them again, since S3 requires these headers to be signed; and it makes
-//! the completion of an upload conditional. Bodies are left as they are. A put marked with [`SetRetention`] sets a
-//! retention (see `extend`).
+//! manifest, a journal segment, a keyring or the format, and signs them again, since S3 requires these headers to be
+//! signed; and it makes the completion of an upload conditional. Bodies are left as they are. A put marked with
+//! [`SetRetention`] sets a retention (see `extend`).
 
 use std::fmt;
 use std::sync::Arc;
@@ -171,7 +171,7 @@ fn makes_a_version_to_keep(request: &HttpRequest) -> bool {
         _ => false,
     };
     let path = request.uri().path();
-    begins && [".pack", ".manifest", ".keyring", "/format"].iter().any(|end| path.ends_with(end))
+    begins && [".pack", ".manifest", ".segment", ".keyring", "/format"].iter().any(|end| path.ends_with(end))
 }
 
 fn has_parameter(request: &HttpRequest, name: &str) -> bool {
