@@ -93,20 +93,20 @@ pub fn state(rows: &Rows, source: SourceId, now: Now) -> Result<Option<SourceSta
     let deletions = rows.get::<Forgotten>(&source)?.unwrap_or_default();
     let unordered = tracking.as_ref().map(|it| it.unordered.clone()).unwrap_or_default();
     let (trash_ms, is_removed) = (settings(rows)?.trash_ms, registered.is_none());
-    Ok(Some(SourceState {
+    let state = SourceState {
         source,
         is_active: tracking.as_ref().is_some_and(|it| it.is_active),
         policy: policy.map(|it| it.contract().clone()),
         policy_version: registered.map_or(0, |row| row.terms_version),
         holds: holds(rows, source)?,
-        has_journal: rows.get::<Journals>(&source)?.is_some(),
         pause: tracking.as_ref().and_then(|it| it.guard.pause(now)),
         observed: tracking.as_ref().map_or(now.wall, |it| it.guard.observed()),
         indispensable: indispensable(rows, source, &unordered, &deletions.tombstones().forgotten)?,
         expiry: Expiry { now, trash_ms, newest: newest(rows, source)?, is_removed },
         reports: rows.get::<Reports>(&source)?.unwrap_or_default(),
         deletions,
-    }))
+    };
+    Ok(Some(state.with_journal(rows.get::<Journals>(&source)?.is_some())))
 }
 
 /// The next snapshots of a source that are not collected, ascending. The page after the last one is empty.

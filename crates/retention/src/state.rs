@@ -17,6 +17,9 @@ use crate::{DAY_MS, Sequences, elapsed_ms};
 /// The quota of a new source whose policy sets none.
 pub const QUOTA_BYTES_DEFAULT: u64 = 100 << 30;
 
+/// Stands for the journal in [`SourceState::indispensable`].
+const JOURNAL: u64 = 0;
+
 /// A source's retention at one moment.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SourceState {
@@ -30,16 +33,13 @@ pub struct SourceState {
     pub policy_version: u32,
     /// Its holds.
     pub holds: Vec<Hold>,
-    /// Whether its policy is or was continuous.
-    #[serde(default)]
-    pub has_journal: bool,
     /// Its forgotten snapshots.
     pub deletions: Deletions,
     /// Why its deletions are paused.
     pub pause: Option<Pause>,
     /// When its guard last compared the clocks.
     pub observed: WallTime,
-    /// The snapshots that the coordinator refuses to forget.
+    /// The snapshots that the coordinator refuses to forget. The number 0, which no snapshot has, stands for a journal.
     pub indispensable: Sequences,
     /// The time, and what else the trash depends on.
     pub expiry: Expiry,
@@ -48,11 +48,22 @@ pub struct SourceState {
 }
 
 impl SourceState {
+    /// Records whether the source's policy is or was continuous. A field for that would break callers' struct literals.
+    #[must_use]
+    pub fn with_journal(mut self, has_journal: bool) -> Self {
+        self.indispensable = self.indispensable.union(&has_journal.then_some(JOURNAL).into_iter().collect());
+        self
+    }
+
+    fn has_journal(&self) -> bool {
+        self.indispensable.contains(JOURNAL)
+    }
+
     /// The snapshots that a hold keeps: those that it covers, and those that the journal of its period needs.
     pub fn held(&self, scope: Scope, history: &[Entry]) -> Sequences {
         let present: Vec<Entry> =
             history.iter().copied().filter(|it| !self.deletions.expired.contains(it.sequence)).collect();
-        let needed = if self.has_journal { needed_by_journal(scope, &present) } else { Sequences::default() };
+        let needed = if self.has_journal() { needed_by_journal(scope, &present) } else { Sequences::default() };
         let held = present.iter().filter(|it| scope.covers(it.sequence, it.taken) || needed.contains(it.sequence));
         held.map(|it| it.sequence).collect()
     }
@@ -90,7 +101,8 @@ impl SourceState {
             Entry { sequence, taken, is_complete: true, is_protected: true, is_ordered: true, ..*last }
         });
         let history: Vec<Entry> = history.iter().copied().chain(next).collect();
-        let decided = Self { indispensable: Sequences::default(), ..self.clone() }.decide(&history, zones, taken);
+        let tomorrow = Self { indispensable: Sequences::default(), ..self.clone() }.with_journal(self.has_journal());
+        let decided = tomorrow.decide(&history, zones, taken);
         decided.into_iter().filter(|(_, reason)| !reason.keeps()).map(|(entry, _)| entry.sequence).collect()
     }
 
