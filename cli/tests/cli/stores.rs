@@ -220,7 +220,9 @@ fn s3_trusts_the_certificates_of_aws_ca_bundle() {
     let server = StandIn::start_with_tls("gcs", &authority);
     let url = format!("s3://depot?endpoint=https://127.0.0.1:{}&credentials_file={credentials}", server.http.port);
     for url in [format!("{url}&tls_min=1.3"), url] {
-        for (bundle, expected) in [(authority.file(), "401 Unauthorized"), ("".into(), "ca_file=PATH")] {
+        // An unreadable file adds no trust, and is no failure of its own.
+        let untrusted = ["", "missing.pem"].map(|file| (file.into(), "ca_file=PATH"));
+        for (bundle, expected) in [(authority.file(), "401 Unauthorized")].into_iter().chain(untrusted) {
             let place = Place::empty();
             let ran = place.command(&["init", "--depot", &url]).env("AWS_CA_BUNDLE", bundle).output().unwrap();
             assert!(String::from_utf8_lossy(&ran.stderr).contains(expected), "{ran:?}");

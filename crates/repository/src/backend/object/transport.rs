@@ -50,7 +50,7 @@ impl Transport {
     pub(super) fn new(location: &ObjectLocation) -> Result<Self> {
         let bundle = std::env::var_os(CA_BUNDLE).filter(|path| location.service == Service::S3 && !path.is_empty());
         let bundle = bundle.filter(|_| location.ca_file.is_none());
-        let bundle = bundle.map(|path| read_pem(CA_BUNDLE, Path::new(&path))).transpose()?.unwrap_or_default();
+        let bundle = bundle.map(|path| read_bundle(Path::new(&path))).unwrap_or_default();
         let options = ClientOptions::new()
             .with_allow_http(location.allow_http)
             .with_connect_timeout(CONNECT)
@@ -83,6 +83,16 @@ impl HttpConnector for Transport {
 
 fn read_pem(setting: &str, path: &Path) -> Result<Vec<u8>> {
     std::fs::read(path).map_err(|error| failed(format!("failed to read {setting} {}: {error}", path.display())))
+}
+
+/// The variable is often set for other programs, and only adds trust. So an unusable file does not stop backups to a store
+/// that the system already trusts.
+fn read_bundle(path: &Path) -> Vec<u8> {
+    let pem = read_pem(CA_BUNDLE, path).and_then(|pem| Certificate::from_pem_bundle(&pem).map(|_| pem));
+    pem.inspect_err(
+        |error| tracing::warn!(%error, "{CA_BUNDLE} is unusable; only the system's certificates are trusted"),
+    )
+    .unwrap_or_default()
 }
 
 fn custom_client(location: &ObjectLocation, bundle: &[u8]) -> Result<HttpClient> {
