@@ -10,12 +10,12 @@ use strongroom_operations::transactions::{self, LogRequest, LoggedTransaction, T
 use strongroom_operations::vocabulary::Labels;
 
 use super::charts::{percent, scaled};
-use super::widgets::{empty, page_range, table};
+use super::widgets::{empty, page_range, table, warnings};
 use super::{Context, layout};
 use crate::http::{Response, link};
 
 pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Failure> {
-    let (client, _monitor) = context.watched();
+    let (client, monitor) = context.watched();
     let Some(journal) = transactions::status(&client, source)?.map(JournalSeen::from) else {
         let hint = "It can be restored to its snapshots only. An administrator can make a PostgreSQL or MySQL source continuous.";
         return Ok(layout::source_page(context, source, &empty("This source keeps no journal", hint)));
@@ -36,6 +36,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
     });
     let log = read.as_ref().map(|(log, ..)| log.clone()).unwrap_or_default();
     let markup = html! {
+        (warnings(&monitor.warnings()))
         section.card { h2 { "Recoverable range" } (range(&journal, &log, client.clock.wall())) }
         @match &read {
             Err(failure) => (layout::failure(failure)),

@@ -10,7 +10,7 @@ use strongroom_operations::vocabulary::{Labels, Named, field_label};
 
 use super::graph::Graph;
 use super::records::{field_changes, name, record_link, value};
-use super::widgets::{Tone, badge, empty, record_address, record_label, table};
+use super::widgets::{Tone, badge, empty, record_address, record_label, table, warnings};
 use super::{Context, layout};
 use crate::http::{Response, link};
 
@@ -19,7 +19,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
     context.require_records()?;
     let (snapshot, selector) =
         (context.typed("snapshot").unwrap_or_else(|| format!("{source}@latest")), context.required("record")?);
-    let (client, _monitor) = context.watched();
+    let (client, monitor) = context.watched();
     let selected = super::open(&client, source, &snapshot)?;
     let mut view = browse::record_in(&client, &selected, &snapshot, selector, context.field("referrers").is_some())?;
     if context.request.is_post {
@@ -43,6 +43,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
         references: &view.references,
     };
     let markup = html! {
+        (warnings(&monitor.warnings()))
         div.title {
             div { h2 { (name(&record)) } p.hint {
                 a href=(link("browse", [("snapshot", snapshot.as_str()), ("class", &record.class)])) { (found.labels.one(&record.class)) }

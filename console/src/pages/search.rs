@@ -12,7 +12,7 @@ use strongroom_operations::vocabulary::{Labels, Named, field_label};
 use strongroom_operations::{Client, list};
 
 use super::records::{class_and_key, record_link, tick, tick_all};
-use super::widgets::{Tone, badge, empty, page_range, pager, snapshot_choice, table};
+use super::widgets::{Tone, badge, empty, page_range, pager, snapshot_choice, table, warnings};
 use super::{Context, layout};
 use crate::download;
 use crate::http::{Response, link};
@@ -55,7 +55,7 @@ fn find(client: &Client, snapshot: &str, text: &str, limit: usize) -> Result<(Ve
 
 pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Failure> {
     context.require_records()?;
-    let (client, _monitor) = context.watched();
+    let (client, monitor) = context.watched();
     let snapshots = list::snapshots(&client, Some(source))?;
     let Some(snapshot) = context.typed("snapshot").or_else(|| snapshots.last().map(|it| it.snapshot.to_string()))
     else {
@@ -82,6 +82,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
         details::rename(&selected, own.map(|it| &mut it.record))?;
     }
     let markup = html! {
+        (warnings(&monitor.warnings()))
         form.filters role="search" {
             label.grow { "Name, serial number or other key" input type="search" name="q" value=[&wanted] required autofocus; }
             (snapshot_choice("Snapshot", "snapshot", &snapshots, &snapshot))
@@ -100,7 +101,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
 
 pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, Failure> {
     context.require_records()?;
-    let (client, _monitor) = context.watched();
+    let (client, monitor) = context.watched();
     let newest = super::open(&client, source, &format!("{source}@latest"))?;
     let positions = if context.wants_csv() { 0..usize::MAX } else { page_range(context, usize::MAX) };
     let (deletions, records) = deleted::list(&client, &newest, positions)?;
@@ -128,6 +129,7 @@ pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, F
         }
     } };
     let markup = html! {
+        (warnings(&monitor.warnings()))
         @if total == 0 { (empty("Nothing was deleted recently", "A deletion shows here after the next backup. Until then, compare with the live system.")) }
         @else {
             section.card {

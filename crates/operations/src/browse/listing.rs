@@ -17,7 +17,7 @@ use strongroom_repository::store::DepotStore;
 
 use crate::disclosure::{self, Details};
 use crate::observer::Operation;
-use crate::reader::SelectedSnapshot;
+use crate::reader::{SelectedSnapshot, note_omitted_columns};
 use crate::record_names::class_failure;
 use crate::vocabulary::{ClassTerms, Described, Labels, Named, ShownValue, Vocabulary, is_boolean};
 use crate::{Client, secrets};
@@ -219,6 +219,7 @@ pub fn page(
     let view = selected.snapshot.view()?;
     let vocabulary = Vocabulary::new(&view, secrets::of(&selected.reader, &selected.snapshot)?)?;
     let listing = Listing::new(class_failure(view.class(&query.class))?, &vocabulary, query)?;
+    note_omitted_columns(client, &selected.snapshot, |it| it == listing.class.name());
     let (total, mut rows, mut matching) = (listing.class.entry().records, Vec::new(), 0);
     if listing.tests.is_empty() {
         rows = listing.slice(positions.start as u64..positions.end as u64)?;

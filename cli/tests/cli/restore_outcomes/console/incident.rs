@@ -198,6 +198,19 @@ fn secrets_are_in_no_page_file_or_filter_until_they_are_revealed() {
     user.get("/audit").has(&["secret.reveal"]);
 }
 
+#[test]
+fn pages_that_show_an_omitted_column_as_empty_say_so() {
+    let place = with_incident();
+    let profile = format!("{PROFILE}\nrecords = [{{ classes = ['ci'], omit = ['note'] }}]");
+    std::fs::write(place.path("profile.toml"), profile).unwrap();
+    place.run(&["backup", "cmdb"]).done();
+    let (_running, user) = visit(&place);
+    for page in ["browse?class=ci", "record?record=ci:3"] {
+        open(&user, page).has(&["omits the values of ci.note"]);
+    }
+    assert!(!open(&user, "browse?class=port").html.contains("omits the values"));
+}
+
 mod slow {
     use super::super::{browse, has_browser};
     use super::{LISTEN, count, with_incident};
