@@ -26,6 +26,9 @@ use crate::remote::{Need, RemoteJob, generic};
 
 /// How often a run is requested if scheduled runs keep starting first.
 const ATTEMPTS_MAX: usize = 3;
+/// How long a command that has the agent's result waits for the coordinator to record it.
+const RECORDING_TIMEOUT: Duration = Duration::from_secs(5);
+const RECORDING_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 type Taken = (BackupTotals, BackupDetails);
 
@@ -149,14 +152,12 @@ impl Run<'_> {
                 return Err(self.job.interrupted());
             }
             // The row is read first: if it is final, an agent that ran the job has the result within one poll.
-            let row = self.newest(Listing::Runs)?.into_iter().find_map(|row| match row {
-                Row::Run(row) if row.run == id && !matches!(row.state.as_str(), "queued" | "started") => Some(row),
-                _ => None,
-            });
+            let row = self.finished_row(&id)?;
             let state = if takes_jobs { self.job.ask(JobStep::Poll)? } else { None };
             let is_paced = state.is_some();
             match (state.and_then(|state| state.result), row) {
                 (Some(result), _) => {
+                    self.wait_until_recorded(&id);
                     let (totals, details) = self.job.open(&result, &self.what, Need::Optional)?;
                     return Ok(Some((totals, details.unwrap_or_default())));
                 }
@@ -164,6 +165,23 @@ impl Run<'_> {
                 (None, None) if is_paced => {}
                 (None, None) => self.job.source.coordinator.pause(POLL_INTERVAL),
             }
+        }
+    }
+
+    fn finished_row(&mut self, run: &str) -> Result<Option<RunRow>, Failure> {
+        Ok(self.newest(Listing::Runs)?.into_iter().find_map(|row| match row {
+            Row::Run(row) if row.run == run && !matches!(row.state.as_str(), "queued" | "started") => Some(row),
+            _ => None,
+        }))
+    }
+
+    /// The agent's result can arrive before the coordinator has recorded the run's end. Until then, `status` reports the
+    /// outcome of the previous run.
+    fn wait_until_recorded(&mut self, run: &str) {
+        let clock = &self.client.clock;
+        let deadline = clock.monotonic().plus(RECORDING_TIMEOUT);
+        while matches!(self.finished_row(run), Ok(None)) && clock.monotonic() < deadline {
+            self.job.source.coordinator.pause(RECORDING_POLL_INTERVAL);
         }
     }
 

@@ -189,6 +189,8 @@ mod slow {
         std::fs::rename(place.path("moved.db"), place.path("cmdb.db")).unwrap();
         wait_for(&place, "another backup", || place.run(&["backup", "erp"]).code == Some(0));
         drop(paris);
+        // `backup` returns only when its run is recorded, so the earlier failure is no longer the last outcome.
+        assert_eq!(place.json(&["runs", "erp"])["runs"][0]["state"], "succeeded");
         let (_console, link) = Running::console(&place, &["--listen", "127.0.0.1:0"]);
         let user = Visitor::at(&link);
         wait_for(&place, "one problem with its effects", || {
