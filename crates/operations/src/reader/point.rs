@@ -19,7 +19,7 @@ use crate::policy::stored::read_source;
 use crate::{Client, point};
 
 impl SnapshotReader {
-    /// Opens the snapshot or the [point](crate::point) that a selector names. Keep the reader while the result is in use.
+    /// Opens the snapshot or the [point] that a selector names. Keep the reader while the result is in use.
     pub fn snapshot(&self, client: &Client, selector: &str) -> Result<OpenSnapshot, Failure> {
         let manifest = self.manifests().select(&point::anchor(selector))?;
         let Some((name, rest)) = split_point(selector) else {
