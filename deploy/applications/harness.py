@@ -187,7 +187,8 @@ class Room:
 
     def follow(self, stack: ExitStack, source: str) -> None:
         """Makes the only source continuous, and runs the room until `stack` closes."""
-        self.run("source", "set", source, "--continuous")
+        # The default schedule would take a snapshot in any test that runs across a full hour.
+        self.run("source", "set", source, "--continuous", "--at", f"{(datetime.now(UTC).hour + 11) % 24:02}:00")
         stack.callback(self.run, "source", "set", source, "--no-continuous")
         port = free_port()
         addresses = [f"--listen=127.0.0.1:{port}", f"--depot-listen=127.0.0.1:{free_port()}"]

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Once;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
 
 use rusqlite::Connection;
 use serde_json::Value;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_sample::{SampleSize, apply_day, create_sqlite};
 use strongroom_testkit::copy_dir::copy_dir;
-use strongroom_testkit::faketime;
-use strongroom_testkit::port;
+use strongroom_testkit::{faketime, port, wait};
 
 use crate::network::Network;
 use crate::schema;
@@ -34,6 +35,15 @@ pub(crate) fn sample(place: &Place) {
     create_sqlite(&place.path("cmdb.db"), SampleSize::SMALL, 1).unwrap();
 }
 
+/// Waits until midnight or noon UTC has passed, if it is near. The default policy takes a snapshot at those times,
+/// which a test with a running host does not expect.
+fn avoid_scheduled_backups() {
+    const INTERVAL_SECONDS: u64 = 12 * 3600;
+    const MARGIN_SECONDS: u64 = 120;
+    let remaining = || INTERVAL_SECONDS - SystemClock.wall().0.unsigned_abs() / 1_000_000 % INTERVAL_SECONDS;
+    assert!(wait::holds_within(Duration::from_secs(2 * MARGIN_SECONDS), || remaining() > MARGIN_SECONDS));
+}
+
 /// A run that has ended.
 #[derive(Debug)]
 pub(crate) struct Ran {
@@ -50,6 +60,8 @@ impl Place {
 
     /// An empty folder that hosts of a network have in common.
     pub(crate) fn on(network: Option<Network>) -> Self {
+        static START: Once = Once::new();
+        START.call_once(avoid_scheduled_backups);
         Self { folder: tempfile::tempdir().unwrap(), network, clock_offset: AtomicI64::new(0) }
     }
 

@@ -12,6 +12,12 @@ use crate::harness::{Place, Ran};
 use crate::sites::site::Site;
 use crate::up::{Running, wait_for};
 
+/// A value for `--at` that is ten to eleven hours away. The default schedule would take a snapshot in any test that
+/// runs across a full hour.
+pub(crate) fn distant_time() -> String {
+    format!("{:02}:00", (SystemClock.wall().0 / 3_600_000_000 + 11) % 24)
+}
+
 pub(crate) struct Continuous {
     /// The process of a room. Dropping it kills the room.
     pub(crate) running: Option<Running>,
@@ -27,7 +33,7 @@ impl Continuous {
         let place = Arc::new(Place::empty());
         place.run(&["init"]).done();
         place.run(&["source", "add", "cmdb", &database.url("cmdb")]).done();
-        place.run(&["source", "set", "cmdb", "--continuous"]).done();
+        place.run(&["source", "set", "cmdb", "--continuous", "--at", &distant_time()]).done();
         let this = Self { running: Some(Running::up(&place)), site: None, place, database };
         this.sync();
         this
@@ -43,7 +49,7 @@ impl Continuous {
         site.protect("cmdb", &database.url("cmdb"), "a1", 2);
         site.wait_for("cmdb", 1);
         let this = Self { running: None, site: Some(site), place, database };
-        this.run("source set cmdb --continuous").done();
+        this.run(&format!("source set cmdb --continuous --at {}", distant_time())).done();
         this.sync();
         this
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use super::database::Database;
-use super::fixture::Continuous;
+use super::fixture::{Continuous, distant_time};
 use crate::access::{by, requested};
 use crate::harness::{Place, files_below};
 use crate::hosts::{join, on, start};
@@ -138,7 +138,8 @@ mod slow {
                 start(&it.place, site)
             });
             wait_for(&it.place, "three voters", || voters(&it.place) == 3);
-            it.run(&format!("source add cmdb {} --continuous --copies 2 --regions 2", it.database.url("cmdb"))).done();
+            let policy = format!("--continuous --copies 2 --regions 2 --at {}", distant_time());
+            it.run(&format!("source add cmdb {} {policy}", it.database.url("cmdb"))).done();
             it.run("source set cmdb --standby bonn").done();
             on(&it.place, "bonn", &["source", "set", "cmdb", "--standby-url", &standby.url("standby")]).done();
             enrol_bob(&it, "operator");

@@ -7,7 +7,7 @@ mod slow {
     use strongroom_platform::clock::{Clock as _, SystemClock};
 
     use crate::continuous::database::Database;
-    use crate::continuous::fixture::Continuous;
+    use crate::continuous::fixture::{Continuous, distant_time};
     use crate::harness::{Place, files_below};
     use crate::hosts::{join, start};
     use crate::mysql::assert_prints;
@@ -63,8 +63,9 @@ mod slow {
             it.run("site add bonn --region bonn --jurisdiction DE").done();
             join(&it.place, "bonn", "depot");
             let _bonn = start(&it.place, "bonn");
+            let policy = format!("--copies 2 --regions 2 --at {}", distant_time());
             for member in MEMBERS {
-                it.run(&format!("source add {member} {} --copies 2 --regions 2", it.database.url(member))).done();
+                it.run(&format!("source add {member} {} {policy} --rpo 2d", it.database.url(member))).done();
                 it.run(&format!("backup {member} --timeout 2m")).done();
             }
             it.run("set add all cmdb assets").done();
