@@ -138,7 +138,7 @@ part_gate() {
 
 part_sweeps() {
     build_tests
-    STRONGROOM_COMPLETE_SWEEPS=1 check "complete sweeps" run_tests 'test(sweep)'
+    NEXTEST_PROFILE=exhaustive STRONGROOM_COMPLETE_SWEEPS=1 check "complete sweeps" run_tests 'test(sweep)'
 }
 
 part_kills() {
@@ -196,6 +196,7 @@ part_slow() {
 }
 
 part_postgresql() {
+    local -x NEXTEST_PROFILE=exhaustive
     build_tests
     find_other_servers
     [[ -z $other_servers ]] || check "tests on other versions of PostgreSQL" test_other_servers
