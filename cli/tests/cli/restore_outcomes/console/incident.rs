@@ -211,6 +211,23 @@ fn pages_that_show_an_omitted_column_as_empty_say_so() {
     assert!(!open(&user, "browse?class=port").html.contains("omits the values"));
 }
 
+#[test]
+fn pages_say_that_a_record_is_erased_and_that_a_hold_suspends_this() {
+    const PAGES: [&str; 3] = ["browse?class=ci", "record?record=ci:3", "records?q=host-3"];
+    let place = with_incident();
+    place.run(&["erasure", "add", "cmdb", "ci:3", "--column", "note", "--reason", "asked"]).done();
+    let (_running, user) = visit(&place);
+    for page in PAGES {
+        open(&user, page).has(&["erasures mask the personal data"]);
+    }
+    assert!(!open(&user, "record?record=ci:3").html.contains("wanted"));
+    place.run(&["hold", "add", "cmdb", "--reason", "case"]).done();
+    for page in PAGES {
+        open(&user, page).has(&["a legal hold suspends the erasures"]);
+    }
+    open(&user, "record?record=ci:3").has(&["wanted"]);
+}
+
 mod slow {
     use super::super::{browse, has_browser};
     use super::{LISTEN, count, with_incident};
