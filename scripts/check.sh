@@ -211,6 +211,7 @@ part_postgresql() {
 }
 
 part_mysql() {
+    local -x NEXTEST_PROFILE=exhaustive
     build_tests
     local name names=() servers=""
     for name in $MYSQL_VERSIONS; do names+=("mysql-$name"); done
