@@ -213,6 +213,11 @@ impl Engine {
         drop(self.orders.send(Order::Stop).await);
     }
 
+    /// Waits until the thread has ended.
+    pub(super) async fn ended(&self) {
+        self.orders.closed().await;
+    }
+
     /// Waits until the member can take an envelope: what comes over a connection waits there.
     pub async fn envelope(&self, envelope: Envelope) -> Result<(), EngineError> {
         let bytes = envelope.encoded_len().min(ENVELOPE_BYTES_MAX);

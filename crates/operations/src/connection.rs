@@ -48,6 +48,8 @@ pub struct Connection {
     own: SpiffeId,
     timeout: Duration,
     pub(crate) embedded: Option<EmbeddedCoordinator>,
+    /// Why the embedded coordinator has ended, if it has.
+    embedded_failure: Option<Arc<Failure>>,
     pub(crate) requester: Requester,
     runtime: Runtime,
 }
@@ -61,7 +63,8 @@ impl Connection {
         let timeout = Some(client.location.timeout).filter(|it| !it.is_zero()).unwrap_or(DEFAULT_TIMEOUT);
         let CoordinatorLink { dialer, addresses, roots, own, embedded } =
             client.installation().coordinator.connect(client, purpose, &runtime)?;
-        Ok(Self { rpc: RpcClient::new(dialer, addresses, session), roots, own, timeout, embedded, requester, runtime })
+        let rpc = RpcClient::new(dialer, addresses, session);
+        Ok(Self { rpc, roots, own, timeout, embedded, embedded_failure: None, requester, runtime })
     }
 
     /// The roots that the operator trusts; a room has none before its first `up`.
@@ -91,12 +94,48 @@ impl Connection {
     pub fn ask<T>(&mut self, ask: impl AsyncFnOnce(&mut RpcClient<Dialer>, Duration) -> T) -> T {
         self.runtime.block_on(ask(&mut self.rpc, self.timeout))
     }
+
+    /// Like [`Self::ask`], but fails as soon as an embedded coordinator ends, since no other member can take over.
+    pub(crate) fn request<T>(
+        &mut self,
+        purpose: Purpose,
+        what: &str,
+        ask: impl AsyncFnOnce(&mut RpcClient<Dialer>, Duration) -> Result<T, AskError>,
+    ) -> Result<T, Failure> {
+        if let Some(cause) = &self.embedded_failure {
+            return Err(Failure::because(cause.code(), what, Arc::clone(cause)));
+        }
+        let service = self.embedded.as_ref().and_then(|it| it.service.as_ref());
+        let ended = service.map_or_else(|| Box::pin(std::future::pending()) as _, |it| it.ended());
+        let response = self.ask(async |rpc, timeout| {
+            tokio::select! {
+                biased;
+                response = ask(rpc, timeout) => Some(response),
+                () = ended => None,
+            }
+        });
+        if let Some(response) = response {
+            return response.map_err(|error| unanswered(error, what));
+        }
+        let cause = self.stop_embedded().unwrap_or_else(|| Failure::new(Code::Internal, "the coordinator has stopped"));
+        let cause = Arc::clone(self.embedded_failure.insert(Arc::new(cause)));
+        if purpose == Purpose::Read {
+            return Err(Failure::because(cause.code(), what, cause));
+        }
+        let next = format!("{} The change may already have been applied.", cause.next());
+        Err(Failure::because(Code::GroupUnknown, what, cause).advise(next))
+    }
+
+    /// Stops the embedded coordinator, and returns the error with which it had ended.
+    fn stop_embedded(&mut self) -> Option<Failure> {
+        self.embedded.as_mut()?.service.take()?.stop(&self.runtime).err()
+    }
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if let Some(embedded) = self.embedded.take() {
-            (embedded.stop)(&self.runtime);
+        if let Some(failure) = self.stop_embedded() {
+            tracing::warn!(error = failure.causes(), "the member ended with an error");
         }
     }
 }

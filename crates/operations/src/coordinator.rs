@@ -36,7 +36,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 use crate::Client;
-use crate::connection::{Connection, unanswered};
+use crate::connection::Connection;
 use crate::installation::coordinator::Purpose;
 
 /// The page limit of a listing, far above the needs of any cluster.
@@ -125,8 +125,8 @@ impl Coordinator {
         }
         self.0.require_writable(what)?;
         self.warn_if_unguarded(&command);
-        let asked = self.0.ask(async |rpc, timeout| rpc.execute(command, timeout).await);
-        asked.map(drop).map_err(|error| self.with_reason_added(unanswered(error, what)))
+        let asked = self.0.request(Purpose::Change, what, async |rpc, timeout| rpc.execute(command, timeout).await);
+        asked.map(drop).map_err(|failure| self.with_reason_added(failure))
     }
 
     /// Sends a read-only request.
@@ -136,8 +136,7 @@ impl Coordinator {
         F: Future<Output = Said<T>> + Send,
         T: Send,
     {
-        let read = self.0.ask(async |rpc, timeout| rpc.read(timeout, ask).await);
-        read.map_err(|error| unanswered(error, what))
+        self.0.request(Purpose::Read, what, async |rpc, timeout| rpc.read(timeout, ask).await)
     }
 
     /// Reads a JSON document; `None` if the leader is too old to have it.

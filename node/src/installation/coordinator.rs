@@ -41,7 +41,7 @@ impl CoordinatorAccess for RoomCoordinatorAccess {
             site: room.settings().site.clone(),
             may_change: service.may_change(),
             protected_at: service.protected_at.take(),
-            stop: Box::new(|runtime| service.stop(runtime)),
+            service: Some(Box::new(service)),
         };
         Ok(CoordinatorLink { dialer, addresses: vec![LOCAL_ADDRESS.to_owned()], roots, own, embedded: Some(embedded) })
     }

@@ -4,6 +4,7 @@
 //! room's files acts as its owner, and is authorised by the same policy as a cluster's operators.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use strongroom_coordinator::policy::{Caller, CallerKind};
@@ -15,7 +16,7 @@ use strongroom_core::features::FeatureLevel;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::file_lock::{FileLock, is_read_only};
-use strongroom_operations::installation::coordinator::Purpose;
+use strongroom_operations::installation::coordinator::{EmbeddedService, Purpose};
 use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
 use tokio::runtime::Runtime;
 
@@ -94,9 +95,14 @@ impl RoomService {
     pub(crate) const fn may_change(&self) -> bool {
         self.may_change
     }
+}
 
-    /// Stops the service and releases its lock.
-    pub(crate) fn stop(self, runtime: &Runtime) {
-        runtime.block_on(self.service.stop());
+impl EmbeddedService for RoomService {
+    fn ended(&self) -> Pin<Box<dyn Future<Output = ()>>> {
+        Box::pin(self.service.ended())
+    }
+
+    fn stop(self: Box<Self>, runtime: &Runtime) -> Result<(), Failure> {
+        runtime.block_on(self.service.finish()).attempt(|| "the room's coordinator has failed")
     }
 }

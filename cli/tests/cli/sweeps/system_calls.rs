@@ -233,6 +233,22 @@ fn a_registration_that_dies_at_any_system_call_leaves_a_room_that_works() {
     assert!(outcomes.of("killed") > sampled_or_complete(2, 10));
 }
 
+#[test]
+fn a_volume_that_fills_under_a_rooms_coordinator_is_reported() {
+    if !can_trace() {
+        let test = "a_volume_that_fills_under_a_rooms_coordinator_is_reported";
+        return not_run(test, "strace, and the right to use it");
+    }
+    let place = small();
+    // Calls are counted per thread. The main thread's first one only labels a lock file.
+    let wrapper = "strace -f -qq -o /dev/null -e trace=pwrite64 -e inject=pwrite64:error=ENOSPC:when=1";
+    let (wrapper, url) = (wrapper.split(' ').collect::<Vec<_>>(), place.url("small.db"));
+    let output = place.command_under(&wrapper, &["source", "add", "small", &url]).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(1) && stderr.contains("Free space on the volume"), "{stderr}");
+    works(&place, "after the full volume");
+}
+
 /// Whether the target is as it was before the restore, or as the snapshot.
 fn state(place: &Place, items: i64) -> &'static str {
     let database = Connection::open(place.path("target.db")).unwrap();

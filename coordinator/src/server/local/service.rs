@@ -136,6 +136,12 @@ impl LocalService {
         LocalDoor { caller: PeerIdentity::of_this_process(caller), ..self.door() }
     }
 
+    /// Completes when the member has ended, for example on a full volume. [`Self::finish`] returns the cause.
+    pub fn ended(&self) -> impl Future<Output = ()> + use<> {
+        let engine = self.engine.clone();
+        async move { engine.ended().await }
+    }
+
     /// Ends the service. The folder is free when this returns.
     pub async fn stop(self) {
         drop(self.finish().await.inspect_err(|error| tracing::warn!(%error, "the member ended with an error")));

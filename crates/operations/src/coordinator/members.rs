@@ -20,6 +20,7 @@ use tonic::transport::Channel;
 
 use super::Coordinator;
 use crate::connection::{Connection, unanswered};
+use crate::installation::coordinator::Purpose;
 
 /// How long to wait for a change of membership or leadership.
 const WATCHED: Duration = Duration::from_secs(10);
@@ -54,8 +55,8 @@ pub struct MemberRow<'a> {
 impl Membership {
     /// Asks the leader.
     pub fn read(Coordinator(endpoint): &mut Coordinator) -> Result<Self, Failure> {
-        let read = endpoint.ask(async |rpc, timeout| rpc.read(timeout, ask_leader).await);
-        read.map(Self::of).map_err(|error| unanswered(error, "can't list the members"))
+        let what = "can't list the members";
+        endpoint.request(Purpose::Read, what, async |rpc, timeout| rpc.read(timeout, ask_leader).await).map(Self::of)
     }
 
     /// Polls until a condition holds. Returns false on timeout.
@@ -220,7 +221,7 @@ pub fn set_commit_rule(coordinator: &mut Coordinator, known: &GroupRules, rule: 
 }
 
 fn set_rule(Coordinator(endpoint): &mut Coordinator, command: Command) -> Result<(), Failure> {
-    endpoint.require_writable("the rules were not changed")?;
-    let asked = endpoint.ask(async |rpc, timeout| rpc.execute_alone(command, timeout).await);
-    asked.map(drop).map_err(|error| unanswered(error, "the rules were not changed"))
+    let what = "the rules were not changed";
+    endpoint.require_writable(what)?;
+    endpoint.request(Purpose::Change, what, async |rpc, timeout| rpc.execute_alone(command, timeout).await).map(drop)
 }

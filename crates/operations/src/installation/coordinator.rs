@@ -55,8 +55,17 @@ pub struct EmbeddedCoordinator {
     pub may_change: bool,
     /// When each source was last protected; read only for [`Purpose::Status`].
     pub protected_at: Option<BTreeMap<String, WallTime>>,
-    /// Stops it, and releases its lock.
-    pub stop: Box<dyn FnOnce(&Runtime) + Send + Sync>,
+    /// Its service, until that is stopped.
+    pub service: Option<Box<dyn EmbeddedService>>,
+}
+
+/// The running service of an embedded coordinator.
+pub trait EmbeddedService: Send + Sync {
+    /// Completes if it ends by itself.
+    fn ended(&self) -> Pin<Box<dyn Future<Output = ()>>>;
+
+    /// Stops it and releases its lock. Returns the error with which it had ended, if any.
+    fn stop(self: Box<Self>, runtime: &Runtime) -> Result<(), Failure>;
 }
 
 type Dialling<'a> = Pin<Box<dyn Future<Output = Result<Channel, DialFailed>> + Send + 'a>>;
