@@ -13,7 +13,7 @@ use crate::mysql::assert_prints;
 use crate::up::{Running, voters, wait_for};
 
 const SCRIPT: &str = "CREATE TABLE device (id int PRIMARY KEY, name text); INSERT INTO device VALUES (1, 'a');";
-const MASK: &str = "name = 'people'\nproduct = 'People'\n\n[classes.device]\npersonal = ['name']\n";
+const MASK: &str = "name = 'people'\nproduct = 'People'\n\n[classes.device]\npersonal = ['owner']\n";
 const RESCUE: &str = "rescue --depot room --key room/keys/room.key";
 
 fn names(it: &Continuous, database: &str) -> String {
@@ -56,7 +56,9 @@ fn an_erased_record_is_masked_at_every_point() {
 
 #[test]
 fn every_reader_opens_the_same_point() {
-    let script = format!("{SCRIPT} CREATE UNLOGGED TABLE cache (id int PRIMARY KEY)");
+    // A name of one letter can be its own pseudonym, so masking gets a longer value.
+    let owner = "ALTER TABLE device ADD owner text DEFAULT 'planted-owner';";
+    let script = format!("{SCRIPT} {owner} CREATE UNLOGGED TABLE cache (id int PRIMARY KEY)");
     for database in Database::postgres("every_reader_opens_the_same_point", &script) {
         let mut it = Continuous::up(database);
         it.database.commit("INSERT INTO device VALUES (2, 'b')");
@@ -73,7 +75,8 @@ fn every_reader_opens_the_same_point() {
         assert_eq!(restored(&it, RESCUE, "rescued", &["last point found"]), "ac");
         std::fs::write(it.place.path("mask.toml"), MASK).unwrap();
         let masked = restored(&it, &format!("restore {at} --mask --mask-profile mask.toml"), "masked", &[]);
-        assert!(masked != "ab" && it.database.query("masked", "SELECT max(id) FROM device").trim() == "2", "{masked}");
+        let replaced = it.database.query("masked", "SELECT count(*) FROM device WHERE owner NOT LIKE '%planted%'");
+        assert_eq!((masked.as_str(), replaced.trim()), ("ab", "2"));
         assert_eq!(it.json(&format!("find {before} device:2"))["records"][0]["fields"]["name"], "b");
         assert_prints(&it.run(&format!("export {at} --format jsonl")).done(), &["\"b\""]);
         for filter in ["", " --where name=b"] {
