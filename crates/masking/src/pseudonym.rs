@@ -83,11 +83,25 @@ impl PseudonymKey {
     /// Permutes digits, each given with its radix.
     fn permute(&self, shape: &[u8], digits: &mut [(u16, u16)]) {
         let shape = self.hash.digest(shape);
+        let first = digits.first().copied();
+        self.feistel(&shape, digits);
+        // The network shifts every single digit of a shape by the same amount. If that is zero, a whole column of
+        // initials would keep its values. A single bit is exempt, because one that always flips hides nothing.
+        if let [(digit, radix @ 3..)] = digits
+            && first == Some((*digit, *radix))
+        {
+            let [high, low, ..] = self.hash.digest(&[&shape[..], &[ROUNDS]].concat());
+            *digit = (*digit + 1 + u16::from_be_bytes([high, low]) % (*radix - 1)) % *radix;
+        }
+    }
+
+    /// Runs the Feistel network for the digest of a shape.
+    fn feistel(&self, shape: &[u8], digits: &mut [(u16, u16)]) {
         let (mut changed, mut other) = digits.split_at_mut(digits.len().div_ceil(2));
         let mut message = Vec::with_capacity(shape.len() + 1 + 2 * changed.len());
         for round in 0..ROUNDS {
             message.clear();
-            message.extend_from_slice(&shape);
+            message.extend_from_slice(shape);
             message.push(round);
             message.extend(other.iter().flat_map(|(digit, _)| digit.to_be_bytes()));
             let mut block = self.hash.digest(&message);

@@ -45,6 +45,23 @@ fn a_pseudonym_depends_on_the_key_and_on_the_whole_value() {
 }
 
 #[test]
+fn single_characters_change_and_stay_distinct_under_every_key() {
+    for byte in 0..=u8::MAX {
+        let key = PseudonymKey::of(&ids(byte));
+        let check = |values: Vec<String>, mask: fn(&PseudonymKey, &str) -> String| {
+            let pseudonyms: Vec<_> = values.iter().map(|value| mask(&key, value)).collect();
+            assert!(values.iter().zip(&pseudonyms).all(|(a, b)| a != b), "key {byte}: {pseudonyms:?}");
+            assert_eq!(pseudonyms.iter().collect::<BTreeSet<_>>().len(), values.len(), "key {byte}");
+        };
+        for alphabet in ['a'..='z', 'A'..='Z', '0'..='9', 'А'..='Я'] {
+            check(alphabet.clone().map(String::from).collect(), PseudonymKey::text);
+            check(alphabet.map(|initial| format!("{initial}.")).collect(), PseudonymKey::text);
+        }
+        check((0..16).map(|digit| format!("{digit:x}")).collect(), PseudonymKey::hex);
+    }
+}
+
+#[test]
 fn typed_values_stay_valid() {
     let time = masked(Kind::Date, "2024-02-29 12:00:00.5+00");
     assert!(
