@@ -18,8 +18,7 @@ readonly SEAWEEDFS_VERSION=4.18
 # A key provider, also from conda-forge.
 readonly VAULT_VERSION=2.0.1
 
-# All tests run on the PostgreSQL that is installed, and those of the engine on these too: the oldest that is supported,
-# and the two newest.
+# All tests run on the PostgreSQL that is installed, and those of the engine on these other supported versions too.
 readonly POSTGRESQL_VERSIONS="13.23 14.23 16.14 17.10 18.6"
 # The container image has the pg_dump of every supported version.
 readonly PG_DUMP_VERSIONS="$POSTGRESQL_VERSIONS 15"

@@ -14,7 +14,7 @@ use oracle::Servers;
 #[test]
 fn every_object_kind_restores_as_pg_dump_restores_it() {
     Servers::start("every_object_kind_restores_as_pg_dump_restores_it").check("kinds", |server, database| {
-        let script = generator::every_kind(server.version());
+        let script = generator::every_kind(server);
         let all = format!("{}{script}", generator::GLOBALS);
         let mut missing = create_commands(server);
         missing.retain(|command| !all.contains(command.as_str()));
@@ -28,7 +28,7 @@ fn random_combinations_restore_as_pg_dump_restores_them() {
     let servers = Servers::start("random_combinations_restore_as_pg_dump_restores_them");
     for seed in seeds() {
         servers.check(&format!("seed_{seed}"), |server, database| {
-            let applied = server.query(database, &generator::combination(seed, server.version()));
+            let applied = server.query(database, &generator::combination(seed, server));
             let applied = applied.lines().filter(|line| *line == generator::APPLIED).count();
             assert!(applied * 2 > generator::SAMPLES_PER_COMBINATION, "seed {seed}: only {applied} samples applied");
         });

@@ -2,9 +2,11 @@
 //!
 //! A sample starts with a line `-- == TITLE`, which may end in `[since VERSION]` or `[before VERSION]`. In its text,
 //! `{{table}}` is the table that it works on, `{{schema}}` that table's schema, and any other `{{word}}` a new name.
-//! `{{'word}}` is the same as a string literal.
+//! `{{'word}}` is the same as a string literal. A sample whose title starts with `ICU` needs a server built with it.
 
 use std::fmt::Write as _;
+
+use strongroom_testkit::postgres::Cluster;
 
 /// Roles and tablespaces, which an administrator creates on every server.
 pub(super) const GLOBALS: &str = include_str!("globals.sql");
@@ -40,8 +42,8 @@ struct Table {
 }
 
 /// Every table sample, and every object sample on a plain table of its own. Each must succeed.
-pub(super) fn every_kind(version: u32) -> String {
-    let (tables, objects) = (samples(TABLES, version), samples(OBJECTS, version));
+pub(super) fn every_kind(server: &Cluster) -> String {
+    let (tables, objects) = (samples(TABLES, server), samples(OBJECTS, server));
     let mut script = String::from("CREATE SCHEMA inventory;\n");
     let table_of = |word: &str, number| Table { schema: "inventory".into(), name: format!("{word}_{number}") };
     for (number, shape) in tables.iter().enumerate() {
@@ -57,8 +59,8 @@ pub(super) fn every_kind(version: u32) -> String {
 
 /// Random objects on a few random tables, under awkward names. A sample that the server refuses on its table, such as
 /// an exclusion constraint on a partitioned one, is rolled back.
-pub(super) fn combination(seed: u64, version: u32) -> String {
-    let (shapes, objects) = (samples(TABLES, version), samples(OBJECTS, version));
+pub(super) fn combination(seed: u64, server: &Cluster) -> String {
+    let (shapes, objects) = (samples(TABLES, server), samples(OBJECTS, server));
     let mut random = Random(seed);
     let schemas = ["public".to_owned(), quoted(&format!("{}schema", random.pick(&PREFIXES)))];
     let mut script = format!("CREATE SCHEMA {};\n", schemas[1]);
@@ -78,12 +80,17 @@ pub(super) fn combination(seed: u64, version: u32) -> String {
     script
 }
 
-fn samples(file: &'static str, version: u32) -> Vec<Sample> {
+pub(super) fn has_icu(server: &Cluster) -> bool {
+    server.query("postgres", "SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'") != "0"
+}
+
+fn samples(file: &'static str, server: &Cluster) -> Vec<Sample> {
+    let (version, has_icu) = (server.version(), has_icu(server));
     let sample = |text: &'static str| {
         let (title, sql) = text.split_once('\n').unwrap();
         let bound = |word| title.split_once(word).map(|(_, rest)| rest.trim_end_matches(']').parse().unwrap());
         let versions = bound("[since ").unwrap_or(0)..bound("[before ").unwrap_or(u32::MAX);
-        versions.contains(&version).then_some(Sample { title, sql })
+        (versions.contains(&version) && (has_icu || !title.starts_with("ICU"))).then_some(Sample { title, sql })
     };
     file.split("-- == ").skip(1).filter_map(sample).collect()
 }

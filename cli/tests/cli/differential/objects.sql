@@ -32,7 +32,7 @@ CREATE COLLATION {{posix}} (lc_collate = 'POSIX', lc_ctype = 'C');
 ALTER TABLE {{table}} ADD {{sorted}} text COLLATE {{bytes}} DEFAULT 'b';
 CREATE INDEX {{index}} ON {{table}} (name COLLATE {{posix}} DESC NULLS LAST);
 
--- == ICU collation that is not deterministic; builds of version 13 may lack ICU [since 15]
+-- == ICU collation that is not deterministic
 CREATE COLLATION {{folded}} (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 CREATE TABLE {{hosts}} (name text COLLATE {{folded}} PRIMARY KEY);
 INSERT INTO {{hosts}} VALUES ('b'), ('A'), ('Ä'), ('Z');

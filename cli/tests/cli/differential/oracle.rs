@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use strongroom_testkit::postgres::{Cluster, clusters};
 
-use super::generator::GLOBALS;
+use super::generator::{GLOBALS, has_icu};
 use crate::harness::Place;
 
 /// The contents of materialised views, which a dump leaves out.
@@ -18,6 +18,10 @@ const MATERIALISED_ROWS: &str = r#"
 const DROP_SUBSCRIPTIONS: &str = r"
     SELECT format('DROP SUBSCRIPTION %I', subname)
     FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid WHERE datname = current_database() \gexec";
+
+/// Counts the ICU collations that were created in a database.
+const ICU_COLLATIONS: &str =
+    "SELECT count(*) FROM pg_collation WHERE collprovider = 'i' AND collnamespace <> 'pg_catalog'::regnamespace";
 
 /// A source server and a target server of each version, the oldest first.
 pub(super) struct Servers(Vec<Version>);
@@ -46,8 +50,10 @@ impl Servers {
             let original = first.source.database(&format!("{name}_from_{}", first.source.version()), "");
             fill(&first.source, &original);
             restore_and_compare(&first.source, &original, &first.target);
+            // Not even `pg_dump` can move such a database into a build without ICU.
+            let needs_icu = first.source.query(&original, ICU_COLLATIONS) != "0";
             let (mut server, mut database) = (first.source.as_ref(), original);
-            for newer in &self.0[at + 1..] {
+            for newer in self.0[at + 1..].iter().filter(|newer| !needs_icu || has_icu(&newer.target)) {
                 database = restore_and_compare(server, &database, &newer.target);
                 server = &newer.target;
             }
