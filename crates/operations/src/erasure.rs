@@ -4,6 +4,7 @@
 //! to every snapshot that it opens. Stored packs don't change: the data leaves them with retention.
 
 mod change;
+pub(crate) mod imported;
 mod listing;
 mod selection;
 

@@ -131,6 +131,7 @@ impl<'a> Import<'a> {
         }
         let (dumps, mut reports): (Vec<_>, Vec<_>) = dated.into_iter().unzip();
         let forgets_earlier = destination.forecast(&mut reports);
+        crate::erasure::imported::warn_of_erasures(client, request.source)?;
         let report = ImportReport { source: request.source.to_owned(), dumps: reports, forgets_earlier, done: false };
         Ok(Self { client, request, destination, dumps, report })
     }

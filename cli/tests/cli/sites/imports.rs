@@ -97,6 +97,11 @@ fn dumps_become_a_dated_history_without_objectives() {
     place.source("live", DEVICES);
     assert_prints(&run(&place, "import b-20210305T0200Z.sql --source live").ended_with(2), &["is a live source"]);
     assert_prints(&run(&place, "schedule set live --snapshot-tag strongroom:imported").ended_with(2), &["reserved"]);
+    run(&place, "backup live").done();
+    let erased = run(&place, "erasure add live device:1 --column name --reason asked").done();
+    assert_prints(&erased, &["does not cover the imported dumps in old", "strongroom erasure add old RECORD"]);
+    let planned = run(&place, "import b-20210305T0200Z.sql --source older --plan").done();
+    assert_prints(&planned, &["the erasures of live do not cover older", "the erasures of old do not cover older"]);
     std::fs::write(place.path("all.toml"), run(&place, "config show").done().out).unwrap();
     run(&place, "apply all.toml --prune --yes").done();
     std::fs::remove_dir_all(place.room().join("state/coordinator")).unwrap();

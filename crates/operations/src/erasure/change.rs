@@ -123,6 +123,7 @@ impl ErasureChange {
         let row = Coordinator::look(client)?.source_rows(Some(name))?.swap_remove(0);
         let (source, reader) = (rows::id_of(&row)?, SnapshotReader::open(&format!("{name}@latest"), client)?);
         let (erasure, name) = super::selection::select(client, &reader, source, new)?;
+        super::imported::warn_of_dumps(client, &row)?;
         let ids = reader.decryptor().ids(source)?;
         let list = reader.decryptor().erasures(reader.manifests(), source)?;
         let is_same =
