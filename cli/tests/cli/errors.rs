@@ -153,3 +153,17 @@ fn a_room_that_was_not_made_to_its_end_is_made_anew_and_one_with_packs_is_not() 
         place.command(&["init"]).env("STRONGROOM_ROOM", "x").arg("--room").arg(place.path("")).output().unwrap();
     assert_eq!(elsewhere.status.code(), Some(2));
 }
+
+#[test]
+fn a_missing_depot_or_identity_gets_advice_of_its_own() {
+    let place = Place::with_sample();
+    let room = place.room().display().to_string();
+    for (arguments, advice) in [
+        (&["depot", "scrub", &room][..], "strongroom verify --read-data"),
+        (&["status", "--endpoint", "127.0.0.1:1", "--identity", "mistyped"], "strongroom operator enrol"),
+        (&["depot", "run", "mistyped"], "its volume is mounted"),
+    ] {
+        let error = place.run(arguments).ended_with(10).err;
+        assert!(error.contains(advice) && !error.contains("coordinator init"), "{error}");
+    }
+}

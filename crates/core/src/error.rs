@@ -130,8 +130,8 @@ codes! {
     AuditRefuted = 61, exit 26, "Keep this file as evidence, run `strongroom audit export` against another member, and compare the result with checkpoints stored outside the cluster.";
     /// The rows were restored, but some definitions could not be re-created.
     RestoreIncomplete = 62, exit 3, "Correct the cause of each listed difference, then run the SQL shown with it.";
-    /// The directory does not contain a coordinator member.
-    NoMember = 66, exit 10, "Check the path, or create a member with `strongroom coordinator init` or `strongroom coordinator join`.";
+    /// The directory does not contain a coordinator member, agent, depot or identity.
+    NoMember = 66, exit 10, "Check the path, and that its volume is mounted. To set up a new host, run `strongroom init` or `strongroom join`.";
     /// The directory for the new member is not empty.
     MemberExists = 67, exit 2, "Start the existing member with `strongroom coordinator run`, or give an empty directory.";
     /// The coordinator member failed to start or stopped with an error.

@@ -196,8 +196,13 @@ pub fn transport(folder: Option<&Path>, client: &Client) -> Result<(Transport, T
         )
     })?;
     let what = || format!("the identity in {} can't be used", folder.display());
-    let home = Home::open(folder).attempt(what)?;
-    let (own, roots) = (home.identity("").attempt(what)?, home.roots("").attempt(what)?);
+    let read = || Home::open(folder).and_then(|home| Ok((home.identity("")?, home.roots("")?)));
+    let (own, roots) = read().attempt(what).map_err(|failure| match failure.code() {
+        Code::NoMember => failure.advise(
+            "Give --identity the directory that `strongroom operator enrol` created. See docs/operations/access.md.",
+        ),
+        _ => failure,
+    })?;
     Ok((Transport::new(Arc::new(HotIdentity::new(own)), roots.clone(), Arc::clone(&client.clock)), roots))
 }
 

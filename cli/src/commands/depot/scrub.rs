@@ -28,7 +28,13 @@ pub(crate) struct ScrubDocument {
 }
 
 pub(super) fn run(DepotScrub { folder, status }: &DepotScrub, app: &App) -> Result<Exit, Failure> {
-    let mut scrub = Scrub::of(folder, app.clock.wall()).attempt(|| "can't read the depot's scrub status")?;
+    let scrub = Scrub::of(folder, app.clock.wall()).attempt(|| "can't read the depot's scrub status");
+    let mut scrub = scrub.map_err(|failure| match failure.code() {
+        Code::NoMember => failure.advise(
+            "Give the directory of a depot or its host. For a room that was never `up`, run: strongroom verify --read-data",
+        ),
+        _ => failure,
+    })?;
     if !status {
         scrub.ask().attempt(|| "can't request a scrub")?;
     }
