@@ -62,6 +62,10 @@ export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 # Many tests wait for servers and timers, so there are more of them at a time than processors.
 export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$(($(nproc) * 2))}
 unset STRONGROOM_COMPLETE_SWEEPS
+# Incremental compilation slows down a build from nothing, so it stays on only where earlier builds have used it.
+if ! compgen -G "${CARGO_TARGET_DIR:-target}/debug/incremental/*" >/dev/null; then
+    export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
+fi
 
 readonly CARGO_BIN="${CARGO_HOME:-$HOME/.cargo}/bin"
 export PATH="$PATH:$CARGO_BIN"
@@ -312,7 +316,15 @@ check() {
 }
 
 lock_file() {
-    cargo metadata --locked --format-version 1 >/dev/null
+    cargo metadata --locked --format-version 1 >/dev/null || return 1
+    # bindgen accepts two major versions of syn, but compiles only with that of prettyplease. Only the FIPS build uses it.
+    [[ $(locked_syn bindgen) == "$(locked_syn prettyplease)" ]] && return
+    echo "In Cargo.lock, bindgen must depend on the same version of syn as prettyplease." >&2
+    return 1
+}
+
+locked_syn() {
+    sed -n "/^name = \"$1\"/,/^\$/p" Cargo.lock | grep '^ "syn'
 }
 
 # Builds the tests and the programs once, and waits for what they need to run.
