@@ -18,7 +18,7 @@ pub(crate) enum DepotVerb {
     Ls(Cluster),
     /// Stop sending new data to a depot; its existing copies still count
     Drain(DepotChange),
-    /// Mark a depot as lost: its copies no longer count, and the data is replicated to other depots
+    /// Mark a depot as lost: its copies no longer count, and the remaining copies are replicated
     #[command(name = "mark-lost", visible_alias = "lose")]
     Lose(DepotChange),
     /// Forget a depot that is lost or down for good, and revoke its certificates

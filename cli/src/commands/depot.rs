@@ -7,6 +7,7 @@ use strongroom_depot::daemon::{Verb, carry_out};
 use strongroom_host::Notify;
 use strongroom_host::program::Ending as _;
 use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::last_copies::{self, LastCopies};
 use strongroom_operations::coordinator::{Coordinator, depots};
 use strongroom_proto::operators::v1::DepotRow;
 
@@ -46,6 +47,9 @@ pub(crate) struct DepotDocument<'a> {
     to: &'static str,
     /// Whether the change was made; false for a plan.
     done: bool,
+    /// For `mark-lost` and `rm`: the sources with snapshots that no other depot has. Absent if that was not checked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_copies: Option<Vec<LastCopies>>,
 }
 
 /// Runs a verb.
@@ -58,7 +62,7 @@ pub(super) fn run(verb: &DepotVerb, app: &App) -> Result<Exit, Failure> {
             set(change, "draining", "new packs go to other depots; its existing copies still count", app)
         }
         DepotVerb::Lose(change) => {
-            set(change, "lost", "its copies no longer count, and are replicated to other depots", app)
+            set(change, "lost", "its copies no longer count, and the remaining copies are replicated", app)
         }
         DepotVerb::Rm(change) => rm(change, app),
         DepotVerb::Activate(change) => set(change, "active", "it accepts new packs again", app),
@@ -109,6 +113,7 @@ fn set(change: &DepotChange, to: &'static str, meaning: &str, app: &App) -> Resu
     let name = change.name.as_str();
     let row = depots::named(&mut group, name)?;
     app.output.say(format!("The depot {name} is {}, and will be marked {to}: {meaning}.", row.state));
+    let last_copies = (to == "lost").then(|| last_copies::check(app, &mut group, &row)).flatten();
     if !change.asked.plan && !change.yes && to == "lost" {
         confirm::confirm(
             &format!("Mark {name} and all its copies as lost?"),
@@ -121,7 +126,7 @@ fn set(change: &DepotChange, to: &'static str, meaning: &str, app: &App) -> Resu
         depots::set_state(&mut group, &row, to)?;
         app.output.result(format!("The depot {name} is {to}."));
     }
-    app.output.document(Schema::Depot, &DepotDocument { name, from: &row.state, to, done });
+    app.output.document(Schema::Depot, &DepotDocument { name, from: &row.state, to, done, last_copies });
     Ok(Exit::Done)
 }
 
@@ -133,6 +138,7 @@ fn rm(change: &DepotChange, app: &App) -> Result<Exit, Failure> {
         "Remove the depot {name}: its copies never count again, its certificates are revoked, and its name is free. Its \
          files are not erased."
     ));
+    let last_copies = last_copies::check(app, &mut group, &row);
     if done {
         if !change.yes {
             confirm::confirm(&format!("Remove {name}?"), "a depot would be removed", "nothing was changed")?;
@@ -140,6 +146,6 @@ fn rm(change: &DepotChange, app: &App) -> Result<Exit, Failure> {
         depots::remove(&mut group, &row)?;
         app.output.result(format!("Removed the depot {name}."));
     }
-    app.output.document(Schema::Depot, &DepotDocument { name, from: &row.state, to: "removed", done });
+    app.output.document(Schema::Depot, &DepotDocument { name, from: &row.state, to: "removed", done, last_copies });
     Ok(Exit::Done)
 }

@@ -7,6 +7,7 @@ pub mod audit;
 pub mod depots;
 pub mod history;
 pub mod issuers;
+pub mod last_copies;
 pub mod members;
 pub(crate) mod levels;
 pub mod operators;

@@ -1,6 +1,9 @@
 //! `protected` and `status` are true: a copy counts only if it is complete, and where the policy allows it.
 
+use serde_json::json;
+
 use super::installed;
+use crate::mysql::assert_prints;
 
 #[test]
 fn a_depot_that_has_every_pack_but_not_the_manifest_does_not_count() {
@@ -11,7 +14,7 @@ fn a_depot_that_has_every_pack_but_not_the_manifest_does_not_count() {
     // The source has not changed, so the snapshot needs no pack that the depot lacks.
     site.run_until_committed("cmdb", known + 1);
     let newest = || site.snapshots("cmdb").pop().unwrap();
-    site.daemons.wait_for("the copy in the running depot", |_| newest()["places"] == serde_json::json!(["v1"]));
+    site.daemons.wait_for("the copy in the running depot", |_| newest()["places"] == json!(["v1"]));
     assert_eq!(newest()["protected"], false);
 
     site.start("v2");
@@ -33,4 +36,35 @@ fn status_names_a_dead_depot_until_it_returns() {
     assert!(site.daemons.ask(&["status"]).ended_with(1).out.contains("1 not responding"));
     site.start("v2");
     site.daemons.wait_for("its return", |it| silent(it) == (2, vec![]));
+}
+
+#[test]
+fn giving_up_a_depot_names_the_snapshots_that_only_it_has() {
+    let mut site = installed();
+    site.wait_for("cmdb", 1);
+    let last_copies = |daemons: &crate::daemons::Daemons, verb: &str| {
+        daemons.json(&["depot", verb, "v1", "--plan"])["last_copies"].clone()
+    };
+    assert_eq!(last_copies(&site.daemons, "mark-lost"), json!([]));
+
+    site.daemons.ask(&["schedule", "pause", "cmdb"]).done();
+    site.kill("v2");
+    site.daemons.ask(&["depot", "mark-lost", "v2", "--yes"]).done();
+    let expected = json!([{ "source": "cmdb", "snapshots": site.snapshots("cmdb").len() }]);
+    assert_eq!(last_copies(&site.daemons, "mark-lost"), expected);
+    let marked = site.daemons.ask(&["depot", "mark-lost", "v1", "--yes"]).done();
+    assert_prints(&marked, &["no other depot has an intact copy of", "of cmdb", "strongroom depot drain v1"]);
+    assert_eq!(last_copies(&site.daemons, "rm"), expected);
+
+    // The advice works: the depot returns, and a new one copies its snapshots.
+    assert_prints(&site.daemons.ask(&["depot", "rm", "v1", "--plan"]).done(), &["strongroom depot activate v1"]);
+    site.daemons.ask(&["depot", "activate", "v1"]).done();
+    assert_eq!(last_copies(&site.daemons, "mark-lost"), expected);
+    site.daemons.wait_for("its copies", |_| site.snapshots("cmdb").iter().all(|it| it["places"] == json!(["v1"])));
+    site.daemons.ask(&["depot", "drain", "v1"]).done();
+    site.enrol_depot("v3");
+    site.daemons.wait_for("copies in the new depot", |daemons| {
+        site.snapshots("cmdb").iter().all(|it| it["places"].as_array().unwrap().contains(&json!("v3")))
+            && last_copies(daemons, "mark-lost") == json!([])
+    });
 }
