@@ -24,6 +24,7 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
     for (it, taken) in listed.iter().zip(list::distinct_times(&listed)) {
         let state = match (it.complete, has_copies, it.protected) {
             _ if it.damaged => "damaged",
+            _ if has_copies && it.places.is_empty() && it.unreachable_places.is_empty() => "no copy",
             (false, _, _) => "INCOMPLETE",
             _ if it.unconfirmed => "unconfirmed",
             (true, false, _) => "complete",

@@ -4,6 +4,7 @@ mod choice;
 mod conditions;
 pub mod damage;
 pub(crate) mod keepers;
+pub(crate) mod lost;
 mod protection;
 mod receipted;
 

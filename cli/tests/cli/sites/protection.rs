@@ -68,3 +68,27 @@ fn giving_up_a_depot_names_the_snapshots_that_only_it_has() {
             && last_copies(daemons, "mark-lost") == json!([])
     });
 }
+
+#[test]
+fn history_that_went_with_a_depot_is_reported_until_it_is_forgotten() {
+    let mut site = installed();
+    site.wait_for("cmdb", 1);
+    let lost = site.snapshots("cmdb").len();
+    site.daemons.ask(&["schedule", "set", "cmdb", "--copies", "1"]).done();
+    for depot in ["v1", "v2"] {
+        site.kill(depot);
+        site.daemons.ask(&["depot", "mark-lost", depot, "--yes"]).done();
+        site.daemons.ask(&["depot", "rm", depot, "--yes"]).done();
+    }
+    site.enrol_depot("v3");
+    site.place.day(1);
+    site.run_until_committed("cmdb", lost + 1);
+    site.daemons.wait_for("a protected snapshot", |_| site.snapshots("cmdb").pop().unwrap()["protected"] == true);
+
+    assert_prints(&site.daemons.ask(&["snapshots", "cmdb"]).done(), &["no copy"]);
+    assert_prints(&site.daemons.ask(&["status"]).ended_with(1), &["can't be restored", "forget cmdb --damaged"]);
+    site.daemons.ask(&["forget", "cmdb", "--damaged", "--yes"]).done();
+    assert!(site.snapshots("cmdb").iter().all(|it| it["places"] == json!(["v3"])));
+    let status = site.daemons.ask(&["status", "--json"]).documents().remove(0);
+    assert!(!status["findings"].to_string().contains("snapshots_lost"), "{status}");
+}

@@ -17,6 +17,7 @@ use crate::state::catalog::retention::suspects;
 use crate::state::identity::certificates::CertificateRow;
 use crate::state::identity::denials::Denial;
 use crate::state::placement::damage::damaged_holders;
+use crate::state::placement::lost::is_lost;
 use crate::state::placement::{DepotConditions, is_protected_now, snapshot_holders};
 use crate::state::query::TokenView;
 use crate::state::registry::agents::AgentRow;
@@ -125,6 +126,7 @@ pub(super) fn snapshot(
     };
     let tags = crate::state::retention::tags(rows, row.source, row.facts.sequence)?;
     Ok(wire::SnapshotRow {
+        is_lost: places.is_empty() && is_lost(rows, row.source, row.facts.sequence)?,
         are_tags_known: tags.is_some(),
         tags: tags.unwrap_or_default(),
         records: row.facts.records,

@@ -9,6 +9,7 @@ use super::rows::{Moment, depot_names, places};
 use super::words;
 use crate::server::journals::Observation;
 use crate::state::placement::damage::{impact, needs_full_backup};
+use crate::state::placement::lost::count_lost;
 use crate::state::placement::{Placement, forbidden_holders, is_protected, is_protected_now};
 use crate::state::registry::contracts::ContractDocument;
 use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
@@ -94,6 +95,7 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         drills: super::drills::newest(rows, id)?,
         drill_deadlines: super::drills::deadlines(rows, id)?,
         damage: damage(rows, id, now)?,
+        lost_snapshots: count_lost(rows, id)?,
         suspects: super::retention::findings(rows, id, now.time)?,
         ..moves(rows, id, now.ms)?
     })

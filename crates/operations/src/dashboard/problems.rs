@@ -8,7 +8,7 @@ use super::Dashboard;
 use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::finding::{Finding, Gravity};
-use crate::status::damage::NEWEST_DAMAGED;
+use crate::status::damage::{NEWEST_DAMAGED, SNAPSHOTS_LOST};
 use crate::status::drills::DRILL_FAILED;
 use crate::status::findings::{RPO_BREACHED, RUN_FAILED};
 use crate::status::quorum::CLUSTER_STALLED;
@@ -24,8 +24,17 @@ const MEMBER_DOWN: &str = "member_down";
 /// The kinds that mean lost data or a lost service, the worst first.
 const CRITICAL: [&str; 4] = [CLUSTER_STALLED, REGION_DOWN, NEWEST_DAMAGED, SUSPECT_SNAPSHOT];
 /// The warnings that precede all others.
-const URGENT: [&str; 8] =
-    ["snapshots_damaged", DEPOT_DOWN, AGENT_DOWN, "depot_full", RUN_FAILED, DRILL_FAILED, "unprotected", MEMBER_DOWN];
+const URGENT: [&str; 9] = [
+    "snapshots_damaged",
+    SNAPSHOTS_LOST,
+    DEPOT_DOWN,
+    AGENT_DOWN,
+    "depot_full",
+    RUN_FAILED,
+    DRILL_FAILED,
+    "unprotected",
+    MEMBER_DOWN,
+];
 
 /// How bad a problem is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

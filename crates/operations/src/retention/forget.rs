@@ -165,7 +165,8 @@ impl ForgetPlan {
         for subject in coordinator.subjects(source)? {
             let (id, mut planned) = (subject.state.source, SourcePlan::new(&subject));
             let rows = coordinator.snapshots(&id.to_string())?;
-            let damaged: Vec<u64> = rows.iter().rev().filter(|it| is_damaged(it)).map(|it| it.sequence).collect();
+            let damaged: Vec<u64> =
+                rows.iter().rev().filter(|it| is_damaged(it) || it.is_lost).map(|it| it.sequence).collect();
             for sequence in &damaged {
                 planned.snapshots.extend(one(&subject, *sequence, &mut Vec::new())?.snapshots);
             }

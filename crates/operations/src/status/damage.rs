@@ -9,6 +9,8 @@ use crate::finding::Finding;
 
 /// The kind of finding for a source whose newest snapshot has no intact copy.
 pub const NEWEST_DAMAGED: &str = "newest_snapshot_damaged";
+/// The kind of finding for a source with snapshots that no depot has any more.
+pub(crate) const SNAPSHOTS_LOST: &str = "snapshots_lost";
 
 pub(super) fn of_source(row: &SourceRow, is_room: bool) -> Vec<Finding> {
     let Some(damage) = &row.damage else { return Vec::new() };
@@ -35,6 +37,17 @@ pub(super) fn of_source(row: &SourceRow, is_room: bool) -> Vec<Finding> {
         findings.push(finding("copy_damaged", what, next.to_owned()));
     }
     findings
+}
+
+/// The finding for a source whose retained snapshots have no copy since a depot was lost.
+pub(super) fn of_lost_snapshots(row: &SourceRow) -> Option<Finding> {
+    let (name, count) = (rows::name(row), plural(row.lost_snapshots, "snapshot", "snapshots"));
+    let what = format!("{count} can't be restored: the only copies were in a depot that is lost or removed");
+    let next = format!(
+        "If that depot is marked lost and still has its files, run `strongroom depot activate DEPOT`; `strongroom rescue` \
+         reads those of a removed one. Otherwise: strongroom forget {name} --damaged"
+    );
+    (row.lost_snapshots > 0).then(|| Finding::attention(SNAPSHOTS_LOST, format!("source {name}"), what, next))
 }
 
 /// The finding for damage that no source's finding covers, such as that of a keyring or of a removed source.

@@ -51,6 +51,7 @@ pub(super) fn gather_with(
     for row in coordinator.sources()?.into_values() {
         findings.extend(super::standby::finding(&row, &topology, &forecast));
         findings.extend(super::damage::of_source(&row, !coordinator.has_scheduler()));
+        findings.extend(super::damage::of_lost_snapshots(&row));
         findings.extend(super::drills::overdue(&row, clock.wall()));
         let (moving, unsent) = (moving(&row, &topology), unsent(coordinator, &row, &topology)?);
         let runs = if row.failures > 0 && !row.is_imported {
