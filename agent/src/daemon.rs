@@ -186,3 +186,9 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
         None => Ok(following.await?),
     }
 }
+
+/// Lets a new agent directory continue the count of starts of a lost one. The coordinator refuses a lower number.
+#[doc(hidden)]
+pub fn continue_starts(disk: Arc<dyn strongroom_platform::disk::Disk>, last_start: u64) -> Result<(), DaemonError> {
+    Ok(Memory::create_after(disk, ORDERS, last_start)?)
+}

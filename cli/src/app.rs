@@ -88,6 +88,11 @@ impl App {
         Self { client: self.client.for_one_command(), ..self.clone() }
     }
 
+    /// The selector for a snapshot in a command that only reads, where a source's name means its newest one.
+    pub(crate) fn snapshot(&self, argument: &str) -> String {
+        strongroom_operations::reader::newest_of_source(self, argument).unwrap_or_else(|| argument.to_owned())
+    }
+
     /// The same run, against the cluster that a command's options name.
     pub(crate) fn at(&self, cluster: &Cluster) -> Self {
         self.with_cluster(cluster).announced()

@@ -126,8 +126,8 @@ pub(crate) struct Global {
 /// The command to run.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Create a room: a local installation with one depot, a key and a single-copy backup policy
-    Init(Init),
+    /// Create this host's installation (a room) with its key, or take over the backups of a lost host
+    Init(host::Init),
     /// Run this host in one process: scheduled backups, notifications, and a cluster that other hosts can join
     Up(host::Up),
     /// Create a single-use token with which a host joins the cluster
@@ -282,30 +282,6 @@ impl Verb {
     }
 }
 
-/// `init`.
-#[derive(Debug, Args)]
-pub(crate) struct Init {
-    /// Jurisdiction in which the data is stored: an ISO 3166 country code, EU, EEA or `local`
-    #[arg(long, value_name = "CC", default_value = "local", env = "STRONGROOM_JURISDICTION")]
-    pub(crate) jurisdiction: String,
-    /// Name of this host's site, which its agent, depot and coordinator member share [default: local]
-    #[arg(long, value_name = "NAME", env = "STRONGROOM_ROOM_SITE")]
-    pub(crate) site: Option<String>,
-    /// Region (failure domain) of the site [default: the site's name]
-    #[arg(long, value_name = "NAME", env = "STRONGROOM_ROOM_REGION")]
-    pub(crate) region: Option<String>,
-    /// Store backups in an object store: an s3:, gs: or az: URL with bucket and prefix [default: the room's directory]
-    #[arg(long, value_name = "URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
-    pub(crate) depot: Option<String>,
-    /// Use this key of Vault, AWS KMS, Azure Key Vault or a PKCS#11 token instead of creating a key file
-    #[arg(long, value_name = "URL", env = "STRONGROOM_KEY_PROVIDER")]
-    pub(crate) key_provider: Option<PathBuf>,
-    /// Use only FIPS 140-3 approved algorithms, through the FIPS module if this build includes it; cannot be changed
-    /// later
-    #[arg(long, env = "STRONGROOM_FIPS")]
-    pub(crate) fips: bool,
-}
-
 /// `profile …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ProfileVerb {
@@ -383,7 +359,7 @@ pub(crate) struct Snapshots {
 /// `show`.
 #[derive(Debug, Args)]
 pub(crate) struct Show {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME
+    /// A source (its newest snapshot), a snapshot ID or ID prefix, `latest`, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME
     pub(crate) snapshot: String,
     /// Where snapshots are read from.
     #[command(flatten)]
@@ -393,7 +369,7 @@ pub(crate) struct Show {
 /// `ls`.
 #[derive(Debug, Args)]
 pub(crate) struct Ls {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME
+    /// A source (its newest snapshot), a snapshot ID or ID prefix, `latest`, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME
     pub(crate) snapshot: String,
     /// List the records of this class
     pub(crate) class: Option<String>,
@@ -411,7 +387,7 @@ pub(crate) struct Ls {
 /// `search`.
 #[derive(Debug, Args)]
 pub(crate) struct Search {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME
+    /// A source (its newest snapshot), a snapshot ID or ID prefix, `latest`, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME
     pub(crate) snapshot: String,
     /// Part of a name, serial number or other natural key, in any case; with --class, also a key or COLUMN=VALUE
     pub(crate) text: String,
@@ -432,7 +408,7 @@ pub(crate) struct Search {
 /// `find`.
 #[derive(Debug, Args)]
 pub(crate) struct Find {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME; with --at or --before: a source
+    /// A source (its newest snapshot), a snapshot ID or ID prefix, `latest`, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME; with --at or --before: a source
     pub(crate) snapshot: String,
     /// The point in the journal.
     #[command(flatten)]
@@ -495,7 +471,7 @@ pub(crate) struct Stored {
 /// `export`.
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME; with --at or --before: a source
+    /// A source (its newest snapshot), a snapshot ID or ID prefix, `latest`, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME; with --at or --before: a source
     pub(crate) snapshot: String,
     /// The point in the journal.
     #[command(flatten)]
@@ -523,7 +499,7 @@ pub(crate) struct Export {
 /// `verify`.
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// Snapshot to verify [default: all snapshots]
+    /// Snapshot to verify, or a source for its newest one [default: all snapshots]
     pub(crate) snapshot: Option<String>,
     /// Check the references of this live source (name or URL) instead of verifying snapshots
     #[arg(long, value_name = "SOURCE", conflicts_with_all = ["snapshot", "read_data"], env = "STRONGROOM_LIVE")]

@@ -23,7 +23,7 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(error) => return ExitCode::from(render::error::usage(&error)),
     };
-    let output = Output::new(&arguments.global, arguments.verb.is_daemon());
+    let output = Output::new(&arguments.global, &arguments.verb);
     let ended = App::new(&arguments.global, output.clone()).and_then(|app| commands::run(&arguments.verb, &app));
     if let Some(warning) = strongroom_operations::secret::aws_profile_warning() {
         output.warn(warning);

@@ -82,11 +82,13 @@ fn first_line_of_command(command: &str) -> Result<Secret, Failure> {
     }
 }
 
-fn can_ask() -> bool {
+/// Whether a person can see a question and answer it.
+pub(crate) fn can_ask() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
-fn ask(prompt: &str) -> Result<Secret, Failure> {
+/// Reads a secret from the terminal, without showing it.
+pub(crate) fn ask(prompt: &str) -> Result<Secret, Failure> {
     crate::stopwatch::paused(|| rpassword::prompt_password(prompt))
         .map(Zeroizing::new)
         .attempt(|| "can't ask for the passphrase")

@@ -19,7 +19,7 @@ use serde::Serialize;
 use strongroom_model::failure::Failure;
 pub(crate) use strongroom_model::text;
 
-use crate::args::Global;
+use crate::args::{Global, Verb};
 
 /// Where and how one run of the command shows things.
 #[derive(Clone, Debug)]
@@ -46,12 +46,14 @@ enum Readers {
 
 impl Output {
     /// The output that the command line asks for. A daemon logs unless it is to be quiet.
-    pub(crate) fn new(global: &Global, is_daemon: bool) -> Self {
+    pub(crate) fn new(global: &Global, verb: &Verb) -> Self {
         let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        start_log(
-            global.verbose.max(u8::from(is_daemon && !global.quiet)),
-            !no_colour && std::io::stderr().is_terminal(),
-        );
+        let (is_watched, logs) = (std::io::stderr().is_terminal(), verb.is_daemon() && !global.quiet);
+        if logs && is_watched && global.verbose == 0 && matches!(verb, Verb::Up(_)) {
+            strongroom_host::program::start_brief_log(!no_colour);
+        } else {
+            start_log(global.verbose.max(u8::from(logs)), !no_colour && is_watched);
+        }
         Self {
             readers: match (global.json, global.quiet) {
                 (true, _) => Readers::Programs,

@@ -3,8 +3,11 @@
 mod ldap;
 mod oidc;
 
+use std::sync::Arc;
 use std::sync::Mutex;
 use std::time::Duration;
+use strongroom_model::constants::LOCAL;
+use strongroom_operations::Client;
 
 use axum::http::StatusCode;
 use maud::{Markup, PreEscaped, html};
@@ -18,6 +21,7 @@ use strongroom_platform::clock::MonotonicTime;
 
 use crate::attempts::Attempts;
 use crate::http::{Request, Response};
+use crate::pages::unlock::Unattended;
 use crate::pages::{Context, layout};
 use crate::sessions::{self, Person, Stage};
 use crate::{Console, is_same_secret, locked, new_secret};
@@ -91,7 +95,8 @@ pub(crate) fn route(console: &Console, request: &Request) -> Option<Result<Respo
     })
 }
 
-fn limited<T>(
+/// Counts a failed attempt against the peer and the user, and refuses further ones after too many.
+pub(crate) fn limited<T>(
     console: &Console,
     request: &Request,
     user: &str,
@@ -123,13 +128,25 @@ fn by_link(console: &Console, request: &Request) -> Result<Response, Failure> {
         })
     });
     used.or_else(|failure| announce(console).and(Err(failure)))?;
-    let (name, roles) = people::whoami(&console.client)?;
+    let (name, roles) = if console.client.installation().exists {
+        people::whoami(&console.client)?
+    } else {
+        // The owner of the room that the set-up creates.
+        (LOCAL.to_owned(), vec!["operator".to_owned(), "auditor".to_owned()])
+    };
     sessions::begin(
         console,
         request,
-        Person { client: console.client.clone(), name, roles, contacts: Vec::new() },
+        Person { client: for_session(console, console.client.clone()), name, roles, contacts: Vec::new() },
         Stage::Complete,
     )
+}
+
+/// A client that shares no typed login or passphrase with other sessions, and never asks on the console's terminal.
+fn for_session(console: &Console, client: Client) -> Client {
+    let mut client = if console.has_key { client } else { client.without_open_keys() }.without_typed_logins();
+    client.passphrase = Arc::new(Unattended(Arc::clone(&client.passphrase)));
+    client
 }
 
 /// Gives an authenticated person their identity, and begins their session.
@@ -162,7 +179,12 @@ fn admit(console: &Console, request: &Request, person: Authenticated) -> Result<
     };
     tracing::info!(operator = name, peer = %request.peer, "a person was authenticated");
     addresses.extend([account.login, name.clone()]);
-    sessions::begin(console, request, Person { client, name, roles, contacts: addresses }, stage)
+    sessions::begin(
+        console,
+        request,
+        Person { client: for_session(console, client), name, roles, contacts: addresses },
+        stage,
+    )
 }
 
 fn describe_groups(groups: &[String]) -> String {

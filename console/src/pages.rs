@@ -24,8 +24,10 @@ mod records;
 pub(crate) mod reports;
 pub(crate) mod restores;
 pub(crate) mod search;
+pub(crate) mod setup;
 pub(crate) mod simulations;
 pub(crate) mod source;
+pub(crate) mod unlock;
 pub(crate) mod usual;
 mod widgets;
 
@@ -128,20 +130,29 @@ impl<'a> Context<'a> {
         html! { input type="hidden" name="csrf" value=(self.session.csrf); }
     }
 
+    fn require_restore_role(&self) -> Result<(), Failure> {
+        if self.person().may_restore() {
+            return Ok(());
+        }
+        Err(Failure::new(Code::GroupRefused, "your role can't read or restore records")
+            .advise("That takes the role restore-operator or operator. Ask an administrator, or someone who has it."))
+    }
+
     /// Explains why record contents can't be shown, before a depot refuses them.
     fn require_records(&self) -> Result<(), Failure> {
-        if !self.person().may_restore() {
-            return Err(Failure::new(Code::GroupRefused, "your role can't read or restore records").advise(
-                "That takes the role restore-operator or operator. Ask an administrator, or someone who has it.",
-            ));
+        self.require_restore_role()?;
+        if self.console.has_key || strongroom_operations::browse::open_key(self.client()).is_ok() {
+            return Ok(());
         }
-        if !self.console.has_key {
-            return Err(Failure::new(
-                Code::WrongKey,
-                "this console has no key, so it can't show the contents of records",
-            )
-            .advise("An administrator can start it with --key and a key file or key provider."));
+        if unlock::is_locked(self.client()) {
+            return Err(unlock::locked());
         }
-        Ok(())
+        Err(Failure::new(Code::WrongKey, "this console has no key, so it can't show the contents of records")
+            .advise("An administrator can set `key` in the console's settings, to a key file or a key provider."))
+    }
+
+    /// Whether the pages about clusters are of no use.
+    fn is_single_host(&self) -> bool {
+        self.console.is_single_host.load(std::sync::atomic::Ordering::Relaxed)
     }
 }

@@ -67,7 +67,11 @@ fn continue_job(context: &Context<'_>, id: &str) -> Result<Response, Failure> {
 fn page(context: &Context<'_>) -> Result<Response, Failure> {
     let segments: Vec<&str> = context.request.path.split('/').filter(|segment| !segment.is_empty()).collect();
     match (context.request.is_post, segments.as_slice()) {
+        (_, ["setup", step @ ..]) => pages::setup::route(context, step),
+        _ if !context.client().installation().exists => Ok(Response::redirect("/setup")),
         (false, []) => pages::overview::show(context),
+        (true, ["unlock"]) => pages::unlock::passphrase(context),
+        (true, ["sources", source, "login"]) => pages::unlock::write_login(context, source),
         (false, ["sources", source]) => pages::source::show(context, source),
         (false, ["sources", source, "records"]) => pages::search::show(context, source),
         (false, ["sources", source, "deleted"]) => pages::search::deleted(context, source),

@@ -19,7 +19,7 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
 use crate::http::{Request, Response};
-use crate::pages::layout;
+use crate::pages::{layout, unlock};
 use crate::settings::Settings;
 use crate::tls::{Certificate, TlsListener};
 use crate::{Console, jobs, login, router, sessions, ticks};
@@ -29,6 +29,7 @@ const BODY_BYTES_MAX: usize = 256 << 10;
 /// The time for the body of a request.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(10);
 const IDENTITY_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+const SET_UP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const THREADS_MAX: usize = 16;
 
 /// How to start the console.
@@ -78,6 +79,26 @@ impl Server {
     pub fn busy_check(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let jobs = Arc::clone(&self.jobs);
         move || jobs.all().iter().any(|job| crate::locked(&job.ended).is_none())
+    }
+
+    /// Whether this host has no installation, and the console can guide its owner through creating one.
+    #[doc(hidden)]
+    pub fn needs_set_up(&self) -> bool {
+        !self.client.installation().exists && !self.settings.has_login()
+    }
+
+    /// Serves on a thread, and returns true once the installation exists; false after a stop signal.
+    #[doc(hidden)]
+    pub fn guide(self, announce: impl Fn(&str) + Send + Sync + 'static) -> Result<bool, Failure> {
+        let (client, thread) = (self.client.clone(), std::thread::Builder::new().name("console".to_owned()));
+        let serving = thread.spawn(move || serve(self, announce)).attempt(|| "can't start the console")?;
+        while !client.installation().exists {
+            if serving.is_finished() {
+                return serving.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).map(|()| false);
+            }
+            std::thread::park_timeout(SET_UP_CHECK_INTERVAL);
+        }
+        Ok(true)
     }
 
     /// Serves on a thread of a host's process, once the cluster accepts its identity. A later failure is a finding,
@@ -135,7 +156,7 @@ fn serve(server: Server, announce: impl Fn(&str) + Send + Sync + 'static) -> Res
     let Server { client, settings, tls, listener, jobs } = server;
     let client = &client;
     let key = browse::open_key(client);
-    if let Err(failure) = &key {
+    if let Some(failure) = key.as_ref().err().filter(|_| client.installation().exists && !unlock::is_locked(client)) {
         client.observer.warning(&format!("{}, so the console shows no record contents", failure.chain().join(": ")));
     }
     let (what, scheme) = (|| "can't start the console", if tls.is_some() { "https" } else { "http" });
@@ -144,6 +165,7 @@ fn serve(server: Server, announce: impl Fn(&str) + Send + Sync + 'static) -> Res
         client: client.clone(),
         origin: settings.url.as_deref().map_or(own, |url| url.trim_end_matches('/').to_owned()),
         has_key: key.is_ok(),
+        is_single_host: (!client.installation().exists).into(),
         sessions: sessions::Sessions::default(),
         logins: login::Logins::new(Box::new(announce), client.clock.monotonic()),
         ticks: ticks::Ticks::default(),

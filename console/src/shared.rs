@@ -14,8 +14,10 @@ pub(crate) struct Console {
     pub(crate) settings: settings::Settings,
     /// The address under which browsers reach it, without a path.
     pub(crate) origin: String,
-    /// Whether it can decrypt records.
+    /// Whether it opened the key at its start. Otherwise each session opens it for itself.
     pub(crate) has_key: bool,
+    /// Whether the overview last saw one host without approvals, which needs no pages about clusters.
+    pub(crate) is_single_host: std::sync::atomic::AtomicBool,
     pub(crate) sessions: sessions::Sessions,
     pub(crate) logins: login::Logins,
     pub(crate) ticks: ticks::Ticks,

@@ -1,5 +1,6 @@
 //! Creates a room.
 
+use crate::room::Room;
 use serde::Serialize;
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
@@ -40,7 +41,7 @@ pub struct RoomSite<'a> {
     pub region: Option<&'a str>,
 }
 
-/// Creates the room of a client at the site `local`. `depot` is the URL of an object store; without it the depot is in
+/// Creates the room of a client at the site `local`. `depot` is a directory or a bucket; without it the depot is in
 /// the room.
 pub fn create_room(
     client: &Client,
@@ -63,11 +64,7 @@ pub fn create_room_at(
     let name = site.name.unwrap_or(LOCAL);
     let region = site.region.unwrap_or(name);
     require_name("site", name).and_then(|()| require_name("region", region))?;
-    let path = client.room_path()?;
-    let path = std::path::absolute(&path).unwrap_or(path);
-    if path.join(paths::SETTINGS).exists() {
-        return Err(Failure::new(Code::RoomExists, format!("a room already exists in {}", path.display())));
-    }
+    let path = new_room_path(client)?;
     let provider = client.location.key.as_deref().map(keys::stored_provider).transpose()?;
     let passphrase = if provider.is_some() { None } else { client.passphrase.chosen()? };
     let is_protected = passphrase.is_some();
@@ -81,19 +78,32 @@ pub fn create_room_at(
         provider,
     };
     let room = new.create(&path, client)?;
-    let key_file = layout::default_key(&path).display().to_string();
     if profile == Profile::Fips && !is_fips_module() {
         client.warn(format!("{NO_FIPS_MODULE}. {FIPS_REMEDY}"));
     }
-    Ok(RoomDocument {
-        room: path.display().to_string(),
+    Ok(document(&room, is_protected))
+}
+
+/// The absolute path of the client's room, which must not exist yet.
+pub(crate) fn new_room_path(client: &Client) -> Result<std::path::PathBuf, Failure> {
+    let path = client.room_path()?;
+    let path = std::path::absolute(&path).unwrap_or(path);
+    if path.join(paths::SETTINGS).exists() {
+        return Err(Failure::new(Code::RoomExists, format!("a room already exists in {}", path.display())));
+    }
+    Ok(path)
+}
+
+pub(crate) fn document(room: &Room, has_passphrase: bool) -> RoomDocument {
+    RoomDocument {
+        room: room.root().display().to_string(),
         depot: room.depot_name().to_owned(),
         site: room.settings().site.clone(),
         jurisdiction: room.settings().jurisdiction.clone(),
-        profile,
+        profile: room.settings().profile,
         fips_module: is_fips_module(),
         domain: room.settings().domain,
-        key_file,
-        passphrase: is_protected,
-    })
+        key_file: layout::default_key(room.root()).display().to_string(),
+        passphrase: has_passphrase,
+    }
 }

@@ -16,3 +16,11 @@ pub mod import;
 pub mod readopt;
 pub mod issuers;
 pub mod installation;
+#[doc(hidden)]
+pub mod stores;
+#[doc(hidden)]
+pub mod takeover;
+#[doc(hidden)]
+pub mod readiness;
+#[doc(hidden)]
+pub mod new_source;

@@ -68,8 +68,17 @@ pub fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<Read
     if client.has_scheduler() {
         return cluster::readopt(client, name, approve);
     }
-    let room = Room::of(client)?;
-    let source = sources::named(&room, name)?;
+    in_room(&Room::of(client)?, client, name, approve)
+}
+
+/// The same in a room that is not `up`.
+pub(crate) fn in_room(
+    room: &Room,
+    client: &Client,
+    name: &str,
+    approve: Approve<'_>,
+) -> Result<ReadoptReport, Failure> {
+    let source = sources::named(room, name)?;
     let id = source.facts.id;
     let _lock = room.lock_source(id, name)?;
     if room.has_undelivered(id)? {
@@ -84,7 +93,7 @@ pub fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<Read
         return Err(fault);
     }
     let manifests = room.manifests()?;
-    let newest = newest(&room, client, &manifests, &source, &checkpoint_status)?;
+    let newest = newest(room, client, &manifests, &source, &checkpoint_status)?;
     let decryptor = room.decryptor(client)?;
     let remembered = checkpoint_status.snapshot().map(|(sequence, _)| sequence);
     let job = Job {

@@ -1,7 +1,7 @@
 //! A room: the directory of an installation with one coordinator member, one depot and one agent.
 //!
 //! ```text
-//!   ROOM/depot/       packs, manifests, keyring, format; or all of it in an object store
+//!   ROOM/depot/       packs, manifests, keyring, format; or all of it in another directory or an object store
 //!   ROOM/keys/        room.key, or a reference to another key; only reading snapshots needs it
 //!   ROOM/state/       room.toml, host.key, depot.key, locks
 //!     coordinator/      the member: sources by id and name, runs, catalog, receipts
@@ -9,6 +9,7 @@
 //!     restores/         safety copies
 //!   ROOM/cache/       local snapshot caches and the depot index; can be deleted
 //!   ROOM/spool/       packs and manifests that await upload, and temporary files
+//!   ROOM/stores/      the depot daemon of each further store
 //!   ROOM/agent.toml   hooks and rate limits; optional
 //!   ROOM/up/          certificates and settings for `up` (see `daemons`)
 //! ```
@@ -27,6 +28,7 @@ pub mod integrity;
 pub(crate) mod source_state;
 pub mod locks;
 pub(crate) mod storage;
+pub(crate) mod store;
 pub(crate) mod daemons;
 pub(crate) mod rebuild;
 pub(crate) mod checkpoints;
@@ -79,6 +81,8 @@ pub struct Room {
     notices: Vec<String>,
     /// The names of the sources that are imported while the room is created.
     imported_names: std::collections::BTreeMap<SourceId, String>,
+    /// The coordinator state of a lost host, while the room that takes over from it is created.
+    inherited_state: Option<rebuild::InheritedState>,
     root: PathBuf,
     disk: Arc<dyn Disk>,
     settings: Settings,
@@ -153,6 +157,7 @@ impl Room {
             connectors: Arc::clone(&client.connectors),
             notices: Vec::new(),
             imported_names: std::collections::BTreeMap::new(),
+            inherited_state: None,
             root,
             disk,
             settings,

@@ -7,6 +7,8 @@
 mod supervisor;
 mod health;
 
+use crate::stores::FurtherStore;
+use crate::takeover;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -71,8 +73,19 @@ pub fn run_with(
         strongroom_notify::start_monitor(client, address, member.join(home::OWN))?;
     }
     schedule::start(client, path.clone())?;
+    if schedule::list(client).is_ok_and(|drills| !drills.is_empty())
+        && let Some(failure) =
+            schedule::key_problem(client).filter(|_| RoomDaemons::of(&path).is_ok_and(|it| it.is_some()))
+    {
+        client.warn(format!(
+            "drills that use the room's key will fail: {}. {}",
+            failure.chain().join(": "),
+            failure.next()
+        ));
+    }
+    takeover::recovery_file::keep_current(client)?;
     runtime.spawn(strongroom_host::health::serve(health.clone(), listener));
-    let supervisor = Supervisor::start(&runtime, path.clone(), client.machine(), health, is_busy);
+    let supervisor = Supervisor::start(&runtime, path.clone(), client.clone(), health, is_busy);
     start_service()?;
     loop {
         let failure = match roles.and_then(|roles| runtime.block_on(supervisor.run(roles))) {
@@ -162,7 +175,7 @@ fn of_room(client: &Client, path: &Path, options: &Listen, runtime: &Runtime) ->
     let context = up_room.job_context(path, client)?;
     thaw_after_commands(&context)?;
     process::prepare();
-    runtime.block_on(certify_overdue(&up_room, &client.machine()))?;
+    runtime.block_on(certify_overdue(path, &up_room, &client.machine()))?;
     Ok(Roles {
         coordinator: Some(up_room.coordinator()),
         depot: Some(up_room.depot()),
@@ -204,12 +217,13 @@ fn thaw_after_commands(context: &JobContext) -> Result<(), Failure> {
 }
 
 /// Gives new certificates to the parts of the room whose old ones are past their grace period, because it was down.
-async fn certify_overdue(up_room: &RoomDaemons, machine: &Machine) -> Result<(), Failure> {
+async fn certify_overdue(root: &Path, up_room: &RoomDaemons, machine: &Machine) -> Result<(), Failure> {
     let what = || "the certificates of the room's daemons have expired and could not be renewed";
     let now = machine.clock.wall();
     let grace = home::settings(&Home::open(&up_room.coordinator()).attempt(what)?).attempt(what)?.renewal_grace();
     let mut overdue = Vec::new();
-    for folder in [up_room.identity(), up_room.depot(), up_room.agent()] {
+    let stores = FurtherStore::all(root).into_iter().filter(|it| it.is_enrolled(root)).map(|it| it.home(root));
+    for folder in [up_room.identity(), up_room.depot(), up_room.agent()].into_iter().chain(stores) {
         let home = Home::open(&folder).attempt(what)?;
         let identity = home.identity("").attempt(what)?;
         if identity.certificate().validity.since_end(now).is_some_and(|past| past > grace) {

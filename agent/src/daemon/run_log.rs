@@ -3,6 +3,7 @@
 use strongroom_backup::backup::BackupOutcome;
 use strongroom_core::id::{RunId, SourceId};
 use strongroom_core::time::WallTime;
+use strongroom_host::program::BACKUP_TARGET;
 
 use super::site::Site;
 use crate::history::{self, RunRecord};
@@ -34,7 +35,7 @@ impl<'a> RunLog<'a> {
             Ok(outcome) => {
                 let BackupOutcome { snapshot, bytes_stored, complete, .. } = outcome;
                 if *complete {
-                    tracing::info!(name, %snapshot, bytes_stored, duration_ms, "run succeeded");
+                    tracing::info!(target: BACKUP_TARGET, name, %snapshot, bytes_stored, duration_ms, "run succeeded");
                 } else {
                     tracing::warn!(name, %snapshot, bytes_stored, duration_ms, "run took an incomplete snapshot");
                 }

@@ -56,6 +56,11 @@ impl Memory {
         Ok((memory, book))
     }
 
+    /// Creates the file of an agent that replaces one with the same id, whose last start had the number `boot`.
+    pub(crate) fn create_after(disk: Arc<dyn Disk>, path: &str, boot: u64) -> Result<(), OrdersError> {
+        Self { disk, path: path.to_owned(), boot }.keep(&Book::default())
+    }
+
     /// The number of this start, from 1.
     pub const fn boot(&self) -> u64 {
         self.boot

@@ -14,6 +14,8 @@ pub(crate) enum DepotVerb {
     /// Commands shared with the stand-alone daemon.
     #[command(flatten)]
     Daemon(daemon::Verb),
+    /// Give this host a further store for a second copy: a directory such as a NAS, or a bucket
+    Add(DepotAdd),
     /// List the cluster's depots and their status
     Ls(Cluster),
     /// Stop sending new data to a depot; its existing copies still count
@@ -27,6 +29,25 @@ pub(crate) enum DepotVerb {
     Activate(DepotChange),
     /// Scrub a depot on this host now: read all its data and repair corruption from other depots
     Scrub(DepotScrub),
+}
+
+/// `depot add`.
+#[derive(Debug, Args)]
+pub(crate) struct DepotAdd {
+    /// Name for the depot
+    pub(crate) name: String,
+    /// A directory, or an s3:, gs: or az: URL with bucket and prefix
+    #[arg(value_name = "PATH|URL")]
+    pub(crate) location: String,
+    /// Jurisdiction in which the store is: an ISO 3166 country code, EU or EEA [default: the room's]
+    #[arg(long, value_name = "CC")]
+    pub(crate) jurisdiction: Option<String>,
+    /// Raise the sources' copies without asking, so that each gets one in this store
+    #[arg(long, short, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
+    /// Test the store and show the plan, without adding it
+    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
+    pub(crate) plan: bool,
 }
 
 /// `depot scrub`.

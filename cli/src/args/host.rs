@@ -1,4 +1,4 @@
-//! `up`, `token` and `join`.
+//! `init`, `up`, `token` and `join`.
 
 use std::path::PathBuf;
 
@@ -8,6 +8,36 @@ use strongroom_node::addresses::Listen;
 use strongroom_node::layout::HostRole;
 
 use super::operator::Asked;
+
+/// `init`.
+#[derive(Debug, Args)]
+pub(crate) struct Init {
+    /// Jurisdiction in which the data is stored: an ISO 3166 country code, EU, EEA or `local`
+    #[arg(long, value_name = "CC", default_value = "local", env = "STRONGROOM_JURISDICTION")]
+    pub(crate) jurisdiction: String,
+    /// Name of this host's site, which its agent, depot and coordinator member share [default: local]
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_ROOM_SITE")]
+    pub(crate) site: Option<String>,
+    /// Region (failure domain) of the site [default: the site's name]
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_ROOM_REGION")]
+    pub(crate) region: Option<String>,
+    /// Store backups in this directory, or at this s3:, gs: or az: URL with bucket and prefix [default: in the room]
+    #[arg(long, value_name = "PATH|URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
+    pub(crate) depot: Option<String>,
+    /// Take over the backups of a lost host from --depot, with this copy of its key
+    #[arg(long, value_name = "FILE|URL", requires = "depot", conflicts_with_all = ["key_provider", "fips"])]
+    pub(crate) key: Option<PathBuf>,
+    /// Use this key of Vault, AWS KMS, Azure Key Vault or a PKCS#11 token instead of creating a key file
+    #[arg(long, value_name = "URL", env = "STRONGROOM_KEY_PROVIDER")]
+    pub(crate) key_provider: Option<PathBuf>,
+    /// Use only FIPS 140-3 approved algorithms, through the FIPS module if this build includes it; cannot be changed
+    /// later
+    #[arg(long, env = "STRONGROOM_FIPS")]
+    pub(crate) fips: bool,
+    /// Do not ask before a takeover
+    #[arg(long, short, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
+}
 
 /// The addresses of a host. `join` and the first `up` save them.
 #[derive(Debug, Args)]
@@ -39,7 +69,7 @@ pub(crate) struct Up {
     /// Serve /healthz, /readyz and /metrics for all of the host's roles on this address, in plain HTTP
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_HEALTH")]
     pub(crate) health: Option<String>,
-    /// Also serve the web console
+    /// Also serve the web console; on a host without an installation, it guides you through the set-up
     #[arg(long, env = "STRONGROOM_UP_CONSOLE")]
     pub(crate) console: bool,
     /// Address of the console; implies --console [default: 127.0.0.1:7480]

@@ -22,6 +22,11 @@ impl Point {
         at.or_else(|| self.before.as_ref().map(|id| format!("before:{id}")))
     }
 
+    /// The selector for the argument of a command that only reads.
+    pub(crate) fn for_reading(&self, app: &crate::app::App, argument: &str) -> Result<String, Failure> {
+        if self.given().is_some() { self.selector(argument) } else { Ok(app.snapshot(argument)) }
+    }
+
     /// The selector for a command's argument, which is a source if an option is given.
     pub(crate) fn selector(&self, argument: &str) -> Result<String, Failure> {
         self.given().map_or_else(|| Ok(argument.to_owned()), |given| point::selector(argument, &given))

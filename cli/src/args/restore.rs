@@ -267,7 +267,7 @@ pub(crate) struct Rescue {
     /// The records for an upload wizard.
     #[command(flatten)]
     pub(crate) upload: super::export::Upload,
-    /// Snapshot ID or ID prefix, SOURCE@latest, SOURCE@last-good, SOURCE@tag:TAG or SOURCE@TIME [default: the source's latest snapshot, with its journal]
+    /// Snapshot ID or ID prefix, SOURCE@latest, SOURCE@tag:TAG or SOURCE@TIME [default: the source's latest snapshot, with its journal]
     #[arg(long, value_name = "SNAPSHOT", env = "STRONGROOM_SNAPSHOT")]
     pub(crate) snapshot: Option<String>,
     /// The point in the journal.

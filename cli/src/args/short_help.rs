@@ -25,8 +25,11 @@ const ALWAYS: &[&str] = &["plan", "yes", "endpoint", "identity"];
 
 /// The common options of commands that have too many for one page. Other commands show all but the rare ones.
 pub(super) const COMMON: &[(&str, &[&str])] = &[
-    ("source add", &["password-file", "profile", "continuous", "rpo", "every", "keep", "copies", "jurisdictions"]),
-    ("source set", &["url", "password-file", "continuous", "rpo", "every", "keep", "copies", "standby"]),
+    (
+        "source add",
+        &["password-file", "write-url", "write-password-file", "drill", "continuous", "rpo", "keep", "copies"],
+    ),
+    ("source set", &["url", "password-file", "write-url", "drill", "continuous", "rpo", "keep", "copies"]),
     ("import", &["source", "taken", "date-from", "keep"]),
     ("schedule set", &["rpo", "rto", "every", "at", "keep", "copies", "jurisdictions"]),
     (

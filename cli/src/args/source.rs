@@ -1,6 +1,7 @@
 //! `source …`.
 
 use std::path::PathBuf;
+use strongroom_operations::source::write_login::WriteLoginUpdate;
 
 use clap::{Args, Subcommand};
 
@@ -50,6 +51,9 @@ pub(crate) struct SourceAdd {
     /// Read the source's password from the first line of this file, or at each run from this vault:// URL
     #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
+    /// The login for repairs, and the drill.
+    #[command(flatten)]
+    pub(crate) recovery: Recovery,
     /// Mask at capture: store pseudonyms and blank secrets, never the original values
     #[arg(long, env = "STRONGROOM_MASK_AT_CAPTURE")]
     pub(crate) mask_at_capture: bool,
@@ -103,6 +107,9 @@ pub(crate) struct SourceSet {
     /// Forget the stored password
     #[arg(long, env = "STRONGROOM_NO_PASSWORD", conflicts_with = "password_file")]
     pub(crate) no_password: bool,
+    /// The login for repairs, and the drill.
+    #[command(flatten)]
+    pub(crate) recovery: Recovery,
     /// Mask later snapshots at capture
     #[arg(long, env = "STRONGROOM_MASK_AT_CAPTURE")]
     pub(crate) mask_at_capture: bool,
@@ -139,7 +146,7 @@ pub(crate) struct SourceSet {
     /// Replace the rules for suspect snapshots, such as `removed=20%` or `jobs:off`; repeatable; `default` removes all
     #[arg(long = "threshold", value_name = "RULE")]
     pub(crate) thresholds: Vec<String>,
-    /// Do not ask before the source's data may cross another border
+    /// Do not ask before snapshots are dropped, or the source's data may cross another border
     #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
     /// The key for a locked policy.
@@ -154,6 +161,27 @@ pub(crate) struct SourceSet {
     /// The backup policy.
     #[command(flatten, next_help_heading = POLICY_OPTIONS)]
     pub(crate) terms: Terms,
+}
+
+/// The options of `source add` and `source set` that prepare a recovery.
+#[derive(Debug, Args)]
+#[group(id = "prepared")]
+pub(crate) struct Recovery {
+    /// URL with a login that may write, which `--to NAME` and the console use; `none` removes it
+    #[arg(long, value_name = "URL", env = "STRONGROOM_WRITE_URL", hide_env_values = true)]
+    pub(crate) write_url: Option<String>,
+    /// Read that login's password from the first line of this file, or at each use from this vault:// URL
+    #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_WRITE_PASSWORD_FILE")]
+    pub(crate) write_password_file: Option<PathBuf>,
+    /// Test a restore in a sandbox at this interval: daily, weekly, monthly, or a duration such as 2w
+    #[arg(long, value_name = "INTERVAL")]
+    pub(crate) drill: Option<String>,
+}
+
+impl Recovery {
+    pub(crate) fn write_login(&self) -> WriteLoginUpdate<'_> {
+        WriteLoginUpdate { url: self.write_url.as_deref(), password_file: self.write_password_file.as_deref() }
+    }
 }
 
 /// The agent that stores a source's secrets, which the coordinator never receives.

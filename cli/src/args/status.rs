@@ -10,6 +10,9 @@ pub(crate) struct Status {
     /// Show details of one topic
     #[arg(value_enum)]
     pub(crate) topic: Option<Topic>,
+    /// Hide one kind of advice here and in the console; `doctor` still shows it
+    #[arg(long, value_name = "KIND", value_parser = strongroom_node::readiness::KINDS, conflicts_with = "topic")]
+    pub(crate) dismiss: Option<String>,
     /// The cluster, and what reveals the reasons for failures.
     #[command(flatten)]
     pub(crate) access: Access,

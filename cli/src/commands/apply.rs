@@ -18,6 +18,7 @@ pub(super) fn run(options: &Apply, app: &App) -> Result<Exit, Failure> {
     let (output, mut plan) = (&app.output, Plan::new(&app, &options.file, options.prune)?);
     show_plan(output, &plan, options.prune);
     super::policy::approve(output, &plan.residency, options.yes || options.asked.plan)?;
+    super::confirm::retention(output, &plan.retention, options.yes || options.asked.plan)?;
     let changes = text::plural(plan.changes.len() as u64, "change", "changes");
     if !options.asked.plan {
         if plan.has_removals() && !options.yes {

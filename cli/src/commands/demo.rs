@@ -128,7 +128,7 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
     let damaged = !teller.drift_is_equal(NAME)?;
 
     teller.chapter("Restore over the damaged database");
-    let restored = teller.command(&["restore", &repaired.id, "--to", &cmdb.url(), "--over", "--yes"])?;
+    let restored = teller.command(&["restore", &repaired.id, "--to", &cmdb.url(), "--replace", "--yes"])?;
 
     teller.chapter("Proof");
     teller.command(&["drift", NAME])?;

@@ -1,5 +1,6 @@
 //! `depot …`: depots as this program runs them, and what a group thinks of them. `strongroom-depot` does the first alone.
 
+mod add;
 pub(crate) mod scrub;
 
 use serde::Serialize;
@@ -7,6 +8,7 @@ use strongroom_depot::daemon::{Verb, carry_out};
 use strongroom_host::Notify;
 use strongroom_host::program::Ending as _;
 use strongroom_model::failure::Failure;
+use strongroom_node::stores;
 use strongroom_operations::coordinator::last_copies::{self, LastCopies};
 use strongroom_operations::coordinator::{Coordinator, depots};
 use strongroom_proto::operators::v1::DepotRow;
@@ -57,6 +59,7 @@ pub(super) fn run(verb: &DepotVerb, app: &App) -> Result<Exit, Failure> {
     match verb {
         DepotVerb::Daemon(verb) => run_daemon(verb, app),
         DepotVerb::Scrub(options) => scrub::run(options, app),
+        DepotVerb::Add(options) => add::run(options, app),
         DepotVerb::Ls(cluster) => ls(cluster, app),
         DepotVerb::Drain(change) => {
             set(change, "draining", "new packs go to other depots; its existing copies still count", app)
@@ -96,6 +99,9 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     } else {
         app.output.table(&table);
     }
+    for (name, location) in stores::pending(&app.at(cluster))? {
+        app.output.say(format!("The depot {name}, {location}, starts with `strongroom up`."));
+    }
     let line = |DepotRow { depot, name, site, state, capacity_bytes, address, .. }: DepotRow| DepotLine {
         depot,
         name,
@@ -131,8 +137,18 @@ fn set(change: &DepotChange, to: &'static str, meaning: &str, app: &App) -> Resu
 }
 
 fn rm(change: &DepotChange, app: &App) -> Result<Exit, Failure> {
-    let mut group = Coordinator::open(&app.at(&change.asked.cluster))?;
-    let (name, done) = (change.name.as_str(), !change.asked.plan);
+    let (app, name, done) = (&app.at(&change.asked.cluster), change.name.as_str(), !change.asked.plan);
+    if stores::pending(app)?.iter().any(|(it, _)| it == name) {
+        done.then(|| stores::remove(app, name)).transpose()?;
+        app.output.result(format!(
+            "{} the depot {name}, which has never run.",
+            if done { "Removed" } else { "Would remove" }
+        ));
+        app.output
+            .document(Schema::Depot, &DepotDocument { name, from: "active", to: "removed", done, last_copies: None });
+        return Ok(Exit::Done);
+    }
+    let mut group = Coordinator::open(app)?;
     let row = depots::plan_removal(&mut group, name)?;
     app.output.say(format!(
         "Remove the depot {name}: its copies never count again, its certificates are revoked, and its name is free. Its \
@@ -144,6 +160,7 @@ fn rm(change: &DepotChange, app: &App) -> Result<Exit, Failure> {
             confirm::confirm(&format!("Remove {name}?"), "a depot would be removed", "nothing was changed")?;
         }
         depots::remove(&mut group, &row)?;
+        stores::remove(app, name)?;
         app.output.result(format!("Removed the depot {name}."));
     }
     app.output.document(Schema::Depot, &DepotDocument { name, from: &row.state, to: "removed", done, last_copies });

@@ -28,6 +28,8 @@ const DETAIL_CHARS_SHOWN: usize = 140;
 pub(super) fn run(options: &Diff, app: &App) -> Result<Exit, Failure> {
     let Diff { before, after, class, filter, records, show_secrets, stored } = options;
     let (before, after) = selectors(before, after.as_deref())?;
+    let [before, after] = [before, &after].map(|it| app.reading(stored).snapshot(it));
+    let before = before.as_str();
     let request = DiffRequest { before, after: &after, class: None, records: *records };
     let mut differences = diff_filtered(&app.reading(stored), &request, &filter.request(class))?;
     differences.duration_ms = text::fine_ms(crate::stopwatch::elapsed());
@@ -69,7 +71,8 @@ fn show(output: &Output, differences: &Differences, reveal: bool) {
     show_findings(output, &differences.findings, true);
     let blobs = differences.other_blobs();
     if !blobs.is_empty() && !differences.filtered {
-        output.say(format!("Other differences: {}", blobs.join(", ")));
+        let parts = if output.verbose > 0 { format!(": {}", blobs.join(", ")) } else { String::new() };
+        output.say(format!("Definitions, settings or counters outside the records differ too{parts}."));
     }
     for record in differences.records.iter().flatten() {
         let key = record.key.as_deref().unwrap_or("(no key)");

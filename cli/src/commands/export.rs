@@ -23,7 +23,7 @@ pub(super) fn run(options: &Export, app: &App) -> Result<Exit, Failure> {
     let (class, masking) = (options.class.as_deref(), options.masking.request());
     let request = UploadRequest { class, masking, ..upload_request(&options.upload, Some(options.format))? };
     let app = &app.reading(&options.stored);
-    let selected = SelectedSnapshot::open(app, &options.point.selector(&options.snapshot)?)?;
+    let selected = SelectedSnapshot::open(app, &options.point.for_reading(app, &options.snapshot)?)?;
     write(app, selected, options.format, &request, options.output.as_deref())
 }
 

@@ -16,7 +16,7 @@ use crate::render::{Output, text};
 /// Looks records up.
 pub(super) fn run(options: &Find, app: &App) -> Result<Exit, Failure> {
     let Find { snapshot, records, history, cold, show_secrets, stored, point } = options;
-    let snapshot = &point.selector(snapshot)?;
+    let snapshot = &point.for_reading(&app.reading(stored), snapshot)?;
     let answer = find(&app.reading(stored), &FindRequest { snapshot, records, history: *history, cold: *cold })?;
     super::point::note(&app.output, answer.point.as_ref());
     if *show_secrets {
@@ -43,7 +43,9 @@ fn show(output: &Output, answer: &Answer, reveal: bool) {
             None if answer.point.is_some() => output.result("  does not exist at this point"),
             None => output.result("  is not in this snapshot"),
         }
-        output.say(format!("  ({})", text::plural(record.depot_reads, "depot read", "depot reads")));
+        if output.verbose > 0 {
+            output.say(format!("  ({})", text::plural(record.depot_reads, "depot read", "depot reads")));
+        }
         let mut before: Option<&Fields> = None;
         for version in record.history.iter().flatten() {
             output.result(format!("  {} {} in {}", version.started, version.change, text::short(version.snapshot)));

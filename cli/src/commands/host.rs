@@ -21,6 +21,17 @@ pub(super) fn up(options: &Up, app: &App) -> Result<Exit, Failure> {
     let has_console = options.console || settings.is_some() || listen.is_some();
     let server = has_console.then(|| Server::bind(&console::of_host(app), Options { settings, listen })).transpose()?;
     let busy_check = server.as_ref().map(Server::busy_check);
+    // The guided set-up creates the installation, and its console goes on serving.
+    let server = match server {
+        Some(server) if server.needs_set_up() => {
+            app.output.say("This host has no installation yet. Set it up in the browser.");
+            if !server.guide(console::announcer(app.output.clone()))? {
+                return Ok(Exit::Done);
+            }
+            None
+        }
+        server => server,
+    };
     let is_busy = move || busy_check.as_ref().is_some_and(|check| check());
     let start_console = || server.map_or(Ok(()), |server| server.spawn(console::announcer(app.output.clone())));
     up::run_with(app, &(&options.addresses).into(), options.health.as_deref(), start_console, is_busy)

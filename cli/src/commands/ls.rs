@@ -17,8 +17,9 @@ const FIELDS_SHOWN: usize = 6;
 
 /// Lists classes or records.
 pub(super) fn run(options: &Ls, app: &App) -> Result<Exit, Failure> {
-    let listing =
-        list::contents(&app.reading(&options.stored), &options.snapshot, options.class.as_deref(), options.limit)?;
+    let app = &app.reading(&options.stored);
+    let snapshot = &app.snapshot(&options.snapshot);
+    let listing = list::contents(app, snapshot, options.class.as_deref(), options.limit)?;
     if let Some(classes) = &listing.classes {
         let mut table = Table::new(&["class", "#records"]);
         for class in classes {
@@ -28,7 +29,7 @@ pub(super) fn run(options: &Ls, app: &App) -> Result<Exit, Failure> {
         app.output.table(&table);
     }
     if options.show_secrets {
-        secrets::reveal(&app.reading(&options.stored), &options.snapshot, listing.class.iter().cloned().collect())?;
+        secrets::reveal(app, snapshot, listing.class.iter().cloned().collect())?;
     }
     for record in listing.records.iter().flatten() {
         app.output.result(line(record, options.show_secrets));

@@ -37,7 +37,7 @@ pub(super) fn run(options: &Query, app: &App) -> Result<Exit, Failure> {
         return usage("no SQL was given", "Give it in quotes after the snapshot, or on standard input.");
     }
     let app = &app.reading(&options.stored);
-    let selected = SelectedSnapshot::open(app, &options.point.selector(&options.snapshot)?)?;
+    let selected = SelectedSnapshot::open(app, &options.point.for_reading(app, &options.snapshot)?)?;
     super::point::note(&app.output, RecoveryPoint::of(&selected.snapshot).as_ref());
     let (directory, masking) = (options.sandbox_dir.as_deref(), options.masking.request());
     let mut sandbox = QuerySandbox::open(app, selected, QueryRequest { sql: sql.as_deref(), directory, masking })?;

@@ -4,6 +4,7 @@
 
 pub(crate) mod document;
 mod hooks;
+mod login;
 mod partial;
 pub(crate) mod report;
 pub(super) mod revert;
@@ -40,8 +41,11 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         );
     }
     let app = &app.reading(&options.stored).with_agent(&options.keeper);
-    dispatch(options, app, is_whole).map_err(|failure| {
-        let Some(snapshot) = &options.selector().ok().filter(|_| options.snapshot.is_some()) else { return failure };
+    let to = destination(options, if options.set.is_some() { "" } else { options.target() });
+    login::with_login(app, &to, || dispatch(options, app, is_whole)).map_err(|failure| {
+        let Some(snapshot) = &selector(options, app).ok().filter(|_| options.snapshot.is_some()) else {
+            return failure;
+        };
         let to = is_whole.then(|| destination(options, options.target()));
         rescue_hint::advise(app, failure, &Attempted { snapshot, to, options: options.for_rescue() })
     })
@@ -65,7 +69,7 @@ fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failur
         if let Some(name) = &options.set {
             return set::run(options, app, name);
         }
-        return into_target(options, app, SelectedSnapshot::open(app, &options.selector()?)?);
+        return into_target(options, app, SelectedSnapshot::open(app, &selector(options, app)?)?);
     }
     if let Some(restore) = &options.undo
         && let Some(undo) =
@@ -79,6 +83,11 @@ fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failur
         return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
     }
     options.after_tier.map_or_else(|| partial::run(options, app), |after| tiers::add(options, app, after))
+}
+
+/// The snapshot to restore. With `--to NAME`, `latest` is that source's.
+fn selector(options: &Restore, app: &App) -> Result<String, Failure> {
+    Ok(destination(options, options.target()).own_latest(app, &options.selector()?))
 }
 
 /// Asks whether to go on. `what` says what would happen, for when nobody is there to ask.

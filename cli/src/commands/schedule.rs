@@ -87,6 +87,7 @@ fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
             app.output.say(format!("New: {step}."));
         }
         approve(&app.output, change.residency.as_slice(), options.yes || options.asked.plan)?;
+        super::confirm::retention(&app.output, change.retention.as_slice(), options.yes || options.asked.plan)?;
         if !options.asked.plan {
             schedule.set_policy(app, &change)?;
         }

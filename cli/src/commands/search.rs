@@ -2,24 +2,28 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::search::{Deletion, SearchDocument, SearchRequest, search};
+use strongroom_operations::search::{Deletion, SearchDocument, SearchRequest, search, search_with_deleted};
+use strongroom_operations::source::write_login;
 
 use crate::app::App;
 use crate::args::Search;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
-use crate::render::{Output, text};
+use crate::render::text;
 
 /// Searches a snapshot.
 pub(super) fn run(options: &Search, app: &App) -> Result<Exit, Failure> {
     let Search { snapshot, text, deleted, class, limit, stored } = options;
-    let request = SearchRequest { snapshot, text, class: class.as_deref(), deleted: *deleted, limit: *limit };
-    let mut found = search(&app.reading(stored), &request)?;
+    let app = &app.reading(stored);
+    let selector = &app.snapshot(snapshot);
+    let request = SearchRequest { snapshot: selector, text, class: class.as_deref(), deleted: *deleted, limit: *limit };
+    let is_both = selector != snapshot && !deleted;
+    let mut found = if is_both { search_with_deleted(app, &request) } else { search(app, &request) }?;
     found.duration_ms = text::fine_ms(crate::stopwatch::elapsed());
     app.output.document(Schema::Search, &found);
     if found.total > 0 {
-        show(&app.output, &found);
+        show(app, &found);
         return Ok(Exit::Done);
     }
     let (id, classes) = (text::short(found.snapshot), text::plural(found.classes, "class", "classes"));
@@ -34,6 +38,8 @@ pub(super) fn run(options: &Search, app: &App) -> Result<Exit, Failure> {
             "no record in",
             "No class has a name column. Look records up by any column: strongroom find SNAPSHOT CLASS:COLUMN=VALUE",
         )
+    } else if is_both {
+        ("no record in or before", "Try a shorter text, or give --class, and a key or COLUMN=VALUE as the text.")
     } else {
         ("no record in", "Try a shorter text, or add --deleted to search the records that earlier snapshots had.")
     };
@@ -42,7 +48,8 @@ pub(super) fn run(options: &Search, app: &App) -> Result<Exit, Failure> {
     Ok(Exit::Found(Code::NotFound))
 }
 
-fn show(output: &Output, found: &SearchDocument) {
+fn show(app: &App, found: &SearchDocument) {
+    let output = &app.output;
     let mut columns = vec!["record", "name", "match"];
     let has_deleted = found.matches.iter().any(|it| it.deletion.is_some());
     columns.extend(["last snapshot", "taken", "state"].into_iter().filter(|_| has_deleted));
@@ -77,7 +84,11 @@ fn show(output: &Output, found: &SearchDocument) {
     } else if best.deletion == Some(Deletion::RenamedOrKeyReused) {
         output.say("The first may only have been renamed. Check that before you restore it as a new record.");
     }
-    if let Some(command) = best.restore_command(found.target.as_deref().unwrap_or("URL")) {
+    if output.is_quiet() {
+        return;
+    }
+    let target = found.target.as_deref().map_or_else(|| "URL".to_owned(), |name| write_login::target_words(app, name));
+    if let Some(command) = best.command_with(&target) {
         output.say(format!("To restore the first: {command}"));
     }
 }

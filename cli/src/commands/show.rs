@@ -117,7 +117,7 @@ impl Journal {
 pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
     let app = &app.reading(&options.stored);
     let SnapshotDetails { facts, head_hash, mut body, packs_needed, packs_needed_bytes } =
-        list::details(app, &options.snapshot)?;
+        list::details(app, &app.snapshot(&options.snapshot))?;
     let anomalies = Comparison::of(&body).unwrap_or_default().anomalies;
     body.source_position.remove(anomaly::MANIFEST_KEY);
     let scan = Scan::of(&body);

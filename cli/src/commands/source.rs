@@ -2,16 +2,17 @@
 
 use strongroom_backup::inspection::{InspectionReport, Refusal};
 use strongroom_model::failure::Failure;
+use strongroom_node::new_source::{DrillChange, SourceAddition, SourceSettings};
 use strongroom_node::readopt::{self, ReadoptReport};
+use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::policy::format::summary;
 use strongroom_operations::policy::stored::KeyChange;
 use strongroom_operations::profiles::{is_masking, with_masking};
-use strongroom_operations::residency_plan::{Approve, ResidencyPlan};
-use strongroom_operations::source::add::Addition;
+use strongroom_operations::source::write_login::{self, WriteLoginUpdate};
+
 use strongroom_operations::source::remove::Removal;
-use strongroom_operations::source::set::{ConnectionUpdate, SourceChange, SourceUpdate, StandbyUpdate};
-use strongroom_operations::source::thresholds::ThresholdChange;
-use strongroom_operations::source::time_zone::TimeZoneChange;
+use strongroom_operations::source::set::{ConnectionUpdate, SourceChange, SourcePlan, SourceUpdate, StandbyUpdate};
+
 use strongroom_operations::source::{self, NewSource, Registration};
 
 use super::confirm::confirm;
@@ -36,9 +37,16 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
     };
     let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
     let (name, output) = (&options.name, &app.output);
-    let addition = Addition::plan_with(&app, &new, &(&options.terms).into(), options.continuous)?;
-    let thresholds = ThresholdChange::on_this_host(&app, name, &options.thresholds, true)?;
-    let zone = TimeZoneChange::on_this_host(&app, name, options.time_zone.as_deref(), true)?;
+    let settings = SourceSettings {
+        terms: (&options.terms).into(),
+        is_continuous: options.continuous,
+        thresholds: &options.thresholds,
+        time_zone: options.time_zone.as_deref(),
+        write: options.recovery.write_login(),
+        drill: options.recovery.drill.as_deref(),
+    };
+    let plan = SourceAddition::plan(&app, &new, &settings)?;
+    let addition = &plan.addition;
     let (url, policy) = (&addition.url, summary(&addition.policy));
     if options.asked.plan {
         output.result(format!("Would register {url} as {name}, with backups {policy}."));
@@ -47,7 +55,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
             changes.map(|(key, after)| KeyChange { key: key.to_owned(), before: "-".to_owned(), after: after.clone() });
         let change = SourceChange {
             source: name.clone(),
-            changes: changes.into_iter().chain(thresholds.changes).chain(zone.changes).collect(),
+            changes: changes.into_iter().chain(plan.changes()).collect(),
             residency: None,
             done: false,
             has_connection: true,
@@ -55,16 +63,26 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         output.document(Schema::SourceChange, &change);
         return Ok(Exit::Done);
     }
-    thresholds.save()?;
-    zone.save()?;
-    let Registration { source, jurisdiction } = addition.apply(&app, &new)?;
+    let (Registration { source, jurisdiction }, grants) = plan.apply(&app)?;
     let place = jurisdiction.map(|name| format!(", in jurisdiction {name}")).unwrap_or_default();
     output.say(format!("Registered {url} as {name}{place}."));
     output.say(format!("  Backup policy: {policy}."));
+    if let Some(drill) = &plan.drill {
+        output.say(format!("  Restore drill: {}.", drill.change().after));
+    }
     if addition.is_reachable {
         output.say("  The connection works.");
     } else {
         output.say(format!("  To correct it: strongroom source set {name} with --url, --password-file or --profile"));
+    }
+    if let Some(grants) = grants {
+        output.say(
+            "  This login may only read. Repairs will ask for one that may write, unless you create and store it:",
+        );
+        for statement in grants {
+            output.say(format!("    {}", text::shown(&statement)));
+        }
+        output.say(format!("    {}", write_login::set_command(name)));
     }
     output.say(if app.has_scheduler() {
         format!("Its agent takes the first backup as soon as the policy allows. Next: strongroom runs {name}")
@@ -89,7 +107,11 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
     let (name, output) = (&options.name, &app.output);
     let password_file = options.standby_password_file.as_deref();
     let standby = options.standby_url.as_deref().map(|url| StandbyUpdate { url, password_file });
-    let ask: Approve<'_> = &|plans: &[ResidencyPlan]| approve(output, plans, options.yes);
+    let is_plan = options.asked.plan;
+    let ask = |plan: &SourcePlan<'_>| {
+        approve(output, plan.residency, options.yes || is_plan)?;
+        super::confirm::retention(output, plan.retention, options.yes || is_plan).map(|()| !is_plan)
+    };
     let update = SourceUpdate {
         connection: &update,
         standby,
@@ -98,35 +120,50 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
         time_zone: options.time_zone.as_deref(),
         continuous: (options.continuous || options.no_continuous).then_some(options.continuous),
     };
-    let change = source::set::set_all(&app, name, &update, (!options.asked.plan).then_some(ask))?;
-    if change.changes.is_empty() {
-        output.result(format!("The source {name} already has these settings."));
-    } else {
-        output.table(&values::changes(&change.changes));
-        if options.asked.plan {
-            approve(output, change.residency.as_slice(), true)?;
-        } else {
-            output.result(format!("Changed {name}. Its history continues, and its next run uses these settings."));
-            if options.continuous && app.has_scheduler() {
-                output.say("The journal starts with a new snapshot. To see the recovery window: strongroom status");
-            } else if options.continuous {
-                output.say("The journal is kept only while `strongroom up` is running.");
-            } else if options.no_continuous {
-                output.say(
-                    "The journal has ended, and its recovery points stay until retention forgets their snapshots.",
-                );
-                output.say(
-                    "A PostgreSQL replication slot is dropped with it; `strongroom status` warns while one remains.",
-                );
-            } else if change.has_connection {
-                output.say(format!("To run it now: strongroom backup {name}"));
-            } else if !app.has_scheduler() {
-                output.say("Scheduled backups run only while `strongroom up` is running.");
-            }
+    let drill =
+        options.recovery.drill.as_deref().map(|interval| DrillChange::plan(&app, name, interval)).transpose()?;
+    let write = options.recovery.write_login();
+    let mut change = if drill.is_some() && update.is_empty() && write == WriteLoginUpdate::default() {
+        Coordinator::look(&app)?.source_rows(Some(name))?;
+        SourceChange {
+            source: name.clone(),
+            changes: Vec::new(),
+            residency: None,
+            done: !is_plan,
+            has_connection: false,
         }
-    }
+    } else {
+        source::set::change(&app, name, &update, write, &ask)?
+    };
+    drill.as_ref().filter(|_| !is_plan).map(|it| it.save(&app)).transpose()?;
+    change.changes.extend(drill.as_ref().map(DrillChange::change));
+    show_change(options, &app, &change);
     output.document(Schema::SourceChange, &change);
     Ok(Exit::Done)
+}
+
+fn show_change(options: &SourceSet, app: &App, change: &SourceChange) {
+    let (name, output) = (&options.name, &app.output);
+    if change.changes.is_empty() {
+        return output.result(format!("The source {name} already has these settings."));
+    }
+    output.table(&values::changes(&change.changes));
+    if !change.done {
+        return;
+    }
+    output.result(format!("Changed {name}. Its history continues, and its next run uses these settings."));
+    if options.continuous && app.has_scheduler() {
+        output.say("The journal starts with a new snapshot. To see the recovery window: strongroom status");
+    } else if options.continuous {
+        output.say("The journal is kept only while `strongroom up` is running.");
+    } else if options.no_continuous {
+        output.say("The journal has ended, and its recovery points stay until retention forgets their snapshots.");
+        output.say("A PostgreSQL replication slot is dropped with it; `strongroom status` warns while one remains.");
+    } else if change.has_connection {
+        output.say(format!("To run it now: strongroom backup {name}"));
+    } else if !app.has_scheduler() {
+        output.say("Scheduled backups run only while `strongroom up` is running.");
+    }
 }
 
 /// Lists the sources.

@@ -16,6 +16,7 @@ use serde::Serialize;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text::rough;
+use strongroom_node::readiness::{self, Advice};
 use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::coordinator::forecast::reason;
 use strongroom_operations::finding::{Finding, Gravity};
@@ -55,6 +56,8 @@ pub(crate) struct StatusDocument<'a> {
     /// Certificates that should have been renewed by now.
     certificates: &'a [CertificateSeen],
     findings: &'a [Finding],
+    /// For a room: what would hinder a recovery, although nothing has failed. It does not affect `ok`.
+    advice: &'a [Advice],
 }
 
 /// Tells the status of a group.
@@ -63,13 +66,28 @@ pub(super) fn run(options: &Status, app: &App) -> Result<Exit, Failure> {
     if options.topic == Some(Topic::Clocks) {
         return clocks::run(&mut Coordinator::look(app)?, app);
     }
+    options.dismiss.as_deref().map(|kind| readiness::dismiss(app, kind)).transpose()?;
     let (overview, findings) = status::check(app)?;
-    app.output.result(rendered(&overview, &findings).trim_end());
+    let is_brief = overview.is_single_host() && app.installation().defaults.has_owner && app.output.verbose == 0;
+    app.output.result(if is_brief { brief(&overview, &findings) } else { rendered(&overview, &findings) }.trim_end());
+    let advice = readiness::advice(app, &overview);
+    if !advice.is_empty() {
+        app.output.say("\nTo be sure of a recovery (`strongroom status --dismiss KIND` hides an item):");
+    }
+    for it in &advice {
+        app.output.say(format!(
+            "  {:<11}  {}\n  {:<11}  → {}",
+            it.kind,
+            text::shown(&it.message),
+            "",
+            text::shown(&it.next)
+        ));
+    }
     // The status stands without them, for example on a host that may not read the keyring.
     for warning in listing::warnings(app).unwrap_or_default() {
         app.output.warn(warning);
     }
-    app.output.document(Schema::Status, &document(&overview, &findings));
+    app.output.document(Schema::Status, &StatusDocument { advice: &advice, ..document(&overview, &findings) });
     let Some(code) = code(&findings) else { return Ok(Exit::Done) };
     app.output.found(&Failure::new(code, summary(&findings)));
     Ok(Exit::Found(code))
@@ -105,10 +123,22 @@ fn document<'a>(overview: &'a Overview, findings: &'a [Finding]) -> StatusDocume
         audit: overview.audit,
         certificates: &overview.certificates,
         findings,
+        advice: &[],
     }
 }
 
-/// The whole page.
+/// The page of a single host: its sources and findings.
+fn brief(overview: &Overview, findings: &[Finding]) -> String {
+    let tables = [sources(overview), journals(overview)];
+    let mut page: Vec<String> = tables.iter().filter(|it| !it.is_empty()).map(|it| it.render(false)).collect();
+    page.extend(
+        overview.sources.is_empty().then(|| "No sources yet. Register one: strongroom source add NAME URL".to_owned()),
+    );
+    page.extend((overview.depots.len() > 1).then(|| depots(&overview.depots)));
+    conclude(page, overview, findings)
+}
+
+/// The page of a cluster.
 fn rendered(overview: &Overview, findings: &[Finding]) -> String {
     let leader = overview.members.iter().find(|it| it.member == overview.leader);
     let leader = leader.map_or(overview.leader.as_str(), |it| it.name.as_str());
@@ -123,6 +153,11 @@ fn rendered(overview: &Overview, findings: &[Finding]) -> String {
         [members(&overview.members, &overview.leader), sources(overview), journals(overview), agents(&overview.agents)];
     page.extend(tables.iter().filter(|table| !table.is_empty()).map(|table| format!("\n{}", table.render(false))));
     page.push(format!("\n{}\n{}", depots(&overview.depots), audit(overview.audit)));
+    conclude(page, overview, findings)
+}
+
+/// Adds the notices and the findings.
+fn conclude(mut page: Vec<String>, overview: &Overview, findings: &[Finding]) -> String {
     page.extend(residency::notice(overview).map(|notice| format!("\n{notice}")));
     page.extend(retention::notice(overview).map(|notice| format!("\n{notice}")));
     page.push(match findings {

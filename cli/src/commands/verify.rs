@@ -13,8 +13,10 @@ use crate::render::{Output, text};
 
 /// Verifies a snapshot, or all of them.
 pub(super) fn run(options: &Verify, app: &App) -> Result<Exit, Failure> {
+    let app = &app.through(&options.access).with_reader(&options.reader);
+    let snapshot = options.snapshot.as_deref().map(|it| app.snapshot(it));
     let request = VerifyRequest {
-        snapshot: options.snapshot.as_deref(),
+        snapshot: snapshot.as_deref(),
         live: options.live.as_deref(),
         against: options.against.as_deref(),
         rules: options.rules.as_deref(),
@@ -24,7 +26,7 @@ pub(super) fn run(options: &Verify, app: &App) -> Result<Exit, Failure> {
         read_data: options.read_data,
         report_unused_rules: app.output.verbose > 0,
     };
-    let run = || verify(&app.through(&options.access).with_reader(&options.reader), &request);
+    let run = || verify(app, &request);
     let mut summary = junit::record(options.junit.as_deref(), "verify", run)?;
     summary.duration_ms = crate::stopwatch::elapsed_ms();
     report(&app.output, options, &summary);

@@ -53,6 +53,16 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         &[status::<commands::demo::story::Status<'_>>, summary::<commands::demo::story::Summary>],
     ),
     (Schema::Depot, "A change of a depot's state", &[document::<commands::depot::DepotDocument<'_>>]),
+    (
+        Schema::DepotAddition,
+        "The store that `depot add` added",
+        &[document::<strongroom_node::stores::add::StoreAddition>],
+    ),
+    (
+        Schema::Takeover,
+        "The room that `init --key` created from a lost host's store",
+        &[document::<strongroom_node::takeover::TakenOver>],
+    ),
     (Schema::Depots, "The depots of a cluster", &[document::<commands::depot::DepotsDocument>]),
     (
         Schema::Diff,

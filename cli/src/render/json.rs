@@ -87,6 +87,10 @@ pub(crate) enum Schema {
     Depots,
     /// What was done about a depot.
     Depot,
+    /// A store that was added.
+    DepotAddition,
+    /// A room that has taken over.
+    Takeover,
     /// How far a depot has read everything again.
     Scrub,
     /// The renewal or denial of issuers.
@@ -265,6 +269,8 @@ impl Schema {
             Self::Site => "strongroom.site",
             Self::Depots => "strongroom.depots",
             Self::Depot => "strongroom.depot",
+            Self::DepotAddition => "strongroom.depot-addition",
+            Self::Takeover => "strongroom.takeover",
             Self::Scrub => "strongroom.scrub",
             Self::Issuer => "strongroom.issuer",
             Self::StateBackup => "strongroom.state-backup",

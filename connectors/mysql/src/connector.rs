@@ -1,5 +1,6 @@
 //! The connector for `mysql://` and `mariadb://` URLs.
 
+use strongroom_connector::WriteAccess;
 use strongroom_connector::checks::{Checks, TABLE_PLAN, table_lifecycle};
 use strongroom_connector::dump::DumpLoader;
 use strongroom_connector::export::SqlWriter;
@@ -80,6 +81,24 @@ impl Connector for MysqlConnector {
 
     fn database(&self, url: &str) -> Option<String> {
         Some(Endpoint::parse(url, None).ok()?.database)
+    }
+
+    fn write_access(&self, url: &str, options: &ConnectOptions) -> Result<WriteAccess, SourceError> {
+        let endpoint = Endpoint::parse(url, options.password.as_ref())?;
+        // This view includes the privileges of active roles. A database without tables is no evidence.
+        let may_write = Session::open(&endpoint, Side::Target)?.value(
+            "SELECT COALESCE(MAX(PRIVILEGES LIKE '%update%'), 1) FROM information_schema.COLUMNS \
+             WHERE TABLE_SCHEMA = DATABASE()",
+        )?;
+        if may_write == "1" {
+            return Ok(WriteAccess::Allowed);
+        }
+        let pattern = endpoint.database.replace('`', "``").replace('_', "\\_").replace('%', "\\%");
+        Ok(WriteAccess::ReadOnly(vec![
+            "CREATE USER restore IDENTIFIED BY 'change-me';".to_owned(),
+            format!("GRANT ALL ON `{pattern}`.* TO restore;"),
+            format!("GRANT ALL ON `{pattern}\\_%`.* TO restore;"),
+        ]))
     }
 
     fn write_check_plan(&self) -> Option<&'static str> {

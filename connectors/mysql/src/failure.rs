@@ -116,7 +116,8 @@ fn classify(side: Side, number: u16) -> (Code, Option<&'static str>) {
         _ if number::LOGIN.contains(&number) => (
             Code::SourceLogin,
             "Check the user name, the hosts from which it may connect, and the password. The password comes from the \
-             URL, --password-file, ~/.my.cnf or MYSQL_PWD.",
+             URL, --password-file, ~/.my.cnf or MYSQL_PWD. A source stores a copy of the file's password; after a \
+             change, run: strongroom source set NAME --password-file FILE",
         ),
         _ if number::TOO_MANY_CONNECTIONS.contains(&number) => (
             Code::SourceUnreachable,

@@ -13,7 +13,7 @@ use strongroom_connector::sandbox::Sandboxes;
 use strongroom_connector::sequence::Sequence;
 use strongroom_connector::source::{NativeBlob, Source, SourceError};
 use strongroom_connector::target::Target;
-use strongroom_connector::{ConnectOptions, Connector, ToolCheck};
+use strongroom_connector::{ConnectOptions, Connector, ToolCheck, WriteAccess};
 
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
@@ -93,6 +93,24 @@ impl Connector for PostgresConnector {
 
     fn server(&self, url: &str) -> Result<Option<String>, SourceError> {
         Ok(Some(Endpoint::parse(url, None)?.servers()))
+    }
+
+    fn write_access(&self, url: &str, options: &ConnectOptions) -> Result<WriteAccess, SourceError> {
+        const TABLES: &str = "FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+                              WHERE c.relkind IN ('r', 'p') AND n.nspname !~ '^(pg_|information_schema$)'";
+        let endpoint = PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?)?;
+        let mut session = Session::open(&endpoint, Side::Live)?;
+        let may_write = session.texts(&format!(
+            "SELECT (NOT pg_is_in_recovery() AND coalesce(bool_or(has_table_privilege(c.oid, 'UPDATE')), \
+             has_database_privilege(current_database(), 'CREATE')))::text {TABLES}"
+        ))?;
+        if may_write == ["true"] {
+            return Ok(WriteAccess::Allowed);
+        }
+        let owners = session.texts(&format!("SELECT DISTINCT c.relowner::regrole::text {TABLES} ORDER BY 1"))?;
+        let create = "CREATE ROLE restore LOGIN CREATEDB PASSWORD 'change-me';".to_owned();
+        let grants = owners.iter().map(|owner| format!("GRANT {owner} TO restore;"));
+        Ok(WriteAccess::ReadOnly(std::iter::once(create).chain(grants).collect()))
     }
 
     fn has_roles(&self) -> bool {

@@ -99,7 +99,8 @@ fn next_step(side: Side, db: &DbError) -> Option<&'static str> {
         // A read-only transaction gets this only from the replay on a standby.
         SqlState::T_R_SERIALIZATION_FAILURE if side == Side::Source => RECOVERY_CONFLICT,
         SqlState::INVALID_PASSWORD => {
-            "Check the password. It comes from the URL, --password-file, PGPASSWORD or ~/.pgpass."
+            "Check the password. It comes from the URL, --password-file, PGPASSWORD or ~/.pgpass. A source stores a copy \
+             of the file's password; after a change, run: strongroom source set NAME --password-file FILE"
         }
         SqlState::PROTOCOL_VIOLATION if side == Side::Connect => {
             "If a connection pooler answers here, connect to the server itself, or create the database first."

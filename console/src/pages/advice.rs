@@ -1,7 +1,7 @@
 //! Rewords the libraries' advice, which names options of commands, in terms of the console's controls.
 
 /// Each phrase with its replacement. A phrase precedes those that are part of it.
-const PHRASES: [(&str, &str); 19] = [
+const PHRASES: [(&str, &str); 18] = [
     ("Swap --from and --until", "Go back, and swap the two dates"),
     (
         "Give a --from that is in the past and before --until",
@@ -26,10 +26,6 @@ const PHRASES: [(&str, &str); 19] = [
     ("change --restore-in", "change “Decrypt only in”"),
     ("Give --force to run it anyway", "A backup operator can run it anyway"),
     ("List the open requests with `strongroom approve`", "Approvals lists the open requests"),
-    (
-        "Run the command again with a login that may write: give its URL with --to, and its password with --password-file",
-        "An administrator can set a login that may write, under [targets] in the console's settings",
-    ),
 ];
 
 /// Advice with an option that has no control says where to use it. A complete command keeps its options.

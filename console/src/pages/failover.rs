@@ -52,7 +52,7 @@ fn consequences(plan: &RegionPlan) -> Markup {
 }
 
 /// An action may end with a command.
-fn instruction(what: &str) -> Markup {
+pub(super) fn instruction(what: &str) -> Markup {
     match what.split_once("strongroom ").filter(|_| !what.contains('`')) {
         Some((before, arguments)) => html! { (before) code { "strongroom " (arguments) } },
         None => with_commands(what),

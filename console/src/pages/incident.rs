@@ -45,7 +45,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
         Ok(()) => page.with_records(),
         Err(failure) => {
             let totals = totals(&AcceptPlan::new(context.client(), &page.id, false)?);
-            Ok(page.frame(&html! { (page.summary(&totals, None)) (layout::failure(&failure)) }))
+            Ok(page.frame(&html! { @if super::unlock::asks(&failure) { div.notice.bad[page.is_open()] { (totals) } (super::unlock::passphrase_form(context)) } @else { (page.summary(&totals, None)) (layout::failure(&failure)) } }))
         }
     }
 }

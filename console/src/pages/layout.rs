@@ -8,15 +8,16 @@ use strongroom_model::failure::Failure;
 use super::Context;
 use crate::http::Response;
 
-/// The main navigation: path, label, and whether it needs the audit log.
-const SECTIONS: [(&str, &str, bool); 7] = [
-    ("/", "Overview", false),
-    ("/restores", "Restores", false),
-    ("/approvals", "Approvals", false),
-    ("/drills", "Drills", false),
-    ("/reports", "Reports", true),
-    ("/audit", "Audit log", true),
-    ("/simulations", "Simulations", false),
+/// The main navigation: path and label.
+const SECTIONS: [(&str, &str); 8] = [
+    ("/", "Overview"),
+    ("/restores", "Restores"),
+    ("/approvals", "Approvals"),
+    ("/drills", "Drills"),
+    ("/reports", "Reports"),
+    ("/audit", "Audit log"),
+    ("/simulations", "Simulations"),
+    ("/setup", "Set-up"),
 ];
 
 const SOURCE_TABS: [(&str, &str); 7] = [
@@ -61,12 +62,18 @@ pub(super) fn frame(context: &Context<'_>, title: &str, markup: &Markup) -> Resp
     let is_current = |section: &str| {
         if section == "/" { path == "/" || path.starts_with("/sources") } else { path.starts_with(section) }
     };
+    let is_shown = |section: &str| match section {
+        "/reports" | "/audit" => person.may_audit(),
+        "/approvals" | "/simulations" => !context.is_single_host() || is_current(section),
+        "/setup" => super::setup::is_allowed(context),
+        _ => true,
+    };
     let body = html! {
         a.skip href="#content" { "Skip to content" }
         header.top {
             (brand())
             nav aria-label="Main" {
-                @for (section, label, is_audit) in SECTIONS { @if !is_audit || person.may_audit() {
+                @for (section, label) in SECTIONS { @if is_shown(section) {
                     a href=(section) aria-current=[is_current(section).then_some("page")] { (label) }
                 } }
             }
@@ -104,13 +111,21 @@ pub(super) fn source_page(context: &Context<'_>, source: &str, markup: &Markup) 
     frame(context, source, &markup)
 }
 
+/// Whether a message may get a capital letter: it does not begin with a path, a URL or a quoted name.
+fn starts_with_word(message: &str) -> bool {
+    message
+        .split(' ')
+        .next()
+        .is_some_and(|word| word.starts_with(char::is_alphabetic) && !word.contains(['/', '_', '.']))
+}
+
 /// What failed, why, and what to do.
 pub(crate) fn failure(failure: &Failure) -> Markup {
     let chain = failure.chain();
     html! {
         div.notice.bad role="alert" {
-            p.sentence { strong { (failure) } }
-            @for cause in chain.iter().skip(1) { p.sentence { (cause) } }
+            p.sentence[starts_with_word(&failure.to_string())] { strong { (failure) } }
+            @for cause in chain.iter().skip(1) { p.sentence[starts_with_word(cause)] { (cause) } }
             p { (super::widgets::with_commands(&super::advice::reworded(failure.next()))) " " span.muted { "(" (failure.code()) ")" } }
         }
     }
@@ -127,6 +142,8 @@ pub(crate) fn failure_page(context: &Context<'_>, error: &Failure) -> Response {
     let back = if context.request.is_post { "/".to_owned() } else { context.request.address() };
     let markup = if error.code() == Code::TotpNeeded {
         html! { div.card { h2 { "Confirm that it is you" } (crate::login::code_form(context, &back)) } }
+    } else if super::unlock::asks(error) {
+        super::unlock::passphrase_form(context)
     } else {
         failure(error)
     };

@@ -63,7 +63,7 @@ pub(super) fn actions(context: &Context<'_>, source: &str, is_paused: bool) -> M
             }
             @if person.has_role(POLICY_ROLES) { a.button href=(at("policy")) { "Edit policy" } }
             a.button href=(at("holds")) { "Holds" }
-            @if context.require_records().is_ok() {
+            @if context.require_records().err().is_none_or(|it| super::unlock::asks(&it)) {
                 a.button href=(at("drill")) { "Run a drill" }
                 a.button href=(at("restore")) { "Restore everything" }
             }

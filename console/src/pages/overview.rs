@@ -4,18 +4,19 @@ mod problems;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use strongroom_node::readiness;
 
 use maud::{Markup, html};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::access::approvals;
+use strongroom_operations::access::{self, approvals};
 use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::dashboard::{self, Dashboard, SAMPLED_SOURCES_MAX, stored_bytes};
 use strongroom_operations::finding::Finding;
 use strongroom_operations::status::model::{DepotSeen, Overview, SourceSeen};
 
 use super::widgets::{Tone, badge, drill_badge, empty, page_range, pager, table};
-use super::{Context, charts, layout};
+use super::{Context, charts, layout, setup};
 use crate::http::Response;
 
 const SHORT_LIST_MAX: usize = 15;
@@ -26,7 +27,13 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
     let mut coordinator = Coordinator::for_status(context.client())?;
     let mut dashboard = dashboard::read_with(context.client(), &mut coordinator)?;
     let mut waiting = approvals::open_requests(&mut coordinator)?;
+
     drop(coordinator);
+    let is_single_host = dashboard.overview.is_single_host()
+        && setup::is_allowed(context)
+        && !access::needs_approvals(context.client())?;
+    context.console.is_single_host.store(is_single_host, std::sync::atomic::Ordering::Relaxed);
+    let advice = readiness::advice(context.client(), &dashboard.overview);
     problems::name_incidents(&mut dashboard);
     let Dashboard { overview, findings, .. } = &dashboard;
     let mut sizes: Vec<(&str, u64)> = overview.sources.iter().map(|it| (it.name.as_str(), stored_bytes(it))).collect();
@@ -37,6 +44,7 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
     let ranked = dashboard::problems::ranked(context.client(), &dashboard)?;
     waiting.retain(|it| it.approver.is_none());
     let lead = match ranked.len() as u64 {
+        0 if !advice.is_empty() => "Nothing has failed, but a recovery is not assured yet.".to_owned(),
         0 => "All is well.".to_owned(),
         count => format!("{} attention.", text::plural(count, "problem needs", "problems need")),
     };
@@ -48,7 +56,10 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
         (problems::approvals(&waiting))
         (figures(overview))
         (problems::others(context, ranked.get(1..).unwrap_or_default()))
-        @if overview.sources.is_empty() {
+        (setup::advice(context, &advice))
+        @if overview.sources.is_empty() && setup::is_allowed(context) {
+            div.empty { strong { "No source is protected yet" } p { a.button.primary href="/setup" { "Add a database" } } }
+        } @else if overview.sources.is_empty() {
             (empty("No source is protected yet", "Register one with `strongroom source add NAME URL`, and take a backup."))
         } @else {
             @if !is_long { (list) }
@@ -61,7 +72,7 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
                 }
             }
         }
-        section.card { h2 { "Sites and copies" } @if let Some(note) = &sampled { p.hint { (note) } } (map(&dashboard)) }
+        section.card { h2 { "Sites and copies" } @if let Some(note) = &sampled { p.hint { (note) } } (map(&dashboard, is_single_host)) }
         @if is_long { (list) }
     };
     Ok(layout::page(context, "Overview", &lead, &markup))
@@ -153,11 +164,11 @@ fn depot(depot: &DepotSeen, copies: &[String]) -> Markup {
     } }
 }
 
-fn map(dashboard: &Dashboard) -> Markup {
+fn map(dashboard: &Dashboard, is_single_host: bool) -> Markup {
     let Dashboard { overview, regions, copies, .. } = dashboard;
     html! { div.regions { @for (region, (jurisdiction, sites)) in regions { div.region {
         h3 { "Region " (region) " " (badge(Tone::Neutral, jurisdiction)) }
-        p.hint { a href=(super::failover::address(region)) { "Failover plan for " (region) } }
+        @if !is_single_host { p.hint { a href=(super::failover::address(region)) { "Failover plan for " (region) } } }
         @for site in sites { div.site {
             h4 { "Site " (site) }
             ul {

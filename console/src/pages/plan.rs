@@ -79,7 +79,8 @@ fn respond(context: &Context<'_>, source: &str, work: Work) -> Result<Response, 
     let on_conflict = RULES.iter().find(|(value, ..)| context.field("conflicts") == Some(value)).and_then(|it| it.1);
     let order = Order { source: source.to_owned(), target: context.target(source)?, on_conflict, work };
     if !context.request.is_post {
-        return show(context, &order);
+        let form = super::unlock::missing_login(context, source);
+        return form.map_or_else(|| show(context, &order), |form| Ok(layout::source_page(context, source, &form)));
     }
     let confirmed = context.field("plan").unwrap_or_default().to_owned();
     let reason = context.typed("reason");

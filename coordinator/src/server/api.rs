@@ -171,7 +171,8 @@ impl OperatorService {
         }
         let level = request.command.feature_level();
         let overwrites_evidence = features::would_lose_evidence(&self.engine, &request.command).await?;
-        if level > FeatureLevel::BASE || overwrites_evidence {
+        let lacks_longer_trash = features::lacks_longer_trash(&self.engine, &request.command).await?;
+        if level > FeatureLevel::BASE || overwrites_evidence || lacks_longer_trash {
             if self.decide(peer.clone(), request.command.clone()).await?.verdict == Verdict::Denied {
                 // Only a permitted request may raise the level. Without that, the denial can't be logged either.
                 let denied = access::submit(&self.engine, request, peer.id).await;
@@ -184,6 +185,9 @@ impl OperatorService {
                 || matches!(request.command, Command::SetGuards(_) | Command::ChangeAccess(_) | Command::ChangeKeys(_))
             {
                 features::try_governance(&self.engine, self.members.clone(), self.foresight.liveness()).await?;
+            }
+            if lacks_longer_trash {
+                features::try_longer_trash(&self.engine, self.members.clone()).await?;
             }
         }
         self.expire_in_stopped_room(&peer, request.command.action()).await?;

@@ -96,6 +96,26 @@ pub(super) async fn try_governance(
     Ok(())
 }
 
+/// Whether a command changes a retention in a cluster that does not yet give dropped snapshots more time in the trash.
+pub(super) async fn lacks_longer_trash(engine: &Engine, command: &Command) -> Result<bool, Failure> {
+    let Command::SetContract(change) = command else { return Ok(false) };
+    let (source, after) = (change.source, change.contract.contract().clone());
+    let is_changed = look(engine, move |rows| {
+        let before = query::contract(rows, &source)?;
+        Ok(Ok(before
+            .is_some_and(|it| it.contract().retention != after.retention || after.shortens_tag_rules(it.contract()))))
+    });
+    Ok(local_level(engine).await? < FeatureLevel::SHORTER_RETENTION && is_changed.await?)
+}
+
+/// Enables [`FeatureLevel::SHORTER_RETENTION`] if all members support it. Agents and depots need not.
+pub(super) async fn try_longer_trash(engine: &Engine, links: Option<Arc<Links>>) -> Result<(), Failure> {
+    if local_level(engine).await? >= FeatureLevel::GOVERNANCE {
+        enable_promptly(engine, links, FeatureLevel::SHORTER_RETENTION).await;
+    }
+    Ok(())
+}
+
 /// Whether a command overwrites what reports need, in a cluster that has reports but does not yet archive it.
 pub(super) async fn would_lose_evidence(engine: &Engine, command: &Command) -> Result<bool, Failure> {
     Ok(matches!(command, Command::SetContract(_) | Command::RemoveOperator(_))

@@ -13,6 +13,7 @@
 //!   DIR/sources/standby/             the restore targets of sources that can fail over to this host; encrypted
 //!   DIR/sources/thresholds/          the sources' thresholds for suspect snapshots; encrypted
 //!   DIR/sources/time-zones/          the zones of the sources' zoneless times; encrypted
+//!   DIR/sources/write-logins/        the logins with which restores write into the sources; encrypted
 //!   DIR/cache/<source>/              index and local snapshot cache; disposable
 //!   DIR/residency/                   its jurisdiction, and its sources' residency policies
 //!   DIR/spool/<source>/              packs and manifests that await upload

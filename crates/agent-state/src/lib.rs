@@ -9,6 +9,8 @@ mod erasures;
 pub mod folder;
 pub mod history;
 pub mod standby;
+#[doc(hidden)]
+pub mod write_login;
 pub mod slots;
 mod tasks;
 mod recovery_point;

@@ -40,6 +40,10 @@ pub struct Plan {
     pub done: bool,
     #[serde(skip)]
     pub(crate) actions: Vec<Action>,
+    /// The snapshots that the new policies drop.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub retention: Vec<strongroom_operations::retention::impact::RetentionImpact>,
 }
 
 impl Plan {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use strongroom_operations::retention::impact::RetentionImpact;
 
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::registered::{RegisteredSource, SourceDescription};
@@ -358,6 +359,7 @@ impl<'a> Planner<'a> {
         let residency = ResidencyPlan::new(client, &mut Coordinator::look(client)?, topology, row, [current, &policy])?;
         self.plan.push("change", format!("policy of {name}"), format::differences(current, &policy));
         self.plan.residency.extend(residency.clone());
+        self.plan.retention.extend(RetentionImpact::of(&mut Coordinator::look(client)?, row, [current, &policy])?);
         self.plan.actions.push(Action::Policy(name.to_owned(), rows::id_of(row)?, policy, residency.map(Box::new)));
         Ok(())
     }

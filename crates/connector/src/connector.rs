@@ -142,6 +142,11 @@ pub trait Connector: Send + Sync {
         None
     }
 
+    /// Connects, and finds out whether the URL's login may change records. A connector that can't tell assumes so.
+    fn write_access(&self, _url: &str, _options: &ConnectOptions) -> Result<WriteAccess, SourceError> {
+        Ok(WriteAccess::Allowed)
+    }
+
     /// Whether a restore can assume a role.
     fn has_roles(&self) -> bool {
         false
@@ -208,4 +213,14 @@ pub trait Connector: Send + Sync {
     fn check_tools(&self, _options: &ConnectOptions) -> Vec<ToolCheck> {
         Vec::new()
     }
+}
+
+/// Whether a login may change the records of a database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WriteAccess {
+    /// It may change at least some of them.
+    Allowed,
+    /// It may only read. These SQL statements create a login named `restore` that may write.
+    ReadOnly(Vec<String>),
 }

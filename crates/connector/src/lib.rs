@@ -47,5 +47,5 @@ pub mod paths;
 pub mod locked_files;
 pub mod login_expiry;
 
-pub use connector::{BrokenReferences, ConnectOptions, Connector, ToolCheck};
+pub use connector::{BrokenReferences, ConnectOptions, Connector, ToolCheck, WriteAccess};
 pub use registry::Registry;

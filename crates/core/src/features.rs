@@ -42,8 +42,11 @@ impl FeatureLevel {
     /// Key epochs, erasures, detailed audit events, and approvals of whatever reduces protection. Depots and agents must
     /// support it too.
     pub const GOVERNANCE: Self = Self(13);
+    /// The audit event and the longer trash period after a source's retention is shortened.
+    #[doc(hidden)]
+    pub const SHORTER_RETENTION: Self = Self(14);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::GOVERNANCE;
+    pub const SUPPORTED: Self = Self::SHORTER_RETENTION;
 }
 
 impl fmt::Display for FeatureLevel {

@@ -5,6 +5,7 @@
 
 mod deadline;
 mod scheduler;
+mod server_version;
 
 use std::path::{Path, PathBuf};
 
@@ -46,6 +47,9 @@ struct Scheduled {
     identity: Option<PathBuf>,
     key: Option<PathBuf>,
     reader_site: Option<String>,
+    /// Whether its first run follows the source's first snapshot, instead of waiting for a slot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    starts_early: bool,
 }
 
 /// A drill that this host runs on a schedule.
@@ -143,46 +147,97 @@ fn require_host(client: &Client) -> Result<&Path, Failure> {
 
 /// Schedules a drill on this host, in place of one with the same source and name. It must be able to run now.
 pub fn add(client: &Client, drill: Drill, when: When<'_>, is_plan: bool) -> Result<ScheduleChange, Failure> {
-    let (host, now) = (require_host(client)?, client.clock.wall());
-    let (cadence, schedule) = match when {
-        When::Every(text) => {
-            (Cadence::Every(Every { minutes: Text::of("every", text).minutes()? }), format!("every {text}"))
-        }
-        When::At(text) => (Cadence::Calendar(Text::of("at", text).calendar()?), format!("at {text}")),
-    };
-    let next = cadence.next_after(now.0 / SECOND_US, jiff::tz::db());
-    if next
-        .map_err(|error| Failure::because(Code::Usage, format!("the schedule `{schedule}` is not valid"), error))?
-        .is_none()
-    {
-        return Err(Failure::new(Code::Usage, format!("the schedule `{schedule}` never runs"))
-            .advise("Give an interval such as --every 1w."));
-    }
-    let plan = crate::plan(&scheduler::unattended(client.clone()), &drill)?;
-    let absolute = |path: &Option<PathBuf>| {
-        let resolve = |it: &PathBuf| {
-            if secret::provider_url(it).is_some() { Ok(it.clone()) } else { std::path::absolute(it) }
-        };
-        path.as_ref().map(resolve).transpose().attempt(|| "can't determine the current directory")
-    };
-    let location = &client.location;
-    let scheduled = Scheduled {
-        drill,
-        cadence,
-        schedule,
-        added: now,
-        endpoints: location.endpoints.clone(),
-        identity: absolute(&location.identity)?,
-        key: absolute(&location.key)?,
-        reader_site: location.reader_site.clone(),
-    };
+    let (host, scheduled) = (require_host(client)?, Scheduled::new(client, drill, when)?);
+    let plan = crate::plan(&scheduler::unattended(client.clone()), &scheduled.drill)?;
     if !is_plan {
-        let what = || "can't store the scheduled drill";
-        let json = serde_json::to_string_pretty(&scheduled).attempt(what)?;
-        Home::open(host).and_then(|home| home.write(&scheduled.file("json"), &json)).attempt(what)?;
-        scheduled.publish_deadline(client);
+        scheduled.save(client, host)?;
     }
-    Ok(ScheduleChange { scheduled: scheduled.line(host, now), plan: Some(plan), done: !is_plan })
+    Ok(ScheduleChange { scheduled: scheduled.line(host, client.clock.wall()), plan: Some(plan), done: !is_plan })
+}
+
+/// The default drill of a source, validated and not yet scheduled. The source need not exist yet.
+#[doc(hidden)]
+pub struct DefaultDrill(Scheduled);
+
+impl DefaultDrill {
+    /// Validates an interval: `daily`, `weekly`, `monthly`, or a duration such as `2w`.
+    pub fn plan(client: &Client, source: &str, interval: &str) -> Result<Self, Failure> {
+        require_host(client)?;
+        let every = match interval.trim().to_ascii_lowercase().as_str() {
+            "daily" => "1d",
+            "weekly" => "1w",
+            "monthly" => "30d",
+            _ => interval,
+        };
+        let drill = Drill::load(client, source, false, Overrides::default())?;
+        let scheduled = Scheduled::new(client, drill, When::Every(every)).map_err(|failure| {
+            Failure::because(Code::Usage, format!("{interval:?} is not an interval for drills"), failure)
+                .advise("Give --drill daily, weekly, monthly, or a duration such as 2w.")
+        })?;
+        Ok(Self(Scheduled { starts_early: true, ..scheduled }))
+    }
+
+    /// Its schedule, such as `every 1w`.
+    pub fn schedule(&self) -> &str {
+        &self.0.schedule
+    }
+
+    /// Schedules it on this host. Its first run follows the source's first snapshot.
+    pub fn save(&self, client: &Client) -> Result<(), Failure> {
+        self.0.save(client, require_host(client)?)
+    }
+}
+
+/// Why this process could not open the key for a scheduled drill, if it could not.
+#[doc(hidden)]
+pub fn key_problem(client: &Client) -> Option<Failure> {
+    strongroom_operations::browse::open_key(&scheduler::unattended(client.clone())).err()
+}
+
+impl Scheduled {
+    fn save(&self, client: &Client, host: &Path) -> Result<(), Failure> {
+        let what = || "can't store the scheduled drill";
+        let json = serde_json::to_string_pretty(self).attempt(what)?;
+        Home::open(host).and_then(|home| home.write(&self.file("json"), &json)).attempt(what)?;
+        self.publish_deadline(client);
+        Ok(())
+    }
+
+    fn new(client: &Client, drill: Drill, when: When<'_>) -> Result<Self, Failure> {
+        let now = client.clock.wall();
+        let (cadence, schedule) = match when {
+            When::Every(text) => {
+                (Cadence::Every(Every { minutes: Text::of("every", text).minutes()? }), format!("every {text}"))
+            }
+            When::At(text) => (Cadence::Calendar(Text::of("at", text).calendar()?), format!("at {text}")),
+        };
+        let next = cadence.next_after(now.0 / SECOND_US, jiff::tz::db());
+        if next
+            .map_err(|error| Failure::because(Code::Usage, format!("the schedule `{schedule}` is not valid"), error))?
+            .is_none()
+        {
+            return Err(Failure::new(Code::Usage, format!("the schedule `{schedule}` never runs"))
+                .advise("Give an interval such as --every 1w."));
+        }
+        let absolute = |path: &Option<PathBuf>| {
+            let resolve = |it: &PathBuf| {
+                if secret::provider_url(it).is_some() { Ok(it.clone()) } else { std::path::absolute(it) }
+            };
+            path.as_ref().map(resolve).transpose().attempt(|| "can't determine the current directory")
+        };
+        let location = &client.location;
+        Ok(Self {
+            drill,
+            cadence,
+            schedule,
+            added: now,
+            endpoints: location.endpoints.clone(),
+            identity: absolute(&location.identity)?,
+            key: absolute(&location.key)?,
+            reader_site: location.reader_site.clone(),
+            starts_early: false,
+        })
+    }
 }
 
 /// Removes a drill from this host's schedule. Its results stay. The subject is a playbook, a source or a
@@ -217,8 +272,10 @@ pub fn remove(client: &Client, subject: &str, name: Option<&str>, is_plan: bool)
     let line = ScheduledLine { next_start: None, ..scheduled.line(host, client.clock.wall()) };
     if !is_plan {
         std::fs::remove_file(host.join(scheduled.file("json"))).attempt(|| "can't remove the scheduled drill")?;
-        // It does not exist before the first run.
-        drop(std::fs::remove_file(host.join(scheduled.file("started"))));
+        // They do not exist before the first run.
+        for extension in ["started", server_version::EXTENSION] {
+            drop(std::fs::remove_file(host.join(scheduled.file(extension))));
+        }
         if let Err(failure) = deadline::withdraw(client, subject, &line.drill) {
             let (why, drill) = (failure.chain().join(": "), &line.drill);
             client

@@ -8,6 +8,7 @@ mod repeats;
 use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;
 use std::sync::Arc;
+use tracing_subscriber::filter::Targets;
 
 use strongroom_core::error::Code;
 use strongroom_platform::clock::SystemClock;
@@ -33,14 +34,36 @@ pub trait Ending: std::error::Error {
 
 /// Starts the log of this process, on stderr. A second one changes nothing.
 pub fn start_log(level: Level, has_colour: bool) {
+    start_filtered_log(level, Targets::new().with_default(level), has_colour);
+}
+
+/// The log target of the one event for each backup that has succeeded.
+#[doc(hidden)]
+pub const BACKUP_TARGET: &str = "strongroom::backup";
+
+/// The same with only warnings, errors and one line for each backup.
+#[doc(hidden)]
+pub fn start_brief_log(has_colour: bool) {
+    let targets = Targets::new().with_default(Level::WARN).with_target(BACKUP_TARGET, Level::INFO);
+    start_filtered_log(Level::INFO, targets, has_colour);
+}
+
+fn start_filtered_log(level: Level, targets: Targets, has_colour: bool) {
     let log = tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(level).with_target(false);
     // Reporting a failed write would panic if stderr is a file on a full volume.
     let log = log.log_internal_errors(false);
     let limit = RepeatLimit::new(Arc::new(SystemClock));
     let _ = if std::io::stderr().is_terminal() {
-        log.with_ansi(has_colour).finish().with(limit).with(ErrorRecorder).try_init()
+        log.with_ansi(has_colour).finish().with(targets).with(limit).with(ErrorRecorder).try_init()
     } else {
-        log.json().flatten_event(true).with_current_span(false).finish().with(limit).with(ErrorRecorder).try_init()
+        log.json()
+            .flatten_event(true)
+            .with_current_span(false)
+            .finish()
+            .with(targets)
+            .with(limit)
+            .with(ErrorRecorder)
+            .try_init()
     };
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use strongroom_operations::retention::impact::{SHORTENED_ACTION, dropped_since};
 
 use strongroom_core::audit::AuditEvent;
 use strongroom_core::error::Code;
@@ -89,7 +90,7 @@ pub(super) struct Activity {
     /// The position of the first new event; the size of the log if there is none.
     pub(super) first: u64,
     pub(super) operations: Vec<Operation>,
-    /// One event for each copy in which damage was found, and for each long gap in a journal.
+    /// One event for each copy in which damage was found, each long gap in a journal, and each shorter retention.
     pub(super) warnings: Vec<Event>,
     /// The new requests for approval, and the decisions on them.
     pub(super) approvals: Vec<AuditEvent>,
@@ -108,7 +109,7 @@ impl Activity {
         let end = overview.audit.events;
         let known = next.filter(|next| *next <= end);
         let (mut first, mut operations, mut damage) = (end, Vec::new(), BTreeMap::new());
-        let (mut warnings, mut approvals) = (Vec::new(), Vec::new());
+        let (mut warnings, mut approvals, mut shortened) = (Vec::new(), Vec::new(), BTreeMap::new());
         read(coordinator, known.unwrap_or_else(|| end.saturating_sub(AUDIT_PAGE.into()))..end, |leaf, event| {
             if known.is_some() || since.is_none_or(|since| event.wall >= since) {
                 first = first.min(leaf);
@@ -117,6 +118,8 @@ impl Activity {
                     damage.insert(event.object.as_str().to_owned(), event.wall);
                 } else if event.action.as_str() == GAP_ACTION {
                     warnings.extend(Event::gap(event.object.as_str(), event.wall, &overview.sources));
+                } else if event.action.as_str() == SHORTENED_ACTION {
+                    shortened.entry(event.object.as_str().to_owned()).or_insert(event.wall);
                 } else if crate::approvals::step_of(&event).is_some() {
                     approvals.push(event);
                 }
@@ -133,6 +136,12 @@ impl Activity {
             }
         }
         warnings.extend(damage.iter().filter_map(|(object, time)| Event::damage(object, *time, overview)));
+        for source in &overview.sources {
+            if let Some(time) = shortened.get(&source.source) {
+                let dropped = dropped_since(coordinator, &source.source, *time)?;
+                warnings.push(Event::shortened(source, dropped, *time));
+            }
+        }
         Ok(Self { first, operations, warnings, approvals, starts })
     }
 }

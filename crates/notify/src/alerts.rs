@@ -145,6 +145,21 @@ impl Event {
         })
     }
 
+    /// The event for a source whose retention was shortened.
+    pub(super) fn shortened(SourceSeen { name, owner, .. }: &SourceSeen, dropped: u64, time: WallTime) -> Self {
+        let message =
+            format!("its retention was shortened, which drops {}", text::plural(dropped, "snapshot", "snapshots"));
+        let next = format!(
+            "If this was not intended, set the former retention again, then run: strongroom forget {name} --undo"
+        );
+        Self {
+            kind: Some("retention_shortened".to_owned()),
+            next: Some(next),
+            owner: owner.clone(),
+            ..Self::new(WARNING, format!("source {name}"), message, time)
+        }
+    }
+
     /// Whether it announces a failed run, a breached RPO or a failed drill.
     pub(super) fn is_failure(&self) -> bool {
         [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&self.event.as_str())

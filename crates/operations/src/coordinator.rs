@@ -98,7 +98,12 @@ impl Coordinator {
         Self(Connection::open(Purpose::Register, client)?).verified(client)
     }
 
-    /// The name of the site, the agent and the depot that this process hosts.
+    /// The name of the depot that this process hosts.
+    pub(crate) fn embedded_depot(&self, client: &Client) -> Option<String> {
+        self.embedded_site().map(|site| client.installation().host.own_depot(client).unwrap_or_else(|| site.clone()))
+    }
+
+    /// The name of the site and the agent that this process hosts.
     pub(crate) fn embedded_site(&self) -> Option<&String> {
         self.0.embedded.as_ref().map(|it| &it.site)
     }

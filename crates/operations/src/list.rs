@@ -156,7 +156,7 @@ pub fn snapshots(client: &Client, source: Option<&str>) -> Result<Vec<SnapshotFa
     }
     client.require_installation()?;
     let mut coordinator = Coordinator::look(client)?;
-    let (catalog, embedded) = (of_catalog(&mut coordinator, source), coordinator.embedded_site().cloned());
+    let (catalog, embedded) = (of_catalog(&mut coordinator, source), coordinator.embedded_depot(client));
     drop(coordinator);
     let Some(manifests) = client.installation().host.manifests(client)? else { return catalog };
     let only = source.and_then(|name| manifests.source_named(name));

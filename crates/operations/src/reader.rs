@@ -283,3 +283,20 @@ pub(crate) fn locate(client: &Client, selector: &str) -> Result<Located, Failure
     let located = client.installation().depots.locate(client, &[selector])?.pop();
     located.ok_or_else(|| Failure::new(Code::NotFound, format!("there is no snapshot {selector}")))
 }
+
+/// The selector of the newest snapshot of the source that a text names; `None` if it is no source's name. Only commands
+/// that change nothing accept a source in the place of a snapshot.
+#[doc(hidden)]
+pub fn newest_of_source(client: &Client, text: &str) -> Option<String> {
+    const ID_DIGITS_PRINTED: usize = 10;
+    let is_id = text.len() >= ID_DIGITS_PRINTED && text.bytes().all(|it| it.is_ascii_hexdigit());
+    if is_id || strongroom_repository::manifests::selector::steps_back(text).is_some() {
+        return None;
+    }
+    strongroom_model::names::SourceName::new(text).ok()?;
+    let is_source = match &client.location.from_agent {
+        Some(folder) => open_folder(folder, client).ok()?.named(text).ok()?.is_some(),
+        None => crate::coordinator::Coordinator::look(client).ok()?.source_rows(Some(text)).is_ok(),
+    };
+    is_source.then(|| format!("{text}@latest"))
+}

@@ -27,7 +27,10 @@ mod adaptation;
 mod advice;
 mod later;
 
+use crate::source::server_url::ServerUrl;
+use crate::source::write_login;
 use std::path::Path;
+use strongroom_repository::manifests::selector::steps_back;
 
 pub use adaptation::AdaptationRequest;
 pub use advice::conflict_advice;
@@ -53,7 +56,8 @@ const MASKED: &str =
 /// The database that a restore writes to.
 #[derive(Clone, Copy, Debug)]
 pub struct Destination<'a> {
-    /// Its URL, or the name of a source whose URL and password this host has.
+    /// Its URL; the name of a source whose URL and password this host has; or `SOURCE/DATABASE`, another database on
+    /// that source's server.
     pub url: &'a str,
     /// A file whose first line is its password.
     pub password_file: Option<&'a Path>,
@@ -68,15 +72,38 @@ pub struct Destination<'a> {
 }
 
 impl Destination<'_> {
+    /// The source that it names, and the other database on that source's server if it names one.
+    fn named(&self, client: &Client) -> Option<(&str, Option<&str>)> {
+        let (source, database) = self.url.split_once('/').map_or((self.url, None), |(it, other)| (it, Some(other)));
+        let is_path = database.is_some_and(|it| it.is_empty() || it.contains('/') || source.starts_with('.'));
+        (!client.is_url(self.url) && !is_path && fit_name(source).is_ok()).then_some((source, database))
+    }
+
+    /// The source that it names, alone or as `SOURCE/DATABASE`.
+    #[doc(hidden)]
+    pub fn source_name(&self, client: &Client) -> Option<&str> {
+        self.named(client).map(|(source, _)| source)
+    }
+
+    /// A selector or a range in which `latest` is the newest snapshot of the source that this names, if it names one.
+    #[doc(hidden)]
+    pub fn own_latest(&self, client: &Client, selector: &str) -> String {
+        let qualified = |end: &str| match self.source_name(client) {
+            Some(source) if steps_back(end).is_some() => format!("{source}@{end}"),
+            _ => end.to_owned(),
+        };
+        selector.split("..").map(qualified).collect::<Vec<_>>().join("..")
+    }
+
     /// The URL and the stored password. A password file takes precedence.
     fn login(&self, client: &Client) -> Result<Login, Failure> {
-        if client.is_url(self.url) || fit_name(self.url).is_err() {
+        let Some((source, database)) = self.named(client) else {
             let password = self.password_file.map(first_line_of_file).transpose()?;
             let password = password.or_else(|| self.password.map(|text| text.to_owned().into()));
             return Ok(Login { url: self.url.to_owned().into(), password, profile: String::new() });
-        }
+        };
         let unknown = |failure: Failure| {
-            let what = format!("{} is neither a URL nor a source whose URL this host has", self.url);
+            let what = format!("{source} is neither a URL nor a source whose URL this host has");
             Failure::because(Code::Usage, what, failure).advise(
                 "Give the target's URL, such as postgres://USER@HOST/DATABASE or sqlite:PATH. A source's name works on its \
                  agent's host.",
@@ -84,7 +111,14 @@ impl Destination<'_> {
         };
         let mut client = client.clone();
         client.location.agent = client.location.agent.or_else(|| client.location.from_agent.clone());
-        Login::find(&client, self.url, self.password_file).map_err(unknown)
+        let login = write_login::find(&client, source, self.password_file).map_err(unknown)?;
+        let Some(database) = database else { return Ok(login) };
+        let has_databases = client.connector(&login.url)?.database(&login.url).is_some();
+        let url = ServerUrl::parse(&login.url).filter(|_| has_databases).ok_or_else(|| {
+            Failure::new(Code::Usage, format!("{source} is not on a server that has other databases"))
+                .advise("Give the target's URL, such as sqlite:PATH.")
+        })?;
+        Ok(Login { url: url.with_database(database).to_string().into(), ..login })
     }
 
     /// The target's URL without secrets.
@@ -104,9 +138,14 @@ impl Destination<'_> {
         format!("strongroom restore --undo {} --to {}", text::short(restore), self.shell_word(client))
     }
 
-    /// Its URL or name in a suggested command.
-    fn shell_word(&self, client: &Client) -> String {
-        text::quoted(&if client.is_url(self.url) { client.redact(self.url) } else { self.url.to_owned() })
+    /// What follows `--to` in a suggested command: its URL or name, with the options that its login needs.
+    #[doc(hidden)]
+    pub fn shell_word(&self, client: &Client) -> String {
+        let url = if client.is_url(self.url) { client.redact(self.url) } else { self.url.to_owned() };
+        let file = self.password_file.map(|it| it.display().to_string());
+        let options = [("--password-file", file.as_deref()), ("--role", self.role)];
+        let options = options.into_iter().filter_map(|(name, value)| Some(format!(" {name} {}", text::quoted(value?))));
+        std::iter::once(text::quoted(&url)).chain(options).collect()
     }
 
     fn open<T>(

@@ -8,6 +8,8 @@ pub mod erase;
 pub mod forget;
 pub mod gc;
 pub mod holds;
+#[doc(hidden)]
+pub mod impact;
 mod safety_copies;
 pub mod undo;
 

@@ -1,7 +1,11 @@
 //! Changes a source's backup policy, and starts, stops and pauses its runs.
 
+use crate::coordinator::members::ask_leader;
+use crate::retention::impact::RetentionImpact;
+use strongroom_access::approval::shortens;
 use strongroom_core::contract::{Contract, Label};
 use strongroom_core::error::Code;
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::RunId;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_proto::operators::v1::execute_request::Command;
@@ -41,6 +45,9 @@ pub struct PolicyChange {
     pub settings: Vec<KeyChange>,
     /// What it means for residency, if those rules change.
     pub residency: Option<ResidencyPlan>,
+    /// The snapshots that it drops, if any.
+    #[doc(hidden)]
+    pub retention: Option<RetentionImpact>,
 }
 
 impl Schedule {
@@ -142,6 +149,7 @@ impl Schedule {
         Ok(PolicyChange {
             changes: changes.map(|(key, before, after)| KeyChange { key, before, after }).collect(),
             settings: format::differences(&before, &after),
+            retention: RetentionImpact::of(&mut self.coordinator, &self.row, [&before, &after])?,
             residency,
             steps,
             after,
@@ -168,6 +176,16 @@ impl Schedule {
     ) -> Result<(), Failure> {
         plan.map_or(Ok(()), |plan| plan.prepare(&mut self.coordinator))?;
         self.replace_policy(policy)?;
+        if self.policy().is_ok_and(|before| shortens(&before.retention, &policy.retention))
+            && self.coordinator.has_scheduler()
+            && self.coordinator.read("can't read the cluster's status", ask_leader)?.feature_level
+                < FeatureLevel::SHORTER_RETENTION.0
+        {
+            client.warn(
+                "not all hosts run this release, so dropped snapshots stay in the trash only for its usual period, and \
+                 nobody is notified",
+            );
+        }
         plan.map_or(Ok(()), |plan| plan.conclude(client, &mut self.coordinator))
     }
 

@@ -166,6 +166,12 @@ impl Deletion {
 impl Match {
     /// The shell command that restores the whole object; `None` without a key, or a snapshot in which it is active.
     pub fn restore_command(&self, target: &str) -> Option<String> {
+        self.command_with(&text::quoted(target))
+    }
+
+    /// The same, given the shell words that follow `--to`.
+    #[doc(hidden)]
+    pub fn command_with(&self, target: &str) -> Option<String> {
         let selector = self.selector.as_ref().filter(|_| self.active)?;
         if let Some(route) = self.upload {
             let template = if self.deletion == Some(Deletion::Removed) { "create" } else { "update" };
@@ -177,7 +183,7 @@ impl Match {
             _ if self.delete_extra => " --delete-extra",
             _ => "",
         };
-        let (snapshot, record, target) = (text::short(self.snapshot), text::quoted(selector), text::quoted(target));
+        let (snapshot, record) = (text::short(self.snapshot), text::quoted(selector));
         Some(format!(
             "strongroom restore {snapshot} --record {record} --with-owned --with-references{option} --to {target}"
         ))
@@ -248,6 +254,20 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
         classes: classes.len() as u64,
         duration_ms: text::fine_ms(client.clock.monotonic().since(began)),
     })
+}
+
+/// Searches a snapshot, and the records that were deleted before it. Among equally good matches, deleted records come last.
+#[doc(hidden)]
+pub fn search_with_deleted(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocument, Failure> {
+    let mut found = search(client, &SearchRequest { deleted: false, ..*request })?;
+    let snapshot = found.snapshot.to_string();
+    let deleted = search(client, &SearchRequest { snapshot: &snapshot, deleted: true, ..*request })?;
+    found.deleted = found.total == 0 && deleted.total > 0;
+    found.total += deleted.total;
+    found.matches.extend(deleted.matches);
+    found.matches.sort_by_key(|it| (it.order.0, it.deletion.is_some()));
+    found.matches.truncate(if request.limit == 0 { usize::MAX } else { request.limit });
+    Ok(found)
 }
 
 /// Fills in `part_of`.

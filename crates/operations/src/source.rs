@@ -16,6 +16,12 @@ pub mod local;
 pub mod test;
 pub mod thresholds;
 pub mod time_zone;
+#[doc(hidden)]
+pub mod copies;
+#[doc(hidden)]
+pub mod server_url;
+#[doc(hidden)]
+pub mod write_login;
 
 use std::path::Path;
 

@@ -45,6 +45,7 @@ pub(crate) fn check_with(
 ) -> Result<(model::Overview, Vec<finding::Finding>), Failure> {
     let (overview, mut findings) = evaluate(client, coordinator, Some(&Histories::new(client)))?;
     findings.extend(client.installation().host.delivery_problems(client));
+    findings.extend(client.installation().host.store_problems(client));
     Ok((overview, findings))
 }
 

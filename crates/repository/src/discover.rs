@@ -159,7 +159,7 @@ fn configured_storage(directory: &Path) -> Result<Option<Storage>, DiscoverError
         return Ok(Some(Storage::Directory(path.canonicalize().unwrap_or(path))));
     }
     let store = setting(directory, "config.toml", "store").or_else(|| setting(directory, "state/room.toml", "depot"));
-    store.map(|url| open_store(&url)).transpose()
+    store.map(|it| if it.starts_with('/') { Ok(Storage::Directory(it.into())) } else { open_store(&it) }).transpose()
 }
 
 fn setting(directory: &Path, file: &str, key: &str) -> Option<String> {

@@ -18,6 +18,8 @@ pub mod reader;
 pub mod scratch;
 pub mod segments;
 pub mod shared;
+#[doc(hidden)]
+pub mod host_files;
 pub mod storage;
 pub mod store;
 pub mod tombstones;

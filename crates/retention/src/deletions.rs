@@ -12,6 +12,14 @@ use crate::{HOUR_MS, Sequences, elapsed_ms};
 
 /// The trash period unless an operator sets another.
 pub const TRASH_MS_DEFAULT: u64 = 72 * HOUR_MS;
+
+/// How long the snapshots that a shorter retention drops stay in the trash, unless its period is below the default.
+#[doc(hidden)]
+pub const DROPPED_TRASH_MS: u64 = 30 * 24 * HOUR_MS;
+
+/// The audit action for a retention that was shortened. Its object is the source's id.
+#[doc(hidden)]
+pub const SHORTENED_ACTION: &str = "retention.shorten";
 /// The backups that must follow before the trash of a stopped room expires by the wall clock.
 pub const LATER_BACKUPS: u64 = 3;
 
@@ -20,7 +28,7 @@ pub const LATER_BACKUPS: u64 = 3;
 pub struct TrashBatch {
     /// The snapshots.
     pub sequences: Sequences,
-    /// When they were forgotten.
+    /// When their trash period starts: when they were forgotten, or later for those that a shorter retention dropped.
     pub forgotten: Now,
     /// The source's newest snapshot at that time.
     pub newest: u64,
@@ -43,14 +51,18 @@ impl TrashBatch {
     /// The time and the number of backups that must still pass.
     pub fn remaining(&self, Expiry { now, trash_ms, newest, is_removed }: Expiry) -> (u64, u64) {
         let in_cluster_time = trash_ms.saturating_sub(now.cluster_ms.saturating_sub(self.forgotten.cluster_ms));
-        if in_cluster_time == 0 || !now.is_stopped_room {
-            return (in_cluster_time, 0);
+        if in_cluster_time == 0 {
+            return (0, 0);
+        }
+        if !now.is_stopped_room {
+            return (in_cluster_time.saturating_add(self.forgotten.cluster_ms.saturating_sub(now.cluster_ms)), 0);
         }
         // A removed source has no later backups, so those of other sources count.
         let (before, after) =
             if is_removed { (self.forgotten.snapshots, now.snapshots) } else { (self.newest, newest) };
         let backups = LATER_BACKUPS.saturating_sub(after.saturating_sub(before));
-        (trash_ms.saturating_sub(elapsed_ms(self.forgotten.wall, now.wall)), backups)
+        let until_start = elapsed_ms(now.wall, self.forgotten.wall);
+        (trash_ms.saturating_sub(elapsed_ms(self.forgotten.wall, now.wall)).saturating_add(until_start), backups)
     }
 }
 

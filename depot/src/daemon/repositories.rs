@@ -12,7 +12,8 @@ use strongroom_core::digest::Profile;
 use strongroom_core::id::{DomainId, SourceId};
 use strongroom_host::{Home, chain_of};
 use strongroom_platform::clock::Clock;
-use strongroom_platform::disk::{Disk, RealDisk, durable_replace};
+use strongroom_platform::disk::{Disk, DiskError, DiskOp, RealDisk, durable_replace};
+use strongroom_repository::host_files;
 
 use super::{DaemonError, Layout, Settings};
 use crate::backend::layout::FORMAT;
@@ -31,6 +32,8 @@ pub struct Repositories {
     root: Storage,
     shared: Option<Arc<SharedRepository>>,
     open: Mutex<BTreeMap<SourceId, Depot>>,
+    /// The owner file of a directory that had one when it was opened.
+    owner: Option<Vec<u8>>,
 }
 
 /// The stored files of one source, for the scrub.
@@ -67,11 +70,21 @@ impl Repositories {
             Layout::PerSource => None,
             Layout::Shared => Some(SharedRepository::open(top.backend).map_err(unusable)?),
         };
-        Ok(Self { shared, ..Self::per_source(root) })
+        let owner = owner_of(&root).map_err(|error| unusable(error.into()))?;
+        Ok(Self { shared, owner, ..Self::per_source(root) })
     }
 
     pub(crate) const fn per_source(root: Storage) -> Self {
-        Self { root, shared: None, open: Mutex::new(BTreeMap::new()) }
+        Self { root, shared: None, open: Mutex::new(BTreeMap::new()), owner: None }
+    }
+
+    /// Fails if the directory was unmounted or taken over, so that its mount point is never filled as an empty depot.
+    fn require_same_directory(&self) -> Result<(), BackendError> {
+        if self.owner.is_none() || owner_of(&self.root)? == self.owner {
+            return Ok(());
+        }
+        let cause = std::io::Error::other("it is not mounted, or another host has taken it over");
+        Err(DiskError::from_io(DiskOp::List, self.root.to_string().as_ref(), cause).into())
     }
 
     fn shared_by(&self, domain: DomainId) -> Option<&Arc<SharedRepository>> {
@@ -84,6 +97,9 @@ impl Repositories {
 
     /// All sources, each opened again, and the number of directories that cannot be opened, which are logged.
     pub(crate) fn all(&self) -> (Vec<StoredSource>, usize) {
+        if self.require_same_directory().is_err() {
+            return (Vec::new(), 0);
+        }
         let (mut all, mut failed) = (Vec::new(), 0);
         let mut report = |at: &Storage, error: &dyn std::error::Error| {
             tracing::error!(
@@ -166,6 +182,10 @@ impl Repositories {
     }
 }
 
+fn owner_of(root: &Storage) -> Result<Option<Vec<u8>>, BackendError> {
+    if matches!(root, Storage::Store(_)) { Ok(None) } else { host_files::read(root, host_files::OWNER) }
+}
+
 /// The path of a source's own repository.
 pub(super) fn path_of(source: SourceId, domain: DomainId) -> String {
     format!("{domain}/{source}")
@@ -173,6 +193,7 @@ pub(super) fn path_of(source: SourceId, domain: DomainId) -> String {
 
 impl Stores for Repositories {
     fn repair_format(&self, source: SourceId) -> Result<(), DepotError> {
+        self.require_same_directory()?;
         let open = || self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let cached = open().get(&source).cloned();
         let Some(depot) = cached.or_else(|| Some(self.shared.as_ref()?.view(source))) else { return Ok(()) };
@@ -197,6 +218,7 @@ impl Stores for Repositories {
     }
 
     fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError> {
+        self.require_same_directory()?;
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let depot = if let Some(depot) = open.get(&source) {
             depot.clone()
@@ -218,6 +240,7 @@ impl Stores for Repositories {
     }
 
     fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError> {
+        self.require_same_directory()?;
         self.exists(source, domain)?.then(|| Stores::of(self, source, domain, profile)).transpose()
     }
 }

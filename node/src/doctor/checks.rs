@@ -65,6 +65,7 @@ fn of_room(client: &Client, room: &Room) -> Vec<Check> {
     let mut checks = vec![Check::ok("room", room.root().display().to_string())];
     checks.extend(volume(client, room.disk()));
     checks.push(permissions(room));
+    checks.extend(room.require_own_depot().err().map(|failure| failed("depot", &failure)));
     checks.extend(caches(room).into_iter().chain(fips_module(room)).chain(store(room)));
     checks
 }

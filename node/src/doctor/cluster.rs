@@ -52,7 +52,8 @@ fn cluster(client: &Client, room: Option<&Room>) -> Result<Vec<Check>, Failure> 
     let embedded = room.filter(|_| !client.has_scheduler());
     embedded.map(super::coordinator::require_consistent).transpose()?;
     let mut coordinator = Coordinator::for_status(client)?;
-    let (overview, findings) = status::evaluate(client, &mut coordinator, None)?;
+    let (overview, mut findings) = status::evaluate(client, &mut coordinator, None)?;
+    findings.extend(client.installation().host.store_problems(client));
     let members = text::plural(overview.members.len() as u64, "member", "members");
     let mut checks = vec![Check::ok("coordinator", format!("{members}, leader term {}", overview.term))];
     let active = overview.depots.iter().filter(|depot| depot.state == "active").count() as u64;
@@ -71,7 +72,7 @@ fn cluster(client: &Client, room: Option<&Room>) -> Result<Vec<Check>, Failure> 
     if sources.is_empty() {
         checks.push(Check::warning("sources", "none is registered", "strongroom source add NAME URL"));
     }
-    let mut unavailable = BTreeSet::new();
+    let (mut unavailable, mut reachable) = (BTreeSet::new(), Vec::new());
     for (name, row) in sources.into_iter().filter(|(_, row)| !row.is_imported) {
         let agent = row.facts.map(|facts| facts.agent).unwrap_or_default();
         // The timeout for an agent is spent once.
@@ -85,7 +86,10 @@ fn cluster(client: &Client, room: Option<&Room>) -> Result<Vec<Check>, Failure> 
         if seen.as_ref().is_err_and(|failure| failure.code() == Code::AgentUnavailable) {
             unavailable.insert(agent);
         }
+        reachable.extend(seen.is_ok().then(|| name.clone()));
         checks.push(seen.map_or_else(|failure| with_code(client, "source", &failure), |seen| inspected(&name, &seen)));
     }
+    let recovery = super::recovery::all(client, &overview, &reachable);
+    checks.extend(recovery.unwrap_or_else(|it| vec![Check::warning("recovery", it.chain().join(": "), it.next())]));
     Ok(checks)
 }

@@ -171,6 +171,7 @@ impl Target {
             let what = || format!("can't create a repository for {}", text::shown(&source.name));
             let directory = match &self {
                 Self::Depot { location, repositories, .. } => new_directory(location, repositories, source),
+                Self::Room { url: Some(directory), .. } => Some(directory.into()),
                 Self::Room { root, .. } | Self::NewRoom { root, .. } => Some(root.join(layout::paths::DEPOT)),
             };
             let create = || {

@@ -26,8 +26,10 @@ impl CoordinatorAccess for RoomCoordinatorAccess {
     fn connect(&self, client: &Client, purpose: Purpose, runtime: &Runtime) -> Result<CoordinatorLink, Failure> {
         let room = Room::of(client).map_err(|failure| match failure.code() {
             Code::NoRoom if !client.location.is_room_explicit && !client.installation().exists => {
-                Failure::new(Code::Usage, "no cluster endpoint was given")
-                    .advise("Give --endpoint HOST:PORT, or set STRONGROOM_ENDPOINT; or name a room with --room DIR.")
+                Failure::new(Code::Usage, "this host has no installation, and no cluster endpoint was given").advise(
+                    "Create one with `strongroom init`, or name one with --room DIR. For a cluster, give --endpoint \
+                     HOST:PORT or set STRONGROOM_ENDPOINT.",
+                )
             }
             _ => failure,
         })?;

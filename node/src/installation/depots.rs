@@ -111,7 +111,7 @@ impl RoomCopy {
 
 impl StoredCopy for RoomCopy {
     fn depot_name(&self) -> &str {
-        &self.room.settings().site
+        self.room.settings().depot_name()
     }
 
     fn replica_of(&self) -> Option<SourceId> {

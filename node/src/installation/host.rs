@@ -1,5 +1,6 @@
 //! Gives operations the files and the notifications of this host.
 
+use crate::stores::{FurtherStore, own_room, watch};
 use std::any::Any;
 use std::sync::Arc;
 
@@ -45,6 +46,19 @@ impl Host for ThisHost {
 
     fn delivery_problems(&self, client: &Client) -> Vec<Finding> {
         strongroom_notify::delivery_problems(client)
+    }
+
+    fn further_stores(&self, client: &Client, jurisdiction: &str) -> u8 {
+        let stores = own_room(client).map(|root| FurtherStore::all(&root)).unwrap_or_default();
+        u8::try_from(stores.iter().filter(|it| it.place.jurisdiction == jurisdiction).count()).unwrap_or(0)
+    }
+
+    fn own_depot(&self, client: &Client) -> Option<String> {
+        Some(room::settings::Settings::of_room(&own_room(client)?).ok()??.depot_name().to_owned())
+    }
+
+    fn store_problems(&self, client: &Client) -> Vec<Finding> {
+        own_room(client).filter(|_| client.has_scheduler()).map(|root| watch::findings(&root)).unwrap_or_default()
     }
 
     fn report_restore(

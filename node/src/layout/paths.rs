@@ -36,5 +36,15 @@ pub(crate) const DEPOT_INDEX: &str = "cache/depot-index.redb";
 pub(crate) const RESTORES: &str = "state/restores";
 /// The directory for pending uploads and temporary files.
 pub(crate) const SPOOL: &str = "spool";
+/// The directory of each further store's depot daemon, by its name.
+pub(crate) const STORES: &str = "stores";
+/// The scheduled drills.
+pub(crate) const DRILLS: &str = "drills";
+/// For each store that `up` can't use now: the reason, by the depot's name.
+pub(crate) const OUTAGES: &str = "state/outages";
+/// For each store: a digest of what its recovery file describes, by the depot's name.
+pub(crate) const RECOVERY_SAVED: &str = "state/recovery-saved";
+/// The advice that was dismissed, and whether the key has a copy.
+pub(crate) const ADVICE: &str = "state/advice.json";
 /// Every directory that a room has.
 pub(crate) const FOLDERS: [&str; 6] = [DEPOT, "keys", "state", "cache", SPOOL, "logs"];

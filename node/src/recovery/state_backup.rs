@@ -3,7 +3,7 @@
 //! The copy is received into an unnamed file, validated, stored under its name, and read back once more.
 
 use std::fs::File;
-use std::io::{BufReader, Read, Seek as _, Write as _};
+use std::io::{BufReader, Read, Seek as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -80,6 +80,12 @@ pub fn run(client: &Client, out: Option<&Path>, depot: Option<&Path>) -> Result<
     let (index, term, epoch) = (header.position.index.0, header.position.term.0, header.epoch.0);
     let (cluster, digest, taken) = (header.cluster, header.digest, header.taken.to_rfc3339());
     Ok(BackupDocument { file, state: name, cluster, epoch, index, term, digest, taken, bytes })
+}
+
+/// A copy of the state, in memory.
+pub(crate) fn in_memory(client: &Client) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    receive(&mut Connection::open(coordinator::Purpose::Change, client)?, &mut bytes).map(|()| bytes)
 }
 
 /// Where a copy is kept.
@@ -173,7 +179,7 @@ fn state_of(header: &Header) -> Result<StateName, Failure> {
 }
 
 /// Requests a copy of the leader's state, and receives it.
-fn receive(endpoint: &mut Connection, spool: &mut File) -> Result<(), Failure> {
+fn receive(endpoint: &mut Connection, spool: &mut impl Write) -> Result<(), Failure> {
     let what = "can't back up the cluster state";
     let asked = endpoint.ask(async |rpc, timeout| rpc.read(timeout, begin).await);
     let mut parts = asked.map_err(|error| unanswered(error, what))?;

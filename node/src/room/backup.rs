@@ -76,7 +76,7 @@ pub fn backup(
         duration_ms,
         protected,
         comparison: findings.assess(outcome.sequence),
-        places: vec![room.settings().site.clone()],
+        places: vec![room.settings().depot_name().to_owned()],
         interval: None,
         early_findings,
     })

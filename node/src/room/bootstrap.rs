@@ -33,9 +33,9 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::names::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
 use strongroom_model::registry::{Engine, OperatorRole};
 use strongroom_operations::policy::stored::contract;
-use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
+use strongroom_platform::tls::{Role, SpiffeId};
 
-use super::settings::Settings;
+use super::settings::{DepotPlace, Settings};
 
 /// The placeholder address of in-process components.
 const NO_ADDRESS: &str = "local:0";
@@ -50,34 +50,30 @@ pub(super) fn commands(
     now_ms: u64,
     entropy: &dyn Entropy,
 ) -> Result<Vec<Command>, Failure> {
-    let (site, region) = (|| validated(Name::new(&settings.site)), || validated(Name::new(&settings.region)));
-    let jurisdiction = jurisdiction(settings)?;
-    let own = if jurisdiction.country().is_some() { &settings.jurisdiction } else { NOWHERE };
-    let codes = built_in_group(&settings.jurisdiction).unwrap_or_default();
-    let codes = if codes.is_empty() { vec![own] } else { codes };
-    let codes = codes.into_iter().map(|code| validated(CountryCode::new(code))).collect::<Result<_, _>>()?;
-    let address = validated(Address::new(NO_ADDRESS))?;
-    let details =
-        MemberDetails { name: site()?, region: region()?, peer_address: address.clone(), api_address: address.clone() };
+    let (address, depot_place) = (validated(Address::new(NO_ADDRESS))?, settings.own_depot());
+    let agent_place = Settings { depot_place: None, ..settings.clone() }.own_depot();
     let agent = NewAgent {
         agent: settings.parts.agent,
-        name: site()?,
+        name: validated(Name::new(&settings.site))?,
         subject: subject(settings, "agent", settings.parts.agent.as_bytes())?,
     };
     let depot = NewDepot {
         depot: settings.parts.depot,
-        name: site()?,
+        name: validated(Name::new(&depot_place.name))?,
         subject: subject(settings, "depot", settings.parts.depot.as_bytes())?,
         facts: DepotFacts { capacity_bytes: u64::MAX, key: validated(PublicKey::new(depot_key.as_bytes()))?, address },
     };
     let roles = BTreeSet::from([OperatorRole::Operator, OperatorRole::Auditor]);
-    let mut commands: Vec<Command> = vec![
-        PutJurisdiction { name: jurisdiction.clone(), codes }.into(),
-        PutRegion { name: region()?, jurisdiction }.into(),
-        PutSite { name: site()?, region: region()? }.into(),
-        PutMember { member, details }.into(),
+    let mut commands = places(&agent_place)?;
+    if depot_place != agent_place {
+        commands.extend(places(&depot_place)?);
+    }
+    commands.push(PutMember { member, details: member_details(settings)? }.into());
+    let hosts = [
+        (JoinRole::Agent, Enrolment::Agent(agent), &agent_place),
+        (JoinRole::Depot, Enrolment::Depot(depot), &depot_place),
     ];
-    for (role, enrolment) in [(JoinRole::Agent, Enrolment::Agent(agent)), (JoinRole::Depot, Enrolment::Depot(depot))] {
+    for (role, enrolment, place) in hosts {
         let what = || "can't create a join token";
         let token = TokenId(random_array(entropy).attempt(what)?);
         // The secret never leaves this process, which redeems the token itself.
@@ -86,9 +82,9 @@ pub(super) fn commands(
         let expires_ms = now_ms.saturating_add(TOKEN_LIFE_MS);
         let terms = TokenTerms {
             role,
-            region: region()?,
-            site: Some(site()?),
-            name_hint: Some(site()?),
+            region: validated(Name::new(&place.region))?,
+            site: Some(validated(Name::new(&place.site))?),
+            name_hint: Some(validated(Name::new(&place.name))?),
             renews: None,
             expires_ms,
         };
@@ -103,6 +99,27 @@ pub(super) fn commands(
     };
     commands.push(operator.into());
     Ok(commands)
+}
+
+/// The commands that create a site with its region and jurisdiction.
+fn places(place: &DepotPlace) -> Result<Vec<Command>, Failure> {
+    let (jurisdiction, region) = (jurisdiction(&place.jurisdiction)?, validated(Name::new(&place.region))?);
+    let own = if jurisdiction.country().is_some() { &place.jurisdiction } else { NOWHERE };
+    let codes = built_in_group(&place.jurisdiction).unwrap_or_default();
+    let codes = if codes.is_empty() { vec![own] } else { codes };
+    let codes = codes.into_iter().map(|code| validated(CountryCode::new(code))).collect::<Result<_, _>>()?;
+    Ok(vec![
+        PutJurisdiction { name: jurisdiction.clone(), codes }.into(),
+        PutRegion { name: region.clone(), jurisdiction }.into(),
+        PutSite { name: validated(Name::new(&place.site))?, region }.into(),
+    ])
+}
+
+/// The name and the region of the room's member, which has no address before the first `up`.
+pub(crate) fn member_details(settings: &Settings) -> Result<MemberDetails, Failure> {
+    let (name, region) = (validated(Name::new(&settings.site))?, validated(Name::new(&settings.region))?);
+    let address = validated(Address::new(NO_ADDRESS))?;
+    Ok(MemberDetails { name, region, peer_address: address.clone(), api_address: address })
 }
 
 /// A source that is to be registered.
@@ -158,20 +175,22 @@ pub(super) fn owner(settings: &Settings) -> Result<SpiffeId, Failure> {
 
 /// The identity of the room's depot, or for any other role that of its agent.
 pub(super) fn host(settings: &Settings, role: Role) -> Result<SpiffeId, Failure> {
-    let id = if role == Role::Depot { settings.parts.depot.0 } else { settings.parts.agent.0 };
-    Ok(SpiffeId { role, subject: SubjectId(id), ..owner(settings)? })
+    let (role, id) =
+        if role == Role::Depot { ("depot", settings.parts.depot.0) } else { ("agent", settings.parts.agent.0) };
+    validated(subject(settings, role, &id)?.as_str().parse())
 }
 
 /// The jurisdiction's name in policies and in the coordinator's state.
-pub(super) fn jurisdiction(settings: &Settings) -> Result<JurisdictionName, Failure> {
-    JurisdictionName::new(&settings.jurisdiction).map_err(|error| {
-        let what = format!("{} is not a valid jurisdiction for a backup policy", settings.jurisdiction);
+fn jurisdiction(name: &str) -> Result<JurisdictionName, Failure> {
+    JurisdictionName::new(name).map_err(|error| {
+        let what = format!("{name} is not a valid jurisdiction for a backup policy");
         Failure::because(Code::Usage, what, error).advise("Give a two-letter country code (ISO 3166), or `local`.")
     })
 }
 
 fn subject(settings: &Settings, role: &str, id: &[u8; 16]) -> Result<Subject, Failure> {
-    validated(Subject::new(&format!("spiffe://{LOCAL}/{}/{role}/{}", settings.region, hex::encode(id))))
+    let region = if role == "depot" { settings.own_depot().region } else { settings.region.clone() };
+    validated(Subject::new(&format!("spiffe://{LOCAL}/{region}/{role}/{}", hex::encode(id))))
 }
 
 /// Treats an invalid name as an internal error, because this module chose it.

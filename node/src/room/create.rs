@@ -19,10 +19,12 @@ use strongroom_repository::{Depot, DepotFormat};
 use zeroize::Zeroizing;
 
 use super::Room;
-use super::rebuild::remove_folder;
+use super::rebuild::{InheritedState, remove_folder};
 use super::settings::{Parts, Settings};
 use super::storage::DepotStorage;
+use super::store::{Store, owner_id};
 use crate::layout::paths;
+use strongroom_model::text;
 
 /// The options for a new room.
 pub(crate) struct NewRoom {
@@ -34,7 +36,7 @@ pub(crate) struct NewRoom {
     pub(crate) jurisdiction: String,
     /// The algorithms.
     pub(crate) profile: Profile,
-    /// The URL of an object store for the depot; without one it is stored in the room.
+    /// The URL or the path of the depot; without one it is stored in the room.
     pub(crate) depot: Option<String>,
     /// Protects the key file.
     pub(crate) passphrase: Option<Secret>,
@@ -66,17 +68,15 @@ impl NewRoom {
         client: &Client,
         inherited: Option<Inheritance<'_>>,
     ) -> Result<Room, Failure> {
-        let entropy = &client.entropy;
-        let what = || format!("can't create a room in {}", root.display());
-        // An invalid URL must not leave a directory behind.
-        let store = self.depot.as_deref().map(|url| DepotStorage::open(root, Some(url))).transpose()?;
-        store.as_ref().map_or(Ok(()), DepotStorage::check_lock)?;
-        let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(root).attempt(what)?);
-        clear(root, disk.as_ref())?;
-        for folder in paths::FOLDERS.iter().filter(|folder| store.is_none() || **folder != paths::DEPOT) {
-            disk.create_dir_all(folder).attempt(what)?;
+        // An invalid store must not leave a room's directory behind.
+        let store = self.depot.as_deref().map(Store::open).transpose()?;
+        if let Some(store) = &store {
+            store.create_directory()?;
+            DepotStorage::in_store(store)?.check_lock()?;
+            require_unused(store, root)?;
         }
-        durable_write(&disk, paths::MAKING, b"").attempt(what)?;
+        let (disk, what) =
+            (begin(root, store.is_none(), client)?, || format!("can't create a room in {}", root.display()));
         let keyring = match &inherited {
             Some(Inheritance { keyring, key, .. }) => {
                 durable_write(&disk, paths::DEFAULT_KEY, format!("{key}\n").as_bytes()).attempt(what)?;
@@ -84,39 +84,37 @@ impl NewRoom {
             }
             None => self.new_keyring(&disk, root, client)?,
         };
-        let domain = keyring.domain();
-        let place = store.map_or_else(|| DepotStorage::open(root, None), Ok)?;
-        let format = DepotFormat { profile: self.profile, domain };
+        let place = store.as_ref().map_or_else(|| DepotStorage::open(root, None), DepotStorage::in_store)?;
+        let format = DepotFormat { profile: self.profile, domain: keyring.domain() };
         let what = || format!("can't create a depot in {}", place.name);
         let depot = Depot::create(Arc::clone(&place.backend), format).attempt(what)?;
         place.check()?;
         depot.put_keyring(&keyring).attempt(what)?;
+        store.as_ref().map(|store| store.claim(&owner_id(root)?)).transpose()?;
+        let settings = Settings { depot: store.map(|it| it.location().to_owned()), ..self.settings(&keyring, client)? };
+        let mut unfinished = Unfinished::assemble(root, disk, settings, client)?;
+        if let Some(Inheritance { names, fill, .. }) = inherited {
+            fill(unfinished.room().depot())?;
+            unfinished.inherit(names, None);
+        }
+        unfinished.finish(client)
+    }
+
+    /// The settings of a room with this keyring, and new ids.
+    pub(crate) fn settings(&self, keyring: &Keyring, client: &Client) -> Result<Settings, Failure> {
         let epoch = keyring.newest_epoch().cloned();
-        let settings = Settings {
+        Ok(Settings {
             site: self.site.clone(),
             region: self.region.clone(),
             jurisdiction: self.jurisdiction.clone(),
             environment: "production".into(),
-            domain,
-            profile: self.profile,
-            epoch: epoch.ok_or_else(|| Failure::new(Code::Internal, "the new keyring has no epoch"))?,
+            domain: keyring.domain(),
+            profile: keyring.profile(),
+            epoch: epoch.ok_or_else(|| Failure::new(Code::Internal, "the keyring has no epoch"))?,
             depot: self.depot.clone(),
-            parts: Parts::mint(entropy.as_ref())?,
-        };
-        let host: Zeroizing<[u8; 32]> = Zeroizing::new(random_array(entropy.as_ref()).attempt(what)?);
-        let host = Zeroizing::new(format!("{}\n", hex::encode(*host)));
-        durable_write(&disk, paths::HOST_KEY, host.as_bytes()).attempt(what)?;
-        let content = settings.to_toml()?;
-        let path = std::path::absolute(root).attempt(what)?;
-        let mut made = Room::assemble(path, Arc::clone(&disk), settings, client)?;
-        if let Some(Inheritance { names, fill, .. }) = inherited {
-            fill(made.depot())?;
-            made.imported_names = names;
-        }
-        made.ensure_member()?.into_iter().for_each(|notice| client.warn(notice));
-        durable_write(&disk, paths::SETTINGS, content.as_bytes()).attempt(what)?;
-        disk.remove(paths::MAKING).attempt(what)?;
-        Ok(made)
+            depot_place: None,
+            parts: Parts::mint(client.entropy.as_ref())?,
+        })
     }
 
     /// Creates the key file, or stores the provider's URL, and creates a keyring for it.
@@ -139,6 +137,72 @@ impl NewRoom {
             )?
         };
         Ok(keyring)
+    }
+}
+
+/// Refuses a store that holds the backups of another room, and says how to take them over.
+fn require_unused(store: &Store, root: &Path) -> Result<(), Failure> {
+    let (location, backend) = (store.location(), DepotStorage::in_store(store)?.backend);
+    if store.directory().is_some_and(|it| std::path::absolute(root).is_ok_and(|root| it.starts_with(root))) {
+        return Err(Failure::new(Code::Usage, format!("{location} is inside the room"))
+            .advise("Leave --depot out, or give a directory on another volume."));
+    }
+    if !backend.read_format().is_ok_and(|it| it.is_some()) {
+        return Ok(());
+    }
+    Err(Failure::new(Code::RoomExists, format!("{} already holds a depot", store.storage())).advise(format!(
+        "For a new installation, choose an empty place. To take over the backups of a lost host: strongroom init \
+         --depot {} --key FILE",
+        text::quoted(location)
+    )))
+}
+
+/// Creates the directories and the host key of a room, and marks it as unfinished.
+pub(crate) fn begin(root: &Path, has_own_depot: bool, client: &Client) -> Result<Arc<dyn Disk>, Failure> {
+    let what = || format!("can't create a room in {}", root.display());
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(root).attempt(what)?);
+    clear(root, disk.as_ref())?;
+    for folder in paths::FOLDERS.iter().filter(|folder| has_own_depot || **folder != paths::DEPOT) {
+        disk.create_dir_all(folder).attempt(what)?;
+    }
+    durable_write(&disk, paths::MAKING, b"").attempt(what)?;
+    let host: Zeroizing<[u8; 32]> = Zeroizing::new(random_array(client.entropy.as_ref()).attempt(what)?);
+    let host = Zeroizing::new(format!("{}\n", hex::encode(*host)));
+    durable_write(&disk, paths::HOST_KEY, host.as_bytes()).attempt(what)?;
+    Ok(disk)
+}
+
+/// A room that has its keys and its depot, but neither a member nor its settings file yet.
+pub(crate) struct Unfinished(Room);
+
+impl Unfinished {
+    pub(crate) fn assemble(
+        root: &Path,
+        disk: Arc<dyn Disk>,
+        settings: Settings,
+        client: &Client,
+    ) -> Result<Self, Failure> {
+        let path = std::path::absolute(root).attempt(|| format!("can't create a room in {}", root.display()))?;
+        Room::assemble(path, disk, settings, client).map(Self)
+    }
+
+    pub(crate) const fn room(&self) -> &Room {
+        &self.0
+    }
+
+    /// Names the sources whose snapshots the depot already holds, and gives the state that describes them, if any.
+    pub(crate) fn inherit(&mut self, names: BTreeMap<SourceId, String>, state: Option<InheritedState>) {
+        (self.0.imported_names, self.0.inherited_state) = (names, state);
+    }
+
+    /// Builds the member, and writes the settings.
+    pub(crate) fn finish(self, client: &Client) -> Result<Room, Failure> {
+        let Self(room) = self;
+        let what = || format!("can't create a room in {}", room.root().display());
+        room.ensure_member()?.into_iter().for_each(|notice| client.warn(notice));
+        durable_write(room.disk(), paths::SETTINGS, room.settings().to_toml()?.as_bytes()).attempt(what)?;
+        room.disk().remove(paths::MAKING).attempt(what)?;
+        Ok(room)
     }
 }
 

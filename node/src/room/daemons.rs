@@ -13,6 +13,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use strongroom_coordinator::state::query;
 
 use strongroom_agent::daemon as agent;
 use strongroom_agent_state::folder::{AgentFolder, HOST_KEY, ROOM_SOURCES};
@@ -112,18 +113,22 @@ impl Room {
             STORE_CAPACITY
         } else {
             let stored = self.depot().backend().list_packs().attempt(what)?.items;
-            self.disk().free_space().attempt(what)?.saturating_add(stored.iter().map(|pack| pack.bytes).sum())
+            let free = self.backend().free_bytes().map_or_else(|| self.disk().free_space(), Ok).attempt(what)?;
+            free.saturating_add(stored.iter().map(|pack| pack.bytes).sum())
         };
         let mut settings = depot::Settings::new(
-            self.settings().site.clone(),
+            self.settings().depot_name().to_owned(),
             at.depot.clone(),
             capacity,
             vec![at.coordinator.1.clone()],
         );
         // The daemon uses the room's repository where it is.
         settings.layout = depot::Layout::Shared;
-        settings.store.clone_from(&self.settings().depot);
-        settings.directory = settings.store.is_none().then(|| Path::new("../..").join(paths::DEPOT));
+        match &self.settings().depot {
+            Some(url) if self.store().is_some() => settings.store = Some(url.clone()),
+            Some(directory) => settings.directory = Some(directory.into()),
+            None => settings.directory = Some(Path::new("../..").join(paths::DEPOT)),
+        }
         settings.free_bytes_min = FREE_BYTES_MIN;
         settings.fips = self.settings().profile == Profile::Fips;
         let seed = keys::read_key(self.disk().as_ref(), paths::DEPOT_KEY, "the depot's key")?;
@@ -146,6 +151,11 @@ impl Room {
             AgentFolder::require_fips(path).attempt(what)?;
         }
         disk.link(&self.root().join(paths::HOST_KEY), HOST_KEY).attempt(what)?;
+        // After a takeover, the coordinator remembers the starts of the lost host's agent.
+        let known = query::agent(self.read_coordinator()?.rows(), &self.settings().parts.agent).attempt(what)?;
+        if let Some(report) = known.and_then(|row| row.report) {
+            agent::continue_starts(Arc::new(disk), report.boot).attempt(what)?;
+        }
         self.disk().sync_dir(ROOM_SOURCES).attempt(what)
     }
 }

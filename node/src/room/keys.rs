@@ -17,6 +17,7 @@ const KEY_BYTES_MAX: u64 = 80;
 impl Room {
     /// Applies a revision of the key domain to the depot, as its daemon would.
     pub(crate) fn update_keys(&self, revision: &KeyRevision) -> Result<(), Failure> {
+        self.require_own_depot()?;
         let what = "the room's depot did not get the new keyring";
         self.repositories.update_keys(revision).map_err(|refusal| Failure::because(refusal.code, what, refusal))
     }
@@ -37,7 +38,7 @@ impl Room {
 }
 
 /// Reads a key file of this host.
-pub(super) fn read_key(disk: &dyn Disk, path: &str, what: &str) -> Result<Zeroizing<[u8; 32]>, Failure> {
+pub(crate) fn read_key(disk: &dyn Disk, path: &str, what: &str) -> Result<Zeroizing<[u8; 32]>, Failure> {
     let text = disk.read(path, KEY_BYTES_MAX).attempt(|| format!("can't read {what}"))?;
     let text = Zeroizing::new(String::from_utf8(text).unwrap_or_default());
     let mut bytes = Zeroizing::new([0; 32]);

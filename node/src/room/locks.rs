@@ -39,6 +39,7 @@ impl Room {
 
     /// Takes the shared lock for writing to the depot. If there is no other writer, first cleans up after crashed runs.
     pub(crate) fn lock_depot(&self) -> Result<FileLock, Failure> {
+        self.require_own_depot()?;
         self.share("state/depot.lock", || {
             let removed = self.backend().recover().attempt(|| "can't clean up the depot")?;
             if removed > 0 {

@@ -13,6 +13,7 @@
 //! A room that has been `up` starts from its depot's newest state backup instead of an empty state.
 
 mod history;
+mod inherited;
 mod pause;
 
 use std::collections::BTreeSet;
@@ -36,6 +37,7 @@ use strongroom_model::text;
 use strongroom_operations::source::registration::free_name;
 use strongroom_repository::backend::StoredManifest;
 
+pub(crate) use self::inherited::InheritedState;
 use super::Room;
 use super::bootstrap::{self, SourceRegistration};
 use super::catalog::Gap;
@@ -113,6 +115,9 @@ impl Room {
     /// Creates the new member from a state backup and returns its time, or else with an empty state.
     fn create_member(&self) -> Result<Option<WallTime>, Failure> {
         let (disk, what) = (self.disk_of(paths::MEMBER_NEW)?, || "can't create the room's coordinator");
+        if let Some(state) = &self.inherited_state {
+            return self.inherit_member(&disk, state).map(Some);
+        }
         if let Some(daemons) = self.daemons() {
             Home::open(&daemons.coordinator()).and_then(|home| mark_uncertified(&home)).attempt(what)?;
             let restored = crate::recovery::restore_member(daemons, &disk, self.machine()).map_err(|failure| {
@@ -354,7 +359,7 @@ fn missing_state_notice(id: SourceId, dir: &str, is_retired: bool) -> String {
 }
 
 /// Removes a directory that may be gone already.
-pub(super) fn remove_folder(path: &Path) -> Result<(), Failure> {
+pub(crate) fn remove_folder(path: &Path) -> Result<(), Failure> {
     match std::fs::remove_dir_all(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(error).attempt(|| format!("can't remove {}", path.display()))

@@ -8,6 +8,7 @@
 //! It pins the public key that backups are encrypted to, so that a depot can't substitute another.
 
 use serde::{Deserialize, Serialize};
+use std::path::Path;
 use strongroom_core::codec::Hex;
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::{Entropy, random_array};
@@ -16,7 +17,7 @@ use strongroom_core::id::{AgentId, DepotId, DomainId};
 use strongroom_core::seal::{EpochNumber, EpochPublicKey};
 use strongroom_model::constants::LOCAL;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_platform::disk::Disk;
+use strongroom_platform::disk::{Disk, RealDisk};
 
 use crate::layout::paths;
 
@@ -44,10 +45,21 @@ pub(crate) struct Settings {
     pub(crate) profile: Profile,
     /// The key that packs are encrypted to.
     pub(crate) epoch: EpochPublicKey,
-    /// The URL of the depot, if it is in an object store.
+    /// The URL or the absolute path of the depot, unless it is in the room.
     pub(crate) depot: Option<String>,
+    /// The depot's name and location, if it was a further store of a host that this one has taken over from.
+    pub(crate) depot_place: Option<DepotPlace>,
     /// The ids of the room's agent and depot.
     pub(crate) parts: Parts,
+}
+
+/// A depot's name, and where it is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DepotPlace {
+    pub(crate) name: String,
+    pub(crate) site: String,
+    pub(crate) region: String,
+    pub(crate) jurisdiction: String,
 }
 
 /// The ids of the room's agent and depot.
@@ -61,7 +73,7 @@ pub(crate) struct Parts {
 
 impl Parts {
     /// New ids.
-    pub(super) fn mint(entropy: &dyn Entropy) -> Result<Self, Failure> {
+    pub(crate) fn mint(entropy: &dyn Entropy) -> Result<Self, Failure> {
         let what = || "can't generate ids for the room's components";
         let agent = AgentId(random_array(entropy).attempt(what)?);
         Ok(Self { agent, depot: DepotId(random_array(entropy).attempt(what)?) })
@@ -111,6 +123,8 @@ struct Document {
     epoch: Epoch,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     parts: Option<Parts>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    depot_place: Option<DepotPlace>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -125,6 +139,27 @@ struct Envelope {
 }
 
 impl Settings {
+    /// The name and the location of the room's own depot.
+    pub(crate) fn own_depot(&self) -> DepotPlace {
+        self.depot_place.clone().unwrap_or_else(|| DepotPlace {
+            name: self.site.clone(),
+            site: self.site.clone(),
+            region: self.region.clone(),
+            jurisdiction: self.jurisdiction.clone(),
+        })
+    }
+
+    /// The name of that depot.
+    pub(crate) fn depot_name(&self) -> &str {
+        self.depot_place.as_ref().map_or(&self.site, |place| &place.name)
+    }
+
+    /// The settings of the room in a directory, without opening its depot. `None` for the first version.
+    pub(crate) fn of_room(root: &Path) -> Result<Option<Self>, Failure> {
+        let disk = RealDisk::open(root).attempt(|| format!("can't open the room {}", root.display()))?;
+        Ok(if let Found::Current(settings) = Self::read(&disk)? { Some(settings) } else { None })
+    }
+
     /// The file's content.
     pub(crate) fn to_toml(&self) -> Result<String, Failure> {
         let document = Document {
@@ -138,6 +173,7 @@ impl Settings {
             depot: self.depot.clone(),
             epoch: Epoch { number: self.epoch.epoch(), public_key: Hex(self.epoch.as_bytes().to_vec()) },
             parts: Some(self.parts),
+            depot_place: self.depot_place.clone(),
         };
         toml::to_string(&document)
             .map_err(|error| Failure::because(Code::Internal, "the room's settings can't be written", error))
@@ -166,10 +202,11 @@ impl Settings {
     }
 
     fn of(document: &Document, parts: Parts) -> Result<Self, Failure> {
-        let Document { site, region, jurisdiction, environment, domain, profile, depot, epoch, .. } = document.clone();
+        let Document { site, region, jurisdiction, environment, domain, profile, depot, epoch, depot_place, .. } =
+            document.clone();
         let epoch = EpochPublicKey::new(profile, epoch.number, epoch.public_key.0);
         let epoch = epoch.attempt(|| "the room's settings can't be read")?;
         let region = region.unwrap_or_else(|| LOCAL.to_owned());
-        Ok(Self { site, region, jurisdiction, environment, domain, profile, epoch, depot, parts })
+        Ok(Self { site, region, jurisdiction, environment, domain, profile, epoch, depot, depot_place, parts })
     }
 }

@@ -76,6 +76,7 @@ impl Room {
 
     /// Adds the keys of new sources to the depot's keyring.
     pub(crate) fn add_keyrings(&self, keyrings: &[(SourceId, Keyring)]) -> Result<(), Failure> {
+        self.require_own_depot()?;
         let added = self.repositories.add_keyrings(keyrings);
         added.map_err(|refusal| Failure::because(refusal.code, "can't add the source to the keyring", refusal))
     }

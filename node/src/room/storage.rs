@@ -1,7 +1,9 @@
-//! Opens a room's depot: in the room's directory, or in the object store that its settings name.
+//! Opens a room's depot: in the room's directory, or in the directory or object store that its settings name.
 
+use super::store::{Store, is_url, not_mounted, open_bucket, owner_id};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use strongroom_repository::storage::Storage;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
@@ -9,10 +11,10 @@ use strongroom_depot::embedded::RoomRepositories;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::file_lock::FileLock;
 use strongroom_operations::keys::domain::read_keyring;
-use strongroom_platform::clock::SystemClock;
+
 use strongroom_platform::disk::{DiskError, RealDisk};
-use strongroom_repository::backend::object::{ObjectBackend, ObjectLocation, StoreCheckError};
-use strongroom_repository::backend::{Backend, BackendError, DirectoryBackend};
+use strongroom_repository::backend::object::{ObjectBackend, StoreCheckError};
+use strongroom_repository::backend::{Backend, DirectoryBackend};
 use strongroom_repository::{Depot, DepotFormat};
 
 use super::locks::exclude_up;
@@ -36,39 +38,36 @@ impl DepotStorage {
     /// Opens the storage that a room's settings name.
     pub(crate) fn open(root: &Path, url: Option<&str>) -> Result<Self, Failure> {
         match url {
-            Some(url) => Self::in_store(url),
+            Some(location) => Self::in_store(&Store::open(location)?),
             None => Self::in_folder(root),
         }
     }
 
     fn in_folder(root: &Path) -> Result<Self, Failure> {
-        let folder = root.join(paths::DEPOT);
-        let disk = match open_disk(&folder) {
-            Err(DiskError::NotFound { .. }) => {
-                return Err(Failure::new(Code::NoRoom, format!("the depot of the room {} is missing", root.display())));
-            }
-            opened => opened.attempt(|| format!("can't open the depot {}", folder.display()))?,
+        Self::in_directory(&root.join(paths::DEPOT), format!("the depot of the room {} is missing", root.display()))
+    }
+
+    fn in_directory(directory: &Path, missing: String) -> Result<Self, Failure> {
+        let disk = match open_disk(directory) {
+            Err(DiskError::NotFound { .. }) => return Err(Failure::new(Code::NoRoom, missing)),
+            opened => opened.attempt(|| format!("can't open the depot {}", directory.display()))?,
         };
         let backend = Arc::new(DirectoryBackend::new(disk));
-        Ok(Self { backend, store: None, name: folder.display().to_string() })
+        Ok(Self { backend, store: None, name: directory.display().to_string() })
     }
 
-    fn in_store(url: &str) -> Result<Self, Failure> {
-        let store = Arc::new(open_store(url)?);
-        Ok(Self { backend: Arc::clone(&store) as _, store: Some(store), name: url.to_owned() })
+    /// Opens the storage of a store outside the room.
+    pub(crate) fn in_store(store: &Store) -> Result<Self, Failure> {
+        let name = store.location().to_owned();
+        match store.storage() {
+            Storage::Directory(directory) => {
+                Self::in_directory(directory, format!("the directory {name} does not exist"))
+            }
+            Storage::Store(bucket) => {
+                Ok(Self { backend: Arc::clone(bucket) as _, store: Some(Arc::clone(bucket)), name })
+            }
+        }
     }
-}
-
-fn open_store(url: &str) -> Result<ObjectBackend, Failure> {
-    let location = ObjectLocation::parse(url).map_err(|error| {
-        let (code, next) = (error.code(), error.next_step());
-        Failure::because(code, "the depot's URL can't be used", error).advise(next)
-    })?;
-    ObjectBackend::open(&location, Arc::new(SystemClock)).map_err(|error| {
-        let error = BackendError::from(error);
-        let next = error.next_step();
-        Failure::because(error.code(), format!("can't open the depot {url}"), error).advise(next)
-    })
 }
 
 /// Opens the repositories of a room. Release 0.1.0 gave each source its own at the first `up`; those are used in place.
@@ -85,7 +84,11 @@ pub(super) fn open(
         let backend = Arc::clone(repositories.all().backend());
         return Ok((DepotStorage { backend, store: None, name: directory.display().to_string() }, repositories));
     }
-    let advise = |failure: Failure| if settings.depot.is_none() { with_depot_advice(failure, root) } else { failure };
+    let advise = |failure: Failure| match settings.depot.as_deref() {
+        None => with_depot_advice(failure, root),
+        Some(directory) if !is_url(directory) && failure.code() == Code::NoRoom => not_mounted(directory),
+        Some(_) => failure,
+    };
     let place = DepotStorage::open(root, settings.depot.as_deref()).map_err(advise)?;
     let repositories = RoomRepositories::shared(Arc::clone(&place.backend), root.join(paths::KEYRING_LOCK));
     Ok((place, repositories.attempt(what).map_err(advise)?))
@@ -124,7 +127,7 @@ pub(crate) fn recreate_lost_depot(root: &Path) -> Result<bool, Failure> {
 /// What the settings of a stopped room say about its depot, which may have been lost.
 pub(crate) struct RoomDepot {
     pub(crate) domain: DomainId,
-    /// The URL of its object store, if it has one.
+    /// Its URL or path, unless it is in the room.
     pub(crate) url: Option<String>,
     /// The directory of its repositories, if each source has its own.
     pub(crate) per_source: Option<PathBuf>,
@@ -146,12 +149,20 @@ impl RoomDepot {
 }
 
 impl Room {
+    /// Fails if another host has taken over the room's depot. Everything that changes the depot asks first.
+    pub(crate) fn require_own_depot(&self) -> Result<(), Failure> {
+        let Some(location) = &self.settings().depot else { return Ok(()) };
+        Store::open(location)?.require_owner(&owner_id(self.root())?)
+    }
+
     /// The repositories, ready to receive packs. An object store stages them in the spool's directory.
     pub(crate) fn receiving_repositories(&self) -> Result<RoomRepositories, Failure> {
-        let Some(url) = self.settings().depot.as_deref() else { return Ok(self.repositories.clone()) };
+        let Some(url) = self.settings().depot.as_deref().filter(|it| is_url(it)) else {
+            return Ok(self.repositories.clone());
+        };
         let what = || format!("can't open the depot {url}");
         self.disk().create_dir_all(paths::SPOOL).attempt(what)?;
-        let store = open_store(url)?.with_staging(self.disk_of(paths::SPOOL)?);
+        let store = open_bucket(url)?.with_staging(self.disk_of(paths::SPOOL)?);
         RoomRepositories::shared(Arc::new(store), self.root().join(paths::KEYRING_LOCK)).attempt(what)
     }
 }

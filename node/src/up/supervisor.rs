@@ -5,8 +5,10 @@
 //! A room whose member is the cluster's only one suspends all its roles on a full volume instead. Its depot would serve no
 //! reader once the member can't write the audit log, but the commands of a stopped room read without writing.
 
+use crate::stores::serve::{self, until_set};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use strongroom_operations::Client;
 
 use strongroom_agent::daemon as agent;
 use strongroom_agent::daemon::job::JobContext;
@@ -44,7 +46,7 @@ pub(super) struct Roles {
 
 pub(super) struct Supervisor {
     directory: PathBuf,
-    machine: Machine,
+    client: Client,
     health: HostHealth,
     /// Whether the process has been told to stop.
     signal: watch::Receiver<bool>,
@@ -59,16 +61,12 @@ pub(super) fn is_out_of_space(failure: &Failure, directory: &Path) -> bool {
     }
 }
 
-async fn until_set(mut flag: watch::Receiver<bool>) {
-    drop(flag.wait_for(|is_set| *is_set).await);
-}
-
 impl Supervisor {
     /// Starts to listen for signals.
     pub(super) fn start(
         runtime: &Runtime,
         directory: PathBuf,
-        machine: Machine,
+        client: Client,
         health: HostHealth,
         is_busy: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
@@ -87,12 +85,12 @@ impl Supervisor {
             }
             sender.send_replace(true);
         });
-        Self { directory, machine, health, signal }
+        Self { directory, client, health, signal }
     }
 
     /// Runs the roles until a stop signal arrives, one of them fails, or they must be suspended.
     pub(super) async fn run(&self, roles: Roles) -> Result<(), Failure> {
-        let (Roles { coordinator, depot, agent, room, .. }, machine) = (&roles, &self.machine);
+        let (Roles { coordinator, depot, agent, room, .. }, machine) = (&roles, &self.client.machine());
         self.require_space(room.as_ref())?;
         let stop = watch::Sender::new(false);
         let stopped = || until_set(stop.subscribe());
@@ -106,9 +104,16 @@ impl Supervisor {
             coordinator::run(path, machine, notify, stopped()).await.attempt(|| "the coordinator stopped")
         };
         let run_depot = async |path: &PathBuf| {
-            depot::run(path, machine, &reporting(HostRole::Depot, agent.is_none()), stopped())
-                .await
-                .attempt(|| "the depot stopped")
+            let notify = &reporting(HostRole::Depot, agent.is_none());
+            if room.is_some() {
+                return serve::own_depot(&self.directory, path, machine, notify, stop.subscribe()).await;
+            }
+            depot::run(path, machine, notify, stopped()).await.attempt(|| "the depot stopped")
+        };
+        let run_stores = async {
+            if let Some(room) = room {
+                serve::further_stores(&self.client, &self.directory, room, stop.subscribe()).await;
+            }
         };
         let run_agent = async |context: &JobContext| {
             agent::run_with(context.clone(), &reporting(HostRole::Agent, true), stopped())
@@ -125,10 +130,11 @@ impl Supervisor {
             stop.send_replace(true);
             ended
         };
-        let (coordinator, depot, agent, watched) = tokio::join!(
+        let (coordinator, depot, agent, (), watched) = tokio::join!(
             Box::pin(self.run_role(coordinator.as_ref(), run_coordinator, &stop)),
             Box::pin(self.run_role(depot.as_ref(), run_depot, &stop)),
             Box::pin(self.run_role(agent.as_ref(), run_agent, &stop)),
+            Box::pin(run_stores),
             Box::pin(watching),
         );
         watched.and(coordinator).and(depot).and(agent)

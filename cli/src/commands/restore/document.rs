@@ -117,11 +117,11 @@ struct Field {
 }
 
 impl Record {
-    fn new(about: &Subject, plan: &Plan, record: &PlannedRecord, name: Option<String>) -> Self {
+    fn new(about: &Subject, plan: &Plan, record: &PlannedRecord, name: Option<String>, to: &str) -> Self {
         let conflict = |conflict: &Conflict| ConflictDocument {
             kind: conflict.word(),
             message: conflict.sentence(),
-            advice: about.advice(plan, record, conflict),
+            advice: about.advice_with(plan, record, conflict, to),
         };
         let field = |field: FieldStates| Field {
             name: field.name,
@@ -147,8 +147,8 @@ impl Record {
     }
 }
 
-/// Prints a plan for programs.
-pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, revert: Option<RevertRange>) {
+/// Prints a plan for programs. Here and below, `to` is the shell words that name the target in suggested commands.
+pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, to: &str, revert: Option<RevertRange>) {
     if !output.is_json() {
         return;
     }
@@ -175,7 +175,7 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, rever
                 .records
                 .iter()
                 .zip(about.names(plan))
-                .map(|(record, name)| Record::new(about, plan, record, name))
+                .map(|(record, name)| Record::new(about, plan, record, name, to))
                 .collect(),
             after_restore: about.recovery(plan).after_restore,
             findings: &plan.findings,
@@ -184,15 +184,21 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, rever
 }
 
 /// Shows a plan to people.
-pub(super) fn show_plan(output: &Output, about: &Subject, plan: &Plan) {
+pub(super) fn show_plan(output: &Output, about: &Subject, plan: &Plan, to: &str) {
     let is_listed =
         |it: &PlannedRecord| it.action != Action::Unchanged || !it.conflicts.is_empty() || plan.records.len() == 1;
-    show_records(output, about, plan, &is_listed);
+    show_records(output, about, plan, to, &is_listed);
     show_totals(output, plan);
 }
 
 /// Lists some records of a plan, with their fields and conflicts.
-pub(super) fn show_records(output: &Output, about: &Subject, plan: &Plan, is_listed: &dyn Fn(&PlannedRecord) -> bool) {
+pub(super) fn show_records(
+    output: &Output,
+    about: &Subject,
+    plan: &Plan,
+    to: &str,
+    is_listed: &dyn Fn(&PlannedRecord) -> bool,
+) {
     let listed: Vec<_> = plan.records.iter().zip(about.names(plan)).filter(|(record, _)| is_listed(record)).collect();
     let shown = if output.verbose > 0 { listed.len() } else { SHOWN_MAX };
     for (record, name) in listed.iter().take(shown) {
@@ -218,7 +224,10 @@ pub(super) fn show_records(output: &Output, about: &Subject, plan: &Plan, is_lis
                 conflict,
                 Conflict::Changed | Conflict::Edited { .. } | Conflict::MixedAuthors { .. } | Conflict::Orphan { .. }
             ) {
-                output.say(format!("                       {}", text::shown(&about.advice(plan, record, conflict))));
+                output.say(format!(
+                    "                       {}",
+                    text::shown(&about.advice_with(plan, record, conflict, to))
+                ));
             }
         }
     }
@@ -372,11 +381,7 @@ fn show_result(output: &Output, report: &PartialReport, to: &str, revert: Option
             text::count(counts.overwrite),
             text::count(counts.delete),
         ));
-        output.say(format!(
-            "Undo it with: strongroom restore --undo {} --to {}",
-            text::short(restore),
-            text::quoted(to)
-        ));
+        output.say(format!("Undo it with: strongroom restore --undo {} --to {to}", text::short(restore)));
     }
 }
 

@@ -17,7 +17,7 @@ use crate::app::App;
 use crate::args::{ConflictRule, Restore};
 use crate::commands::point;
 use crate::exit::Exit;
-use crate::render::{Output, text};
+use crate::render::text;
 
 /// Restores classes and records, or undoes that.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
@@ -27,7 +27,7 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let approve = |subject: &Subject, plan: &Plan| {
         refusal.set(require_possible(plan).err());
         let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
-        let is_approved = approve(options, &app.output, subject, plan)?;
+        let is_approved = approve(options, app, subject, plan)?;
         hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;
         freeze.set(hooks);
         Ok(is_approved)
@@ -35,12 +35,13 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let report = if let Some(restore) = &options.undo {
         undo(app, &UndoRequest { restore, to, on_conflict, is_plan_only }, &approve)?
     } else {
+        let is_whole = is_whole_object(options, app)?;
         let request = PartialRequest {
-            snapshot: &options.selector()?,
+            snapshot: &super::selector(options, app)?,
             classes: &options.classes,
             records: &options.records,
-            with_references: options.with_references,
-            with_owned: options.with_owned,
+            with_references: options.with_references || is_whole,
+            with_owned: options.with_owned || is_whole,
             overwrite_references: options.overwrite_references,
             delete_extra: options.delete_extra,
             to,
@@ -70,6 +71,15 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     Ok(Exit::Found(Code::RestoreConflict))
 }
 
+/// Offers both `--with-` options to a person who has named records alone.
+fn is_whole_object(options: &Restore, app: &App) -> Result<bool, Failure> {
+    let is_decided = options.with_owned || options.with_references || options.yes || !options.fields.is_empty();
+    if options.records.is_empty() || is_decided || app.output.is_quiet() {
+        return Ok(false);
+    }
+    crate::commands::confirm::offer("Include the missing records that belong to these, and those that they refer to?")
+}
+
 /// Prints the result, and runs the hooks.
 pub(super) fn conclude(
     app: &App,
@@ -79,14 +89,14 @@ pub(super) fn conclude(
     revert: Option<RevertRange>,
 ) -> Result<Exit, Failure> {
     let (PartialReport { subject, carried, .. }, hook) = (report, AfterRestore::of_partial(app, to, report));
-    let target = if to.url.contains([':', '=']) { &subject.target } else { to.url };
-    document::report(&app.output, report, target, hook.is_some(), revert);
+    document::report(&app.output, report, &to.shell_word(app), hook.is_some(), revert);
     let due = hook.map(|hook| (hook, subject.recovery(&carried.plan)));
     super::hooks::finish(app, freeze, due.as_slice())
 }
 
 /// Shows the plan, and asks before something is overwritten or deleted.
-pub(super) fn approve(options: &Restore, output: &Output, subject: &Subject, plan: &Plan) -> Result<bool, Failure> {
+pub(super) fn approve(options: &Restore, app: &App, subject: &Subject, plan: &Plan) -> Result<bool, Failure> {
+    let (output, to) = (&app.output, &super::destination(options, options.target()).shell_word(app));
     let Subject { source, target, .. } = subject;
     output.say(if let Some(restore) = subject.undoes {
         format!("Undo the restore {} into {target}:", text::short(restore))
@@ -101,9 +111,9 @@ pub(super) fn approve(options: &Restore, output: &Output, subject: &Subject, pla
     if !subject.complete {
         output.warn(super::INCOMPLETE);
     }
-    document::show_plan(output, subject, plan);
+    document::show_plan(output, subject, plan, to);
     if options.plan {
-        document::plan_document(output, subject, plan, None);
+        document::plan_document(output, subject, plan, to, None);
         return Ok(false);
     }
     require_possible(plan)?;

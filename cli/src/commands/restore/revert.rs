@@ -7,7 +7,7 @@ use strongroom_backup::partial::Plan;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::restore::freeze::Freeze;
-use strongroom_operations::restore::revert::{RevertRange, RevertRequest, require_complete, revert};
+use strongroom_operations::restore::revert::{RevertRange, RevertRequest, require_complete_with, revert};
 use strongroom_operations::restore::summary::{by_class, list_fields};
 use strongroom_operations::restore::{Destination, Subject, require_possible};
 use strongroom_report::csv;
@@ -33,30 +33,38 @@ pub(in crate::commands) fn run(options: &Revert, app: &App) -> Result<Exit, Fail
         return Err(Failure::new(Code::Usage, "--csv and --json were both given").advise("Choose one of them."));
     }
     let app = &app.reading(&options.stored).with_agent(&options.keeper);
+    let to = Destination {
+        url: &options.to,
+        password: None,
+        password_file: options.password_file.as_deref(),
+        role: options.role.as_deref(),
+        environment: options.target_environment.as_deref(),
+        may_cross_environments: options.cross_environment,
+    };
+    super::login::with_login(app, &to, || revert_in(options, app, to))
+}
+
+fn revert_in(options: &Revert, app: &App, to: Destination<'_>) -> Result<Exit, Failure> {
     let request = RevertRequest {
-        range: &options.range,
+        range: &to.own_latest(app, &options.range),
         transaction: options.transaction.as_deref(),
         filter: options.filter.request(&options.classes),
         reapply: options.reapply,
         values: &options.values,
         ignored_columns: &options.ignored_columns,
-        to: Destination {
-            url: &options.to,
-            password: None,
-            password_file: options.password_file.as_deref(),
-            role: options.role.as_deref(),
-            environment: options.target_environment.as_deref(),
-            may_cross_environments: options.cross_environment,
-        },
+        to,
         on_conflict: options.on_conflict.map(Into::into),
         is_plan_only: options.plan || options.csv,
     };
+    let to = &to.shell_word(app);
     let (shortfall, freeze, resolved) = (Cell::new(None), Cell::new(None), Cell::new(None));
     let report = revert(app, &request, &|range, subject, plan| {
         resolved.set(Some(range));
-        shortfall.set(require_possible(plan).and_then(|()| require_complete(subject, plan, request.on_conflict)).err());
+        shortfall.set(
+            require_possible(plan).and_then(|()| require_complete_with(subject, plan, request.on_conflict, to)).err(),
+        );
         let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
-        let is_approved = approve(options, &app.output, range, subject, plan)?;
+        let is_approved = approve(options, &app.output, range, subject, plan, to)?;
         hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;
         freeze.set(hooks);
         Ok(is_approved)
@@ -73,6 +81,7 @@ fn approve(
     range: RevertRange,
     subject: &Subject,
     plan: &Plan,
+    to: &str,
 ) -> Result<bool, Failure> {
     if options.csv {
         for finding in &plan.findings {
@@ -83,10 +92,10 @@ fn approve(
             .map_or(Ok(false), |error| Err(Failure::because(Code::VolumeFailed, "can't write the plan", error)));
     }
     if !output.is_quiet() {
-        show_plan(output, range, subject, plan);
+        show_plan(output, range, subject, plan, to);
     }
     if options.plan {
-        document::plan_document(output, subject, plan, Some(range));
+        document::plan_document(output, subject, plan, to, Some(range));
         return Ok(false);
     }
     require_possible(plan)?;
@@ -97,7 +106,7 @@ fn approve(
     Ok(true)
 }
 
-fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan) {
+fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan, words: &str) {
     let ([before, after], [from, to]) = ([range.before, range.after].map(text::short), range.taken.map(text::time));
     let (verb, Subject { source, target, .. }) = (if range.reapply { "Reapply" } else { "Revert" }, subject);
     let [_, committed] = range.taken.map(text::fine_time);
@@ -130,7 +139,7 @@ fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan
         output.table(&table);
     }
     let lists_all = output.verbose > 0 || plan.records.len() <= LISTED_RECORDS_MAX;
-    document::show_records(output, subject, plan, &|record| lists_all || !record.conflicts.is_empty());
+    document::show_records(output, subject, plan, words, &|record| lists_all || !record.conflicts.is_empty());
     document::show_totals(output, plan);
     if !lists_all {
         output.say("--csv and --plan --json list every record.");

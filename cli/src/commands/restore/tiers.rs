@@ -21,12 +21,13 @@ pub(super) fn add(options: &Restore, app: &App, after: Tier) -> Result<Exit, Fai
     let approve = |subject: &Subject, plan: &Plan| {
         refusal.set(require_possible(plan).err());
         let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
-        let is_approved = partial::approve(options, &app.output, subject, plan)?;
+        let is_approved = partial::approve(options, app, subject, plan)?;
         hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;
         freeze.set(hooks);
         Ok(is_approved)
     };
-    let request = LaterTiers { snapshot: &options.selector()?, after, until, to, is_plan_only: options.plan };
+    let request =
+        LaterTiers { snapshot: &super::selector(options, app)?, after, until, to, is_plan_only: options.plan };
     let added = request.add(app, &approve, &mut |report| {
         exit = exit.and(partial::conclude(app, &to, report, freeze.take(), None)?);
         Ok(())

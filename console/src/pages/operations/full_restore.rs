@@ -15,11 +15,11 @@ use super::{address, done, findings, owned_field, planned, reason_field};
 use crate::http::Response;
 use crate::jobs::Outcome;
 use crate::pages::widgets::{empty, snapshot_choice};
-use crate::pages::{Context, job, layout};
+use crate::pages::{Context, job, layout, unlock};
 use crate::settings::RestoreTarget;
 
 /// The fields that describe a restore.
-const FIELDS: [&str; 4] = ["snapshot", "target", "replace", "no_owner"];
+const FIELDS: [&str; 5] = ["snapshot", "target", "database", "replace", "no_owner"];
 
 struct FullOrder {
     snapshot: String,
@@ -60,7 +60,16 @@ impl FullOrder {
         let snapshot =
             snapshots.iter().map(|it| it.snapshot.to_string()).find(|id| context.field("snapshot") == Some(id));
         let target = targets(context, source).into_iter().find(|(name, _)| context.field("target") == Some(name));
-        let (target_name, target) = target.ok_or_else(|| unknown("target"))?;
+        let (mut target_name, mut target) = target.ok_or_else(|| unknown("target"))?;
+        if let Some(database) = context.typed("database") {
+            // The browser must not be able to overwrite the server's other databases.
+            if target.url != source || context.field("replace").is_some() || database.contains(['/', ':']) {
+                return Err(Failure::new(Code::Usage, "a new database can be created only beside the live system")
+                    .advise("Choose the live system, untick \"Replace\", and give a name without / or :."));
+            }
+            target_name = format!("{source}/{database}");
+            target.url.clone_from(&target_name);
+        }
         Ok(Self {
             snapshot: snapshot.ok_or_else(|| unknown("snapshot"))?,
             target_name,
@@ -149,7 +158,10 @@ pub(super) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
     let last_good = snapshots.iter().rfind(|it| it.complete && !it.damaged && !it.comparison.has_suspect_change());
     let chosen =
         owned_field(context, "snapshot").or_else(|| last_good.map(|it| it.snapshot.to_string())).unwrap_or_default();
-    let plan = |_| planned(context, |client| FullOrder::of(context, source, &snapshots)?.plan(context, client));
+    let plan = |target: &str| match (target == source).then(|| unlock::missing_login(context, source)).flatten() {
+        Some(form) => Ok(form),
+        None => planned(context, |client| FullOrder::of(context, source, &snapshots)?.plan(context, client)),
+    };
     let plan = context.field("target").map(plan).transpose()?.unwrap_or_default();
     let markup = html! {
         (plan)
@@ -163,6 +175,9 @@ pub(super) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
                 label { "Into" select name="target" { @for (name, _) in &targets {
                     option value=(name) selected[context.field("target") == Some(name)] { (name) @if name == source { " (the live system)" } }
                 } } }
+                @if targets.iter().any(|(_, it)| it.url == source) {
+                    label { "Or a new database beside the live system" input name="database" value=[context.field("database")] placeholder="e.g. cmdb_yesterday"; }
+                }
             }
             label.check { input type="checkbox" name="replace" checked[context.field("replace").is_some()]; "Replace what the target holds" }
             label.check { input type="checkbox" name="no_owner" checked[context.field("no_owner").is_some()]; "Leave out owners and grants" }

@@ -17,29 +17,30 @@ use crate::pages::{Context, job, layout};
 /// The key, the label and an example of a setting.
 type Field = [&'static str; 3];
 
+/// A single host shows only the first group at once.
 const GROUPS: [(&str, &[Field]); 5] = [
+    (
+        "Schedule and retention",
+        &[
+            ["rpo", "RPO: acceptable data loss", "4h"],
+            ["every", "Interval", "2h"],
+            ["at", "Or times of day", "mon-fri 01:30 Europe/Berlin"],
+            ["keep", "Keep", "daily=14,weekly=8"],
+        ],
+    ),
     (
         "Objectives",
         &[
-            ["rpo", "RPO: acceptable data loss", "4h"],
             ["rto", "RTO: time to restore", "1h"],
             ["owner", "Owner", "ann@acme.example"],
             ["environment", "Environment", "production"],
         ],
     ),
     (
-        "Schedule",
+        "Limits",
         &[
-            ["every", "Interval", "2h"],
-            ["at", "Or times of day", "mon-fri 01:30 Europe/Berlin"],
             ["windows", "Windows", "22:00-06:00 UTC; sun 00:00-24:00"],
             ["blackouts", "Blackouts", "mon 08:00-10:00 UTC"],
-        ],
-    ),
-    (
-        "Retention",
-        &[
-            ["keep", "Keep", "daily=14,weekly=8"],
             ["full_every", "Full snapshot every", "30d"],
             ["quota", "Quota", "500GB"],
             ["tags", "Snapshot tags", "finance, nightly"],
@@ -129,7 +130,9 @@ fn plan(context: &Context<'_>, client: &Client, source: &str) -> Result<Markup, 
         p.hint { "Nothing has been changed yet." }
         (changes(&change))
         @for step in &change.steps { p { "New: " (step) "." } }
-        @if change.settings.iter().any(|it| it.key == "keep") { p { "Snapshots that the new retention does not keep will go to the trash, unless they are held." } }
+        @if let Some(impact) = &change.retention {
+            div.notice.warn { p { (with_commands(&impact.sentence())) } label.check { input type="checkbox" required; "Drop those snapshots" } }
+        }
         @if let Some(residency) = &change.residency {
             @for sentence in residency.sentences() { p { (with_commands(&sentence)) } }
             @if residency.widens() { label.check { input type="checkbox" required; "Let this source's data cross a border" } }
@@ -144,19 +147,25 @@ pub(super) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
     let shown =
         context.field("plan").map(|_| planned(context, |client| plan(context, client, source).map_err(in_form_terms)));
     let shown = shown.transpose()?.unwrap_or_default();
+    let group = |(title, fields): (&str, &[Field])| {
+        html! { fieldset.settings {
+            legend { (title) }
+            @for &[key, label, example] in fields {
+                @let was = current.get(key);
+                label { (label) input name=(key) value=(edited(context, key).as_ref().unwrap_or(&was)) placeholder={ "e.g. " (example) }; }
+                input type="hidden" name={ "was." (key) } value=(was);
+            }
+        } }
+    };
+    let [common, others @ ..] = GROUPS;
+    let is_edited = others.iter().flat_map(|(_, fields)| *fields).any(|[key, ..]| edited(context, key).is_some());
     let markup = html! {
         (shown)
         form.card {
             h2 { "Backup policy" }
             p.hint { "The source's URL and password can be changed only on its agent's host." }
-            @for (title, fields) in GROUPS { fieldset.settings {
-                legend { (title) }
-                @for &[key, label, example] in fields {
-                    @let was = current.get(key);
-                    label { (label) input name=(key) value=(edited(context, key).as_ref().unwrap_or(&was)) placeholder={ "e.g. " (example) }; }
-                    input type="hidden" name={ "was." (key) } value=(was);
-                }
-            } }
+            (group(common))
+            details.more open[is_edited || !context.is_single_host()] { summary { "More settings" } @for it in others { (group(it)) } }
             div.actions { button.primary name="plan" value="1" { "Show the plan" } }
         }
     };

@@ -108,6 +108,7 @@ tags! {
     ERASURES = 227;
     AGENT_EPOCHS = 248;
     AGENT_ERASURES = 249;
+    SHORTENED_RETENTIONS = 250;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -8,6 +8,8 @@ mod depots;
 pub mod erasures;
 pub mod journal;
 pub mod pruning;
+#[doc(hidden)]
+pub mod shortening;
 pub mod suspects;
 pub(crate) mod tracking;
 

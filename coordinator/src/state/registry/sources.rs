@@ -177,6 +177,9 @@ impl Effect for SetContract {
         let before = cx.change.get::<Contracts>(&self.source)?;
         let before = before.as_ref().map(ContractDocument::contract);
         policy_changes(cx, self.source, row.facts.name.as_str(), before, self.contract.contract())?;
+        if let Some(before) = before {
+            crate::state::catalog::retention::shortening::note(cx, self.source, before, self.contract.contract())?;
+        }
         super::contracts::store(cx, self.source, &self.contract)?;
         let terms_version = row.terms_version.saturating_add(1);
         cx.put::<Sources>(&self.source, &SourceRow { terms, terms_version, ..row })?;

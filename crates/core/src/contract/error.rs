@@ -45,7 +45,7 @@ pub enum ContractError {
         copies: u8,
     },
     /// Runs are further apart than what may be lost.
-    #[error("cadence: scheduled runs can be {gap_s} s apart, but rpo_s is {rpo_s}; run more often, or raise rpo_s")]
+    #[error("cadence: scheduled runs can be {} apart, but the RPO is {}", duration(*.gap_s), duration(*.rpo_s))]
     CadenceBeyondRpo {
         /// The longest distance between slots.
         gap_s: u64,
@@ -111,11 +111,17 @@ pub enum ContractError {
     #[error("windows: the blackouts leave no time in which a run may start; widen a window or shorten a blackout")]
     NeverOpen,
     /// Nothing may start for longer than what may be lost.
-    #[error("windows: for {closed_s} s no run may start, and rpo_s is {rpo_s}; open more windows, or raise rpo_s")]
+    #[error("windows: for {} no run may start, but the RPO is {}; open more windows, or allow a longer RPO", duration(*.closed_s), duration(*.rpo_s))]
     ClosedBeyondRpo {
         /// The longest time without an opening.
         closed_s: u64,
         /// What was promised.
         rpo_s: u64,
     },
+}
+
+/// Seconds in the largest unit that divides them, as they are typed.
+fn duration(seconds: u64) -> String {
+    let unit = [(86_400, "d"), (3_600, "h"), (60, "m")].into_iter().find(|(length, _)| seconds.is_multiple_of(*length));
+    unit.map_or_else(|| format!("{seconds}s"), |(length, unit)| format!("{}{unit}", seconds / length))
 }

@@ -31,7 +31,7 @@ impl Passphrase for GivenOnly {
     fn required(&self) -> Result<Secret, Failure> {
         self.0.given()?.ok_or_else(|| {
             Failure::new(Code::WrongKey, "the key file has a passphrase, which a scheduled drill can't ask for").advise(
-                "Give a key provider with --key, or set STRONGROOM_PASSPHRASE_FILE for this command and for the daemon.",
+                "Give --passphrase-file FILE, or set STRONGROOM_PASSPHRASE_FILE, for this command and for `up`. A key provider needs neither.",
             )
         })
     }
@@ -88,7 +88,6 @@ fn keep_running(client: &Client, host: &Path) {
 /// Runs a drill if it is due.
 fn attend(client: &Client, host: &Path, scheduled: &Scheduled, renews: bool) -> Result<(), Failure> {
     let now = client.clock.wall();
-    let is_due = scheduled.due(host, now).is_some_and(|due| due <= now);
     let mut client = unattended(client.clone());
     client.location = Location {
         endpoints: scheduled.endpoints.clone(),
@@ -97,6 +96,8 @@ fn attend(client: &Client, host: &Path, scheduled: &Scheduled, renews: bool) -> 
         reader_site: scheduled.reader_site.clone(),
         ..client.location
     };
+    let mut is_due =
+        scheduled.due(host, now).is_some_and(|due| due <= now) || scheduled.has_first_snapshot(&client, host);
     if is_due || renews {
         // The drill waits for the coordinator, which must record its result.
         if let Err(failure) = Coordinator::look(&client).and_then(|mut it| history::size(&mut it)) {
@@ -105,6 +106,10 @@ fn attend(client: &Client, host: &Path, scheduled: &Scheduled, renews: bool) -> 
     }
     if renews {
         scheduled.publish_deadline(&client);
+    }
+    if is_due || renews {
+        // A snapshot that can't be read is reported by the drill itself.
+        is_due |= scheduled.has_new_server(&client, host).unwrap_or(false);
     }
     if !is_due {
         return Ok(());

@@ -59,6 +59,12 @@ pub struct Location {
 /// The installations that a command has used, by room and endpoints.
 type Resolved = BTreeMap<(Option<PathBuf>, Vec<String>), Arc<Installation>>;
 
+/// The URL and the password of each source's login for writing.
+type TypedLogins = BTreeMap<String, (secret::Secret, Option<secret::Secret>)>;
+
+/// How often a person may type the passphrase of a key file.
+const PASSPHRASE_ATTEMPTS: usize = 3;
+
 /// The context of all operations.
 #[derive(Clone)]
 pub struct Client {
@@ -89,6 +95,8 @@ pub struct Client {
     resolved: Option<Arc<Mutex<Resolved>>>,
     /// Key files that are open, so that a passphrase is requested once.
     keys: Arc<Mutex<BTreeMap<PathBuf, Arc<dyn KeyService>>>>,
+    /// The logins for writing that a person has typed, by source.
+    typed_logins: Arc<Mutex<TypedLogins>>,
 }
 
 impl Client {
@@ -113,6 +121,7 @@ impl Client {
             tools: BTreeMap::new(),
             authority: None,
             keys: Arc::default(),
+            typed_logins: Arc::default(),
             resolver,
             resolved: None,
             reason: None,
@@ -204,6 +213,21 @@ impl Client {
         Self { keys: Arc::default(), ..self }
     }
 
+    /// The same client for another person: it shares no typed login with this one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_typed_logins(self) -> Self {
+        Self { typed_logins: Arc::default(), ..self }
+    }
+
+    pub(crate) fn typed_login(&self, source: &str) -> Option<(secret::Secret, Option<secret::Secret>)> {
+        self.typed_logins.lock().unwrap_or_else(PoisonError::into_inner).get(source).cloned()
+    }
+
+    pub(crate) fn keep_typed_login(&self, source: &str, url: secret::Secret, password: Option<secret::Secret>) {
+        self.typed_logins.lock().unwrap_or_else(PoisonError::into_inner).insert(source.to_owned(), (url, password));
+    }
+
     /// The agent on this host, including an embedded one.
     pub fn local_agent(&self) -> Result<Option<AgentFolder>, Failure> {
         self.installation().agents.local(self)
@@ -223,11 +247,29 @@ impl Client {
 
     /// Opens a provider's key, or a key file with its passphrase if it has one. `what` is the message if a file fails.
     pub fn open_key(&self, path: &Path, what: &str) -> Result<Arc<dyn KeyService>, Failure> {
-        self.open_key_with(path, what, || self.passphrase.required())
+        let mut attempts = 1;
+        loop {
+            let mut was_typed = false;
+            let opened = self.open_key_with(path, what, || {
+                let given = self.passphrase.given()?;
+                let is_given = given.is_some();
+                let passphrase = given.map_or_else(|| self.passphrase.required(), Ok)?;
+                was_typed = !is_given;
+                Ok(passphrase)
+            });
+            match opened {
+                Err(failure) if was_typed && failure.code() == Code::WrongKey && attempts < PASSPHRASE_ATTEMPTS => {
+                    self.observer.remark("That passphrase does not open the key. Try again.");
+                    attempts += 1;
+                }
+                opened => return opened,
+            }
+        }
     }
 
     /// Opens a key file. `passphrase` is called only if the file has one.
-    pub(crate) fn open_key_with(
+    #[doc(hidden)]
+    pub fn open_key_with(
         &self,
         path: &Path,
         what: &str,
@@ -262,6 +304,15 @@ impl Client {
     /// Keeps a key file open that was just created, so that its passphrase is not requested again.
     pub(crate) fn remember_key(&self, path: &Path, key: Arc<dyn KeyService>) {
         self.keys.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_owned(), key);
+    }
+
+    /// Makes a key that is open also open under the path of its copy.
+    #[doc(hidden)]
+    pub fn share_open_key(&self, original: &Path, copy: &Path) {
+        let open = self.keys.lock().unwrap_or_else(PoisonError::into_inner).get(original).cloned();
+        if let Some(key) = open {
+            self.remember_key(copy, key);
+        }
     }
 
     /// The number of parallel connections for a request.

@@ -78,6 +78,24 @@ pub trait Host: Send + Sync {
     /// A finding for each destination that did not get this host's latest notification.
     fn delivery_problems(&self, client: &Client) -> Vec<Finding>;
 
+    /// The number of stores in a jurisdiction that `depot add` has given this host. A new source gets a copy in each.
+    #[doc(hidden)]
+    fn further_stores(&self, _client: &Client, _jurisdiction: &str) -> u8 {
+        0
+    }
+
+    /// The name of the depot in this host's room.
+    #[doc(hidden)]
+    fn own_depot(&self, _client: &Client) -> Option<String> {
+        None
+    }
+
+    /// A finding for each of this host's stores that can't be used.
+    #[doc(hidden)]
+    fn store_problems(&self, _client: &Client) -> Vec<Finding> {
+        Vec::new()
+    }
+
     /// Reports the progress of a restore to the incident of its source, until the result is dropped.
     fn report_restore(
         &self,

@@ -300,7 +300,7 @@ impl<'a> KeyChange<'a> {
 
     /// What the change would do.
     pub fn report(&self) -> Result<KeyReport, Failure> {
-        let mut after = DomainKeys::of(&mut Coordinator::look(self.client)?, &self.next, None)?;
+        let mut after = DomainKeys::of(self.client, &mut Coordinator::look(self.client)?, &self.next, None)?;
         after.pending_depots.clear();
         Ok(KeyReport { key: self.key.clone().map(Into::into), after, done: false })
     }
@@ -361,12 +361,16 @@ impl<'a> KeyChange<'a> {
             && !sources.is_empty()
             && client.clock.monotonic().since(began) < client.location.timeout
             && !(EpochStatus::read(client, &mut coordinator, &self.next)?.pending_agents.is_empty()
-                && pending_depots(&mut coordinator, &self.next, None)?.is_empty())
+                && pending_depots(client, &mut coordinator, &self.next, None)?.is_empty())
         {
             coordinator.pause(POLL_INTERVAL);
         }
-        let after =
-            DomainKeys::of(&mut coordinator, &self.next, self.local.room_revision.map(|_| self.next.revision()))?;
+        let after = DomainKeys::of(
+            client,
+            &mut coordinator,
+            &self.next,
+            self.local.room_revision.map(|_| self.next.revision()),
+        )?;
         Ok(KeyOutcome {
             epoch: EpochStatus::read(client, &mut coordinator, &self.next)?,
             starts_epoch: self.starts_epoch(),

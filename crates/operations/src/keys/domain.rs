@@ -86,6 +86,7 @@ pub(super) fn chosen(sets: &[KeySet], local: &LocalKeyring) -> Result<Keyring, F
 
 /// The depots that have not confirmed a keyring, each with the reason. Call it only for a domain that has sources.
 pub(super) fn pending_depots(
+    client: &Client,
     coordinator: &mut Coordinator,
     keyring: &Keyring,
     room_revision: Option<u64>,
@@ -97,8 +98,8 @@ pub(super) fn pending_depots(
         .filter(|(_, it)| (it.domain, it.revision) == (keyring.domain(), keyring.revision()));
     let mut pending = Vec::new();
     for depot in depots(coordinator)?.into_iter().filter(|depot| depot.state != "lost" && keyring.revision() > 0) {
-        let is_current_room =
-            coordinator.embedded_site() == Some(&depot.name) && room_revision >= Some(keyring.revision());
+        let is_current_room = coordinator.embedded_depot(client).as_ref() == Some(&depot.name)
+            && room_revision >= Some(keyring.revision());
         match reports.clone().find(|(id, _)| id.to_string() == depot.depot).map(|(_, report)| report.failure) {
             _ if is_current_room => {}
             Some(None) => {}

@@ -57,6 +57,7 @@ pub struct DomainKeys {
 
 impl DomainKeys {
     pub(super) fn of(
+        client: &Client,
         coordinator: &mut Coordinator,
         keyring: &Keyring,
         room_revision: Option<u64>,
@@ -64,7 +65,7 @@ impl DomainKeys {
         let (domain, keys) = (keyring.domain(), keyring.keys());
         let sources = coordinator.sources_of(domain)?;
         let pending_depots =
-            if sources.is_empty() { Vec::new() } else { pending_depots(coordinator, keyring, room_revision)? };
+            if sources.is_empty() { Vec::new() } else { pending_depots(client, coordinator, keyring, room_revision)? };
         let refused = refusals(coordinator, &keys, &sources)?.into_iter().map(|failure| failure.to_string());
         Ok(Self {
             domain,
@@ -108,7 +109,7 @@ pub fn list_with_epochs(client: &Client, keyring: Option<&Path>) -> Result<Vec<L
     let mut coordinator = Coordinator::look(client)?;
     let keyrings = keyrings(&mut coordinator, &local)?;
     let describe = |keyring: &Keyring| {
-        let keys = DomainKeys::of(&mut coordinator, keyring, local.room_revision)?;
+        let keys = DomainKeys::of(client, &mut coordinator, keyring, local.room_revision)?;
         Ok(ListedDomain { keys, epoch: EpochStatus::read(client, &mut coordinator, keyring)? })
     };
     keyrings.iter().map(describe).collect()
@@ -125,7 +126,7 @@ pub fn warnings(client: &Client) -> Result<Vec<String>, Failure> {
         .map(|site| &site.region)
         .collect();
     for keyring in keyrings(&mut coordinator, &local)? {
-        let mut keys = DomainKeys::of(&mut coordinator, &keyring, local.room_revision)?;
+        let mut keys = DomainKeys::of(client, &mut coordinator, &keyring, local.room_revision)?;
         let of_region = single_region(&keyring.keys());
         keys.warnings.retain(|warning| keys.sources > 0 && (regions.len() > 1 || of_region.as_ref() != Some(warning)));
         // Without a sign of a revocation, this is no finding.

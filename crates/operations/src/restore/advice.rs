@@ -69,7 +69,7 @@ pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict)
     }
 }
 
-/// The advice that differs in a revert, which lacks some options of a restore.
+/// The advice that differs in a revert, which lacks some options of a restore. `target` is shell words.
 pub(super) fn revert_advice(
     record: &PlannedRecord,
     conflict: &Conflict,
@@ -77,7 +77,7 @@ pub(super) fn revert_advice(
     target: &str,
 ) -> Option<String> {
     let restore = |record: &str| {
-        let [record, target] = [record, target].map(text::quoted);
+        let record = text::quoted(record);
         format!("strongroom restore {snapshot} --record {record} --with-owned --with-references --to {target}")
     };
     Some(match conflict {

@@ -321,10 +321,21 @@ fn withhold_deletions(changes: &mut ChangeSet) {
 
 /// Fails if a plan leaves selected changes as they are, unless the user has asked to skip them.
 pub fn require_complete(subject: &Subject, plan: &Plan, on_conflict: Option<ConflictRule>) -> Result<(), Failure> {
+    require_complete_with(subject, plan, on_conflict, &text::quoted(&subject.target))
+}
+
+/// The same, given the shell words that follow `--to` in its advice.
+#[doc(hidden)]
+pub fn require_complete_with(
+    subject: &Subject,
+    plan: &Plan,
+    on_conflict: Option<ConflictRule>,
+    to: &str,
+) -> Result<(), Failure> {
     if let Some(Finding { subject, message, .. }) = plan.findings.iter().find(|it| it.severity == Severity::Incomplete)
     {
         let advice = if message.contains("the login may not") {
-            "Run the command again with a login that may write: give its URL with --to, and its password with --password-file."
+            "Store a login that may write, and run the command again: strongroom source set NAME --write-url URL --write-password-file FILE"
         } else {
             "Remove the cause and run the command again, or restore the full snapshot into a new database and copy the data from there."
         };
@@ -344,5 +355,5 @@ pub fn require_complete(subject: &Subject, plan: &Plan, on_conflict: Option<Conf
         plan.name_of(&record.triple),
         conflict.sentence()
     );
-    Err(Failure::new(Code::RevertIncomplete, what).advise(subject.advice(plan, record, conflict)))
+    Err(Failure::new(Code::RevertIncomplete, what).advise(subject.advice_with(plan, record, conflict, to)))
 }

@@ -278,9 +278,15 @@ impl Subject {
 
     /// How to resolve one conflict, with commands that name this snapshot and target.
     pub fn advice(&self, plan: &Plan, record: &PlannedRecord, conflict: &Conflict) -> String {
+        self.advice_with(plan, record, conflict, &text::quoted(&self.target))
+    }
+
+    /// The same, given the shell words that follow `--to`.
+    #[doc(hidden)]
+    pub fn advice_with(&self, plan: &Plan, record: &PlannedRecord, conflict: &Conflict, to: &str) -> String {
         let selector =
             self.point.as_ref().map_or_else(|| text::short(self.snapshot), |it| it.exact_selector(&self.source));
-        let advice = revert_advice(record, conflict, &selector, &self.target);
+        let advice = revert_advice(record, conflict, &selector, to);
         advice.unwrap_or_else(|| conflict_advice(plan, record, conflict))
     }
 
@@ -300,7 +306,8 @@ pub fn require_possible(plan: &Plan) -> Result<(), Failure> {
     if let Some(refusal) = plan.refusals.first() {
         return Err(Failure::new(Code::TargetFailed, format!("can't restore {refusal}")).advise(
             "Remove the cause in the target, leave the class out, or restore the full snapshot into a new database. \
-             If the source's login is read-only, give --to the URL of one that may write.",
+             If the source's login is read-only, store one that may write: strongroom source set NAME --write-url URL \
+             --write-password-file FILE",
         ));
     }
     if plan.is_stopped {

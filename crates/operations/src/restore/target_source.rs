@@ -17,7 +17,10 @@ pub(super) struct TargetSource {
 /// The exact matches or, without any, the others. The source named `preferred` comes first. Nothing connects.
 pub(super) fn find(client: &Client, to: &Destination<'_>, preferred: &str) -> Result<Vec<TargetSource>, Failure> {
     let Some(folder) = client.local_agent()? else { return Ok(Vec::new()) };
-    let url = client.is_url(to.url).then(|| client.resolve_url(to.url).ok()).flatten();
+    let url = match to.named(client) {
+        Some((_, Some(_))) => to.login(client).ok().map(|it| it.url.to_string()),
+        _ => client.is_url(to.url).then(|| client.resolve_url(to.url).ok()).flatten(),
+    };
     let wanted = url.as_deref().and_then(|url| database(client, url));
     let mut found = Vec::new();
     for it in folder.all().attempt(|| "can't read the agent's sources")?.into_values().flatten() {

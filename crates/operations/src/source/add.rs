@@ -1,5 +1,7 @@
 //! Plans the registration of a source with its backup policy, and tests its connection.
 
+use super::inspect::Login;
+use super::remove::Removal;
 use strongroom_core::contract::Contract;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
@@ -58,15 +60,20 @@ impl Addition {
         let Draft { folder, keyring, .. } = Draft::new(client, new, &DepotKeyring::default())?;
         let agent = folder.agent();
         let connection = Connection::of_new(client, new)?;
-        let mut coordinator = Coordinator::look(client)?;
-        if coordinator.sources()?.contains_key(name) {
+        let is_taken = Coordinator::look(client)?.source_named(name)?.is_some();
+        if is_taken && !corrects(client, name, &connection) {
             let next = format!("Choose another name, or change it: strongroom source set {name} --url URL");
             return Err(Failure::new(Code::Usage, format!("a source {name} already exists")).advise(next));
         }
+        let mut coordinator = Coordinator::look(client)?;
         let mut topology = Topology::read(&mut coordinator)?;
         let keys = crate::keys::domain::newest(&coordinator.key_sets()?, keyring).keys();
         drop(coordinator);
-        let default = policy::switched(stored::contract(topology.jurisdiction_of_agent(agent)?)?, is_continuous);
+        let jurisdiction = topology.jurisdiction_of_agent(agent)?;
+        let mut default = policy::switched(stored::contract(jurisdiction)?, is_continuous);
+        if terms.jurisdictions.is_empty() && terms.forbidden.is_empty() {
+            default.copies += client.installation().host.further_stores(client, jurisdiction);
+        }
         let policy = policy::initial(default, terms, Context { places: &topology.places, now: client.clock.wall() })?;
         terms.warn_of_zones(client);
         let steps = crate::schedule::validate(client, name, &policy, &mut topology)?;
@@ -79,6 +86,9 @@ impl Addition {
 
     /// Registers the source together with its policy, so that its first run already follows that.
     pub fn apply(&self, client: &Client, new: &NewSource<'_>) -> Result<Registration, Failure> {
+        if let Some(name) = new.name.filter(|name| is_correction(client, name, new)) {
+            Removal::plan(client, name)?.unregister(client, false)?;
+        }
         if !self.steps.is_empty() {
             Coordinator::open(client)?.add_site(self.steps.clone())?;
         }
@@ -88,4 +98,21 @@ impl Addition {
         }
         Ok(registration)
     }
+}
+
+fn is_correction(client: &Client, name: &str, new: &NewSource<'_>) -> bool {
+    Connection::of_new(client, new).is_ok_and(|connection| corrects(client, name, &connection))
+}
+
+/// Whether new connection details replace those of a source that has never worked: it has no snapshots, this host can't
+/// connect with its details, and it can with the new ones.
+fn corrects(client: &Client, name: &str, new: &Connection) -> bool {
+    let has_no_snapshots = || -> Result<bool, Failure> {
+        let mut coordinator = Coordinator::look(client)?;
+        Ok(coordinator.source_named(name)?.is_some() && coordinator.newest_snapshot(name)?.is_none())
+    };
+    let works = |login: Login| login.inspect(client, None).is_ok();
+    has_no_snapshots().unwrap_or(false)
+        && Login::find(client, name, None).is_ok_and(|old| !works(old))
+        && new.login().is_ok_and(works)
 }

@@ -53,11 +53,14 @@ impl Connection {
         Ok(self)
     }
 
+    pub(crate) fn login(&self) -> Result<Login, Failure> {
+        let password = Login::password(self.password_file.as_deref(), self.password.as_ref())?;
+        Ok(Login { url: self.url.clone().into(), password, profile: self.profile.clone() })
+    }
+
     /// Connects, and warns of whatever a backup would miss or fail on. Returns whether it would run.
     pub fn test(&self, client: &Client, name: &str) -> bool {
-        let login = |password| Login { url: self.url.clone().into(), password, profile: self.profile.clone() };
-        let password = Login::password(self.password_file.as_deref(), self.password.as_ref());
-        let problems: Vec<String> = match password.and_then(|password| login(password).inspect(client, None)) {
+        let problems: Vec<String> = match self.login().and_then(|login| login.inspect(client, None)) {
             Ok(report) => {
                 for it in report.findings.iter().filter(|it| it.severity != Severity::Info) {
                     let effect = if it.severity == Severity::Incomplete { "be incomplete" } else { "warn" };

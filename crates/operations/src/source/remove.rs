@@ -10,7 +10,7 @@ use serde::Serialize;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
-use strongroom_model::failure::Failure;
+use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_proto::operators::v1::RetireSource;
 use strongroom_proto::operators::v1::execute_request::Command;
 
@@ -69,6 +69,11 @@ impl Removal {
 
     /// Removes the source.
     pub fn apply(&mut self, client: &Client) -> Result<(), Failure> {
+        self.unregister(client, true)
+    }
+
+    /// The same. The settings that this host keeps under the source's name stay unless it `forgets_settings`.
+    pub(super) fn unregister(&mut self, client: &Client, forgets_settings: bool) -> Result<(), Failure> {
         let (id, name) = (self.id, &self.source);
         client.installation().agents.with_source_stopped(client, id, name, &|| {
             if self.is_registered {
@@ -76,8 +81,12 @@ impl Removal {
                 Coordinator::open(client)?.execute(retire, &format!("the source {name} was not removed"))?;
             }
             if let Some(folder) = client.local_agent()? {
-                super::thresholds::ThresholdChange::plan(&folder, name, &[])?.save()?;
-                super::time_zone::TimeZoneChange::plan(&folder, name, None)?.save()?;
+                if forgets_settings {
+                    super::thresholds::ThresholdChange::plan(&folder, name, &[])?.save()?;
+                    super::time_zone::TimeZoneChange::plan(&folder, name, None)?.save()?;
+                    let forgotten = folder.set_write_login(name, None).and_then(|()| folder.set_read_only(name, false));
+                    forgotten.attempt(|| format!("can't remove the login for writing into {name}"))?;
+                }
                 // If this fails, the slot is dropped with the login that was recorded earlier.
                 if let Ok(Some(source)) = folder.source(id) {
                     folder.refresh_slot_login(&source).ok();

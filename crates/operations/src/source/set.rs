@@ -1,5 +1,7 @@
 //! Changes a source's connection details or backup policy, and keeps its history.
 
+use super::write_login::{WriteLoginChange, WriteLoginUpdate};
+use crate::retention::impact::RetentionImpact;
 use std::path::Path;
 
 use serde::Serialize;
@@ -115,15 +117,51 @@ pub fn set_all(
     update: &SourceUpdate<'_>,
     approve: Option<Approve<'_>>,
 ) -> Result<SourceChange, Failure> {
+    let confirm = |plan: &SourcePlan<'_>| approve.map_or(Ok(false), |approve| approve(plan.residency).map(|()| true));
+    change(client, name, update, WriteLoginUpdate::default(), &confirm)
+}
+
+impl SourceUpdate<'_> {
+    /// Whether it names no setting.
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
+        let has_policy = *self.terms != Terms::default() || self.continuous.is_some();
+        let has_local = self.standby.is_some() || !self.thresholds.is_empty() || self.time_zone.is_some();
+        *self.connection == ConnectionUpdate::default() && !has_policy && !has_local
+    }
+}
+
+/// The consequences of a change, which a person may have to confirm.
+#[doc(hidden)]
+pub struct SourcePlan<'a> {
+    /// What it means for residency.
+    pub residency: &'a [ResidencyPlan],
+    /// The snapshots that it drops.
+    pub retention: &'a [RetentionImpact],
+}
+
+/// Validates all changes to a source, and applies them if `confirm` returns true.
+#[doc(hidden)]
+pub fn change(
+    client: &Client,
+    name: &str,
+    update: &SourceUpdate<'_>,
+    write: WriteLoginUpdate<'_>,
+    confirm: &dyn Fn(&SourcePlan<'_>) -> Result<bool, Failure>,
+) -> Result<SourceChange, Failure> {
+    let update_is_empty = update.is_empty();
     let SourceUpdate { connection: update, standby, terms, thresholds: rules, time_zone, continuous } = *update;
     let (has_connection, has_policy) =
         (*update != ConnectionUpdate::default(), *terms != Terms::default() || continuous.is_some());
-    if !has_connection && !has_policy && standby.is_none() && rules.is_empty() && time_zone.is_none() {
+    let has_write = write != WriteLoginUpdate::default();
+    if !has_write && update_is_empty {
         let next = "Give --url, --password-file, --profile, --owner or a setting of the policy, such as --rpo.";
         return Err(Failure::new(Code::Usage, format!("nothing to change was given for {name}")).advise(next));
     }
     let connection = has_connection.then(|| plan_connection(client, name, update)).transpose()?;
     let connection = connection.filter(|change| !change.changes.is_empty());
+    let new_url = connection.as_ref().map(|it| it.connection().url);
+    let write = has_write.then(|| WriteLoginChange::plan(client, name, new_url.as_deref(), write)).transpose()?;
     let target = standby.map(|standby| plan_target(client, name, standby, terms)).transpose()?;
     let thresholds = (!rules.is_empty())
         .then(|| ThresholdChange::on_this_host(client, name, rules, target.is_some()))
@@ -142,16 +180,20 @@ pub fn set_all(
     let policy = schedule.as_mut().filter(|_| has_policy).map(plan).transpose()?;
     let policy = policy.filter(|change| !change.changes.is_empty());
     let residency = policy.as_ref().and_then(|it| it.residency.clone());
-    if let Some(approve) = approve {
-        approve(residency.as_slice())?;
+    let retention = policy.as_ref().map(|it| it.retention.as_slice()).unwrap_or_default();
+    let done = confirm(&SourcePlan { residency: residency.as_slice(), retention })?;
+    if done {
         if let Some((schedule, policy)) = schedule.as_mut().zip(policy.as_ref()) {
             schedule.set_policy(client, policy)?;
         }
         target.as_ref().map(TargetChange::save).transpose()?;
         thresholds.as_ref().map(ThresholdChange::save).transpose()?;
         zone.as_ref().map(TimeZoneChange::save).transpose()?;
+        write.as_ref().map(WriteLoginChange::save).transpose()?;
         if let Some(connection) = &connection {
             connection.save()?;
+            // `doctor` reports a login that can't be checked.
+            drop(super::write_login::verify(client, name));
             schedule.as_mut().map(|schedule| connection.announce(schedule)).transpose()?;
         }
         let id = schedule.take().map(|it| rows::id_of(&it.row)).transpose()?;
@@ -166,14 +208,9 @@ pub fn set_all(
     let changes = connection.into_iter().flat_map(|it| it.changes).chain(policy.into_iter().flat_map(|it| it.settings));
     let changes = changes.chain(target.into_iter().flat_map(|it| it.changes));
     let changes = changes.chain(thresholds.into_iter().flat_map(|it| it.changes));
-    let changes = changes.chain(zone.into_iter().flat_map(|it| it.changes));
-    Ok(SourceChange {
-        source: name.to_owned(),
-        changes: changes.collect(),
-        residency,
-        done: approve.is_some(),
-        has_connection,
-    })
+    let changes =
+        changes.chain(zone.into_iter().flat_map(|it| it.changes)).chain(write.into_iter().flat_map(|it| it.changes));
+    Ok(SourceChange { source: name.to_owned(), changes: changes.collect(), residency, done, has_connection })
 }
 
 /// Checks the server if the source is continuous after the change.

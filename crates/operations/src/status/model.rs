@@ -33,6 +33,14 @@ pub struct Overview {
     pub now: WallTime,
 }
 
+impl Overview {
+    /// Whether one host has the coordinator and the agent.
+    #[doc(hidden)]
+    pub fn is_single_host(&self) -> bool {
+        self.members.len() == 1 && self.agents.len() <= 1
+    }
+}
+
 /// A member, as the leader sees it and as it sees itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]

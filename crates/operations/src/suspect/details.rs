@@ -1,5 +1,6 @@
 //! Reads what made a snapshot suspect, and writes the commands that revert it.
 
+use crate::source::write_login;
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_backup::anomaly::{Anomaly, AnomalyKind, Comparison};
@@ -56,10 +57,11 @@ impl SuspectChange {
         let users = comparison.previous.and_then(|previous| authors::phrases(reader, [previous, snapshot], shown).ok());
         let mut users = users.unwrap_or_default().into_iter();
         let describe = |anomaly: &Anomaly| format!("{anomaly}{}", users.next().unwrap_or_default());
-        let source = text::quoted(&manifests.name(manifest.head().source));
+        let target =
+            std::cell::LazyCell::new(|| write_login::target_words(client, &manifests.name(manifest.head().source)));
         let command = |arguments: &Vec<String>| {
             let words: Vec<String> = arguments.iter().map(|word| text::quoted(word)).collect();
-            format!("strongroom revert {} {} --to {source}", text::short(snapshot), words.join(" "))
+            format!("strongroom revert {} {} --to {}", text::short(snapshot), words.join(" "), *target)
         };
         let can_revert = body.engine != FILES_ENGINE && !is_masked(&body);
         let upload = UploadRoute::of(client, &body.engine);

@@ -299,6 +299,16 @@ impl RepositoryReader for ObjectBackend {
     }
 }
 
+impl ObjectBackend {
+    pub(crate) fn read_object(&self, path: &str, bytes_max: u64) -> Result<Option<Vec<u8>>, StoreError> {
+        Ok(self.remote.read_whole(path, bytes_max)?.map(|found| found.bytes))
+    }
+
+    pub(crate) fn overwrite_object(&self, path: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+        self.remote.overwrite(path, bytes)
+    }
+}
+
 impl RepositoryWriter for ObjectBackend {
     fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
         self.put(Put::Pack(pack), pack_path(pack))

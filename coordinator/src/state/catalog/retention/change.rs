@@ -217,7 +217,12 @@ impl Changing {
         Ok(holds.iter().fold(Sequences::default(), |all, hold| all.union(&needed_by_journal(hold.scope, &present))))
     }
 
-    fn forget(&mut self, cx: &Context<'_>, sequences: &Sequences, policy_version: Option<u32>) -> Result<(), Fault> {
+    fn forget(
+        &mut self,
+        cx: &mut Context<'_>,
+        sequences: &Sequences,
+        policy_version: Option<u32>,
+    ) -> Result<(), Fault> {
         let Expiry { now, newest, .. } = self.expiry;
         require(sequences.count() <= BATCH_MAX as u64, Refusal::TooMany(Thing::Snapshot))?;
         require(sequences.without(&Sequences::range(1, newest)).is_empty(), Refusal::Missing(Thing::Snapshot))?;
@@ -229,6 +234,9 @@ impl Changing {
         let forgotten = self.deletions.tombstones().forgotten;
         let kept = indispensable(&cx.change, self.source, &self.tracking.unordered, &forgotten)?;
         require(sequences.within(&kept).is_empty(), Refusal::Newest)?;
+        if policy_version.is_some() {
+            super::shortening::forget_dropped(cx, self.source, sequences, &mut self.deletions, self.expiry)?;
+        }
         self.deletions.forget(sequences, now, newest);
         Ok(())
     }

@@ -20,7 +20,7 @@ const VERSIONS_MAX: usize = 64;
 pub(super) const VERSION_ID: &str = "x-amz-version-id";
 
 impl ObjectBackend {
-    pub(super) fn delete_object(&self, path: &str) -> Result<Deletion, StoreError> {
+    pub(crate) fn delete_object(&self, path: &str) -> Result<Deletion, StoreError> {
         let (store, s3, key) = (Arc::clone(&self.remote.store), self.s3.clone(), self.remote.key(path));
         let (rest, has_locks) = (self.rest.clone(), self.retention.is_some());
         let deleted = self.remote.engine.run(async move {

@@ -1,0 +1,73 @@
+//! Gives the snapshots that a shorter retention drops a longer time in the trash.
+//!
+//! The rules need time zones, so the state machine can't tell which snapshots a change drops. It takes those that existed
+//! at the change, and that the rules forget in their first two days of work after it. A scheduled run spares a snapshot
+//! for one day at most.
+
+use serde::{Deserialize, Serialize};
+use strongroom_access::approval::shortens;
+use strongroom_core::contract::Contract;
+use strongroom_core::features::FeatureLevel;
+use strongroom_core::id::SourceId;
+use strongroom_core::time::WallTime;
+use strongroom_retention::deletions::{DROPPED_TRASH_MS, Deletions, Expiry, SHORTENED_ACTION, TRASH_MS_DEFAULT};
+use strongroom_retention::guard::Now;
+use strongroom_retention::{DAY_MS, Sequences, elapsed_ms, later};
+
+use super::newest;
+use crate::state::base::context::Context;
+use crate::state::base::outcome::Fault;
+use crate::state::base::tables::tables;
+
+const WINDOW_MS: u64 = 2 * DAY_MS;
+
+tables! {
+    /// The latest shortening of each source's retention, until its snapshots are forgotten.
+    Shortenings = SHORTENED_RETENTIONS: SourceId => Shortening;
+}
+
+/// A change that shortened a source's retention.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shortening {
+    /// The source's newest snapshot at the change.
+    newest: u64,
+    /// When the rules first forgot a snapshot after it.
+    first_applied: Option<WallTime>,
+}
+
+/// Records a change of policy if it shortens the retention of existing snapshots.
+pub(in crate::state) fn note(
+    cx: &mut Context<'_>,
+    source: SourceId,
+    before: &Contract,
+    after: &Contract,
+) -> Result<(), Fault> {
+    let is_shorter = shortens(&before.retention, &after.retention) || after.shortens_tag_rules(before);
+    let newest = newest(&cx.change, source)?;
+    if is_shorter && newest > 0 && cx.has_level(FeatureLevel::SHORTER_RETENTION)? {
+        cx.put::<Shortenings>(&source, &Shortening { newest, first_applied: None })?;
+        cx.audit((SHORTENED_ACTION, source.to_string()));
+    }
+    Ok(())
+}
+
+/// Of the snapshots that the rules forget now, moves those into the trash that a shorter retention has dropped.
+pub(super) fn forget_dropped(
+    cx: &mut Context<'_>,
+    source: SourceId,
+    sequences: &Sequences,
+    deletions: &mut Deletions,
+    Expiry { now, trash_ms, newest, .. }: Expiry,
+) -> Result<(), Fault> {
+    let Some(shortening) = cx.change.get::<Shortenings>(&source)? else { return Ok(()) };
+    let first_applied = shortening.first_applied.unwrap_or(now.wall);
+    // An operator who has lowered the trash period wants the space back soon.
+    if elapsed_ms(first_applied, now.wall) > WINDOW_MS || trash_ms < TRASH_MS_DEFAULT {
+        cx.change.remove::<Shortenings>(&source);
+        return Ok(());
+    }
+    let delay_ms = DROPPED_TRASH_MS.saturating_sub(trash_ms);
+    let start = Now { cluster_ms: now.cluster_ms.saturating_add(delay_ms), wall: later(now.wall, delay_ms), ..now };
+    deletions.forget(&sequences.within(&Sequences::range(1, shortening.newest)), start, newest);
+    cx.put::<Shortenings>(&source, &Shortening { first_applied: Some(first_applied), ..shortening })
+}

@@ -1,0 +1,107 @@
+//! Adds a source together with the settings that its host keeps: thresholds, time zone, login for writing and drill.
+
+use strongroom_drill::schedule::{DefaultDrill, key_problem};
+use strongroom_model::failure::Failure;
+use strongroom_operations::Client;
+use strongroom_operations::policy::Terms;
+use strongroom_operations::policy::stored::KeyChange;
+use strongroom_operations::source::add::Addition;
+use strongroom_operations::source::thresholds::ThresholdChange;
+use strongroom_operations::source::time_zone::TimeZoneChange;
+use strongroom_operations::source::write_login::{self, WriteLoginChange, WriteLoginUpdate};
+use strongroom_operations::source::{NewSource, Registration};
+
+/// The settings of a new source besides its connection.
+#[derive(Default)]
+pub struct SourceSettings<'a> {
+    /// Its backup policy.
+    pub terms: Terms,
+    /// Whether it keeps a journal.
+    pub is_continuous: bool,
+    /// The rules for suspect snapshots.
+    pub thresholds: &'a [String],
+    /// The zone of its times that have none.
+    pub time_zone: Option<&'a str>,
+    /// Its login for writing.
+    pub write: WriteLoginUpdate<'a>,
+    /// The interval of its default drill.
+    pub drill: Option<&'a str>,
+}
+
+/// A source that is validated and tested, and not registered yet.
+pub struct SourceAddition<'a> {
+    new: &'a NewSource<'a>,
+    /// Its URL, its policy and the result of its connection test.
+    pub addition: Addition,
+    /// Its default drill.
+    pub drill: Option<DrillChange>,
+    thresholds: ThresholdChange,
+    zone: TimeZoneChange,
+    write: WriteLoginChange,
+}
+
+impl<'a> SourceAddition<'a> {
+    /// Validates everything, and tests the logins. `new` must have a name.
+    pub fn plan(client: &Client, new: &'a NewSource<'a>, settings: &SourceSettings<'_>) -> Result<Self, Failure> {
+        let name = new.name.unwrap_or_default();
+        Ok(Self {
+            new,
+            addition: Addition::plan_with(client, new, &settings.terms, settings.is_continuous)?,
+            thresholds: ThresholdChange::on_this_host(client, name, settings.thresholds, true)?,
+            zone: TimeZoneChange::on_this_host(client, name, settings.time_zone, true)?,
+            write: WriteLoginChange::plan(client, name, Some(new.url), settings.write)?,
+            drill: settings.drill.map(|interval| DrillChange::plan(client, name, interval)).transpose()?,
+        })
+    }
+
+    /// Whether a backup would work now, and so would a login for writing that was given.
+    pub const fn works(&self) -> bool {
+        self.addition.is_reachable && self.write.works
+    }
+
+    /// The settings of this host that it changes.
+    pub fn changes(&self) -> impl Iterator<Item = KeyChange> {
+        let own = self.thresholds.changes.iter().chain(&self.zone.changes).chain(&self.write.changes);
+        own.cloned().chain(self.drill.as_ref().map(DrillChange::change))
+    }
+
+    /// Registers the source. If repairs will need a login for writing, also returns the statements that create one.
+    pub fn apply(&self, client: &Client) -> Result<(Registration, Option<Vec<String>>), Failure> {
+        // The first run may start at once, and must find these.
+        self.thresholds.save()?;
+        self.zone.save()?;
+        self.write.save()?;
+        let registration = self.addition.apply(client, self.new)?;
+        self.drill.as_ref().map(|it| it.save(client)).transpose()?;
+        // The plan has warned of a login that does not work.
+        let check = || write_login::verify(client, self.new.name?).ok().flatten();
+        Ok((registration, self.addition.is_reachable.then(check).flatten()))
+    }
+}
+
+/// The default drill of a source, validated and not yet scheduled.
+pub struct DrillChange(DefaultDrill);
+
+impl DrillChange {
+    /// Validates its interval.
+    pub fn plan(client: &Client, source: &str, interval: &str) -> Result<Self, Failure> {
+        DefaultDrill::plan(client, source, interval).map(Self)
+    }
+
+    /// Its line in a plan.
+    pub fn change(&self) -> KeyChange {
+        KeyChange { key: "drill".to_owned(), before: "-".to_owned(), after: self.0.schedule().to_owned() }
+    }
+
+    /// Schedules it, and says what it needs if the key has a passphrase.
+    pub fn save(&self, client: &Client) -> Result<(), Failure> {
+        self.0.save(client)?;
+        if let Some(failure) = key_problem(client) {
+            client.warn(format!(
+                "the drill runs only if `up` can open the key: {}. If it has a passphrase, start `up` with --passphrase-file FILE",
+                failure.chain().join(": ")
+            ));
+        }
+        Ok(())
+    }
+}
