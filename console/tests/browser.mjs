@@ -134,6 +134,50 @@ const scenarios = {
     }
   },
 
+  // cli/tests/cli/first_host/console.rs runs this.
+  async setUp(directory, url, webhook, database, accident) {
+    const page = await open(address);
+    const submit = async (fields, button, expected) => {
+      for (const [label, value] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(value);
+      await press(page, button);
+      await see(page, expected);
+    };
+    await inspect(page, "set-up-key");
+    await submit({ "Passphrase (optional)": "open sesame", "Repeat the passphrase": "typo" }, "Create the key", "passphrases differ");
+    await submit({ "Passphrase (optional)": "open sesame", "Repeat the passphrase": "open sesame" }, "Create the key", "The key was created");
+    await inspect(page, "set-up-steps");
+    const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download the key")]);
+    await download.saveAs(`${directory}/downloaded.key`);
+    await submit({ Name: "cmdb", "URL with the backup user": url, "Its password": "wrong" }, "Test and add the database", "the connection test failed");
+    await submit({ "Its password": "change-me" }, "Test and add the database", "The connection works");
+    await submit({ "Name of the store": "nas", "Directory or bucket": `${directory}/nas` }, "Test and add the store", "passed its test");
+    await submit({ "Webhook or mail server": webhook }, "Save and send a test", "A test message was sent");
+    while (!(await page.getByText("2 of 2 copies").count())) await page.goto(`${origin}/setup`);
+    await inspect(page, "set-up-done");
+    await follow(page, "Go to the overview");
+    await inspect(page, "advice");
+    await page.locator("button[value=drill]").click();
+    await page.locator("button[value=drill]").waitFor({ state: "detached" });
+    assert.equal(await page.getByRole("link", { name: /Approvals|Simulations|Failover/ }).count(), 0);
+
+    run("psql", database, "-c", accident);
+    await follow(page, "cmdb");
+    await press(page, "Back up now");
+    await follow(page, "Open the incident");
+    await follow(page, "Revert the unusual changes");
+    await see(page, "A login that may write");
+    await inspect(page, "write-login");
+    await submit({ "Database user": "restore", Password: "change-me" }, "Continue to the plan", "Nothing has been written yet");
+    await submit({}, /^Revert [\d,]+ records/, "written, read back and verified");
+  },
+
+  async unlock() {
+    const page = await open(address);
+    await page.goto(`${origin}/sources/cmdb/browse`);
+    await see(page, "Unlock the key");
+    await inspect(page, "unlock");
+  },
+
   async selection(taken) {
     const page = await open(address);
     await page.goto(`${origin}/sources/cmdb/incident`);
@@ -281,7 +325,7 @@ const scenarios = {
     }
     for (const path of ["records?q=edge", "deleted", "diff", "record?record=ci:1", "browse?class=ci", "live?class=ci"]) {
       await page.goto(`${origin}/sources/cmdb/${path}`);
-      await see(page, "--key");
+      await see(page, "this console has no key");
       assert.equal(await page.getByText(/edge-1|kept/).count(), 0, path);
     }
   },

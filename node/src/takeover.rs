@@ -10,6 +10,9 @@ pub mod recovery_file;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::installation::client::new_run;
+use strongroom_operations::schedule::Schedule;
 
 use format::{Description, SavedSource};
 use serde::Serialize;
@@ -162,7 +165,22 @@ impl Takeover {
         client.share_open_key(&key, &crate::layout::default_key(&root));
         let sources = resume_sources(client, &room, &names)?;
         add_local_copy(&room)?;
-        Ok(TakenOver { room: crate::init::document(&room, has_passphrase(client, &key)), sources })
+        let document = crate::init::document(&room, has_passphrase(client, &key));
+        drop(room);
+        for name in sources.iter().filter(|it| it.continues && it.resume_command.is_some()).map(|it| &it.source) {
+            queue_backup(client, name).unwrap_or_else(|failure| client.warn(failure.chain().join(": ")));
+        }
+        Ok(TakenOver { room: document, sources })
+    }
+}
+
+/// Lets `up` start with a backup, which shows at once whether the new host reaches the source.
+fn queue_backup(client: &Client, source: &str) -> Result<(), Failure> {
+    let mut schedule = Schedule::find(Coordinator::open(client)?, source)?;
+    if schedule.row.is_paused || schedule.current_run().is_ok() {
+        Ok(())
+    } else {
+        schedule.request_run(new_run(client)?, false)
     }
 }
 

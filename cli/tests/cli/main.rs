@@ -14,6 +14,7 @@ mod differential;
 mod errors;
 mod failover;
 mod files;
+mod first_host;
 mod golden;
 mod group;
 mod grouped;

@@ -88,28 +88,13 @@ fn a_stopped_room_notifies_after_each_command_and_retries() {
     place.run(&["status"]).done();
 }
 
-/// Runs the README's commands, on a SQLite database that is missing at first.
 #[test]
-fn the_readme_gets_to_a_scheduled_backup_with_an_alert_in_four_commands() {
+fn a_new_source_that_is_missing_gives_an_alert_and_then_a_recovery() {
     let (place, webhook) = (Place::empty(), Webhook::start());
-    let (_, section) = include_str!("../../../README.md").split_once("## Back up your own database").unwrap();
-    let lines: Vec<&str> = section.split("```").nth(1).unwrap().lines().skip(1).collect();
-    assert!(lines.len() <= 4, "{lines:?}");
-    std::fs::write(place.path("cmdb.password"), "secret\n").unwrap();
-    let (mut running, url, hook) = (Running::default(), place.url("cmdb.db"), webhook.url());
-    for line in lines {
-        let words = line.split(" #").next().unwrap().split_whitespace().skip(1).map(|word| match word {
-            _ if word.starts_with("'postgres:") => url.as_str(),
-            _ if word.starts_with("'https:") => hook.as_str(),
-            _ => word,
-        });
-        match &words.collect::<Vec<_>>()[..] {
-            ["up"] => {
-                running.start(&place, "up", &["up", "--listen", &free_address(), "--depot-listen", &free_address()]);
-            }
-            words => drop(place.run(words).done()),
-        }
-    }
+    place.run(&["init"]).done();
+    place.run(&["source", "add", "cmdb", &place.url("cmdb.db"), "--rpo", "4h"]).done();
+    place.run(&["notify", "set", "--webhook", &webhook.url()]).done();
+    let _running = Running::up(&place);
     wait_for(&place, "an alert", || !webhook.events("run_failed").is_empty());
     let status = place.run(&["status"]).ended_with(1).out;
     assert!(status.contains("cmdb.db") && status.contains("Next attempt at 20"), "{status}");

@@ -1,0 +1,74 @@
+//! Further stores of one host.
+
+use crate::harness::{Place, files_below};
+use crate::mysql::assert_prints;
+use crate::up::{Running, wait_for};
+
+pub(super) fn wait_for_copies(place: &Place, snapshots: usize, copies: usize) {
+    wait_for(place, "the copies", || {
+        let listed = place.json(&["snapshots", "cmdb"]);
+        let listed = listed.as_array().unwrap();
+        listed.len() >= snapshots && listed.iter().all(|it| it["places"].as_array().unwrap().len() == copies)
+    });
+}
+
+#[test]
+fn a_later_store_gets_all_history_and_its_absence_is_an_outage() {
+    let place = Place::with_sample_in(&["--jurisdiction", "DE"]);
+    place.run(&["schedule", "pause", "cmdb"]).done();
+    for day in 0..2 {
+        place.day(day);
+        place.run(&["backup", "cmdb"]).done();
+    }
+    let _running = Running::up(&place);
+    let add = ["depot", "add", "nas", "nas", "--jurisdiction", "fr"];
+    assert_eq!(place.json(&[&add[..], &["--plan"]].concat())["done"], false);
+    assert!(!place.path("nas").exists());
+    assert_prints(&place.run(&add).done(), &["strongroom source set cmdb --copies 2 --jurisdictions DE,FR"]);
+    assert_eq!(place.json(&[&add[..], &["--yes"]].concat())["copies_raised"], true);
+    wait_for_copies(&place, 2, 2);
+
+    std::fs::rename(place.path("nas"), place.path("unmounted")).unwrap();
+    std::fs::create_dir(place.path("nas")).unwrap();
+    wait_for(&place, "the outage", || place.run(&["status"]).out.contains("is not mounted"));
+    place.day(3);
+    place.run(&["backup", "cmdb", "--timeout", "5"]).ended_with(4);
+    assert_eq!(std::fs::read_dir(place.path("nas")).unwrap().count(), 0);
+    std::fs::rename(place.path("unmounted"), place.path("nas")).unwrap();
+    wait_for_copies(&place, 3, 2);
+    wait_for(&place, "the end of the outage", || !place.run(&["status"]).out.contains("is not mounted"));
+
+    place.run(&["source", "set", "cmdb", "--copies", "1"]).done();
+    place.run(&["depot", "mark-lost", "nas", "--yes"]).done();
+    place.run(&["depot", "rm", "nas", "--yes"]).done();
+    assert!(!place.room().join("stores/nas").exists() && place.path("nas/format").exists());
+}
+
+#[test]
+fn a_first_depot_in_a_directory_is_never_filled_while_it_is_not_mounted() {
+    let place = Place::with_sample_in(&["--depot", "nas"]);
+    place.run(&["backup", "cmdb"]).done();
+    assert!(!place.room().join("depot").exists());
+    std::fs::rename(place.path("nas"), place.path("unmounted")).unwrap();
+    std::fs::create_dir(place.path("nas")).unwrap();
+    assert_prints(&place.run(&["backup", "cmdb"]).ended_with(10), &["is not mounted"]);
+    assert_eq!(files_below(&place.path("nas")).len(), 0);
+    std::fs::rename(place.path("unmounted"), place.path("nas")).unwrap();
+    place.run(&["backup", "cmdb"]).done();
+    assert_eq!(place.snapshots().len(), 2);
+}
+
+#[test]
+fn a_store_that_cannot_be_used_is_refused() {
+    let (place, other) = (Place::with_sample(), Place::with_sample_in(&["--depot", "nas"]));
+    let add = |name: &str, location: &str| place.run(&["depot", "add", name, location]);
+    assert_prints(&add("nas", "missing/nas").ended_with(2), &["that its volume is mounted"]);
+    assert_prints(&add("nas", "room/depot").ended_with(2), &["already uses"]);
+    assert_prints(&add("local", "nas").ended_with(2), &["already exists"]);
+    assert_prints(&add("nas", other.path("nas").to_str().unwrap()), &["backups of another installation"]);
+    assert_ne!(add("nas", "cmdb.db").code, Some(0));
+    assert_prints(&add("nas", "nas").done(), &["same volume"]);
+    assert_prints(&place.run(&["depot", "ls"]).done(), &["starts with `strongroom up`"]);
+    place.run(&["depot", "rm", "nas"]).done();
+    assert!(!place.run(&["depot", "ls"]).done().out.contains("nas"));
+}
