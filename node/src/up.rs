@@ -55,7 +55,7 @@ pub fn run_with(
     start_service: impl FnOnce() -> Result<(), Failure>,
     is_busy: impl Fn() -> bool + Send + Sync + 'static,
 ) -> Result<(), Failure> {
-    agent::keep_little_memory().attempt(|| "can't start the host's daemons")?;
+    prepare_process()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;
     let path = client.room_path()?;
@@ -95,6 +95,12 @@ pub fn run_with(
         let Some(_alive) = runtime.block_on(supervisor.suspend(&failure)) else { return Ok(()) };
         roles = prepare(client, &path, options, &runtime);
     }
+}
+
+/// Sets the allocator up for daemons, which may replace the process. Call it before serving anything.
+#[doc(hidden)]
+pub fn prepare_process() -> Result<(), Failure> {
+    agent::keep_little_memory().attempt(|| "can't start the host's daemons")
 }
 
 fn member_directory(path: &Path) -> Result<Option<PathBuf>, Failure> {

@@ -17,6 +17,7 @@ use crate::render::text;
 
 /// Runs the host.
 pub(super) fn up(options: &Up, app: &App) -> Result<Exit, Failure> {
+    up::prepare_process()?;
     let (settings, listen) = (options.console_settings.as_deref(), options.console_listen.as_deref());
     let has_console = options.console || settings.is_some() || listen.is_some();
     let server = has_console.then(|| Server::bind(&console::of_host(app), Options { settings, listen })).transpose()?;

@@ -61,7 +61,8 @@ fn a_source_that_only_reads_is_repaired_with_a_given_a_typed_or_a_stored_login()
 #[test]
 fn a_source_that_has_never_worked_is_corrected_by_the_same_command() {
     let place = Place::empty();
-    assert_prints(&place.run(&["status"]).ended_with(2), &["strongroom init"]);
+    let unset = place.program_under(&[]).arg("status").env("XDG_DATA_HOME", place.path("")).output().unwrap();
+    assert_prints(&Ran::from(unset).ended_with(2), &["strongroom init"]);
     place.run(&["init"]).done();
     place.change("cmdb.db", "CREATE TABLE ci (id INTEGER PRIMARY KEY)");
     let add = |file: &str| place.run(&["source", "add", "cmdb", &place.url(file), "--time-zone", "Europe/Berlin"]);
@@ -104,11 +105,9 @@ fn a_shorter_retention_counts_asks_notifies_and_keeps_the_snapshots_for_thirty_d
         place.set_clocks_ahead(day);
         place.run(&["backup", "cmdb"]).done();
     }
-    place.run(&["notify", "set", "--webhook", &webhook.url()]).done();
     let file = place.run(&["config", "show"]).done().out;
-    let shorter: Vec<&str> =
-        file.lines().map(|it| if it.starts_with("keep") { "keep = 'last=1'" } else { it }).collect();
-    std::fs::write(place.path("shorter.toml"), shorter.join("\n")).unwrap();
+    place.run(&["notify", "set", "--webhook", &webhook.url()]).done();
+    std::fs::write(place.path("shorter.toml"), format!("{file}keep = 'last=1'\n")).unwrap();
     for line in ["source set cmdb --keep last=1", "schedule set cmdb --keep last=1", "apply shorter.toml"] {
         assert_prints(&run_line(&place, &format!("{line} --plan")).done(), &["drops 3 of 4 snapshots", "30 days"]);
     }

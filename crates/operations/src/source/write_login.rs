@@ -95,7 +95,7 @@ pub fn is_missing(client: &Client, name: &str) -> bool {
 
 /// Says how to give a login for writing, if the lack of one explains why a restore into a source has failed.
 pub fn advise(client: &Client, name: &str, failure: Failure) -> Failure {
-    if failure.code() != Code::TargetFailed || !is_missing(client, name) {
+    if !matches!(failure.code(), Code::TargetFailed | Code::SourcePrivilege) || !is_missing(client, name) {
         return failure;
     }
     failure.advise(format!(
