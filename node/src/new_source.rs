@@ -1,6 +1,6 @@
 //! Adds a source together with the settings that its host keeps: thresholds, time zone, login for writing and drill.
 
-use strongroom_drill::schedule::{DefaultDrill, key_problem};
+use strongroom_drill::schedule::{self, DefaultDrill, key_problem};
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
 use strongroom_operations::policy::Terms;
@@ -80,22 +80,29 @@ impl<'a> SourceAddition<'a> {
 }
 
 /// The default drill of a source, validated and not yet scheduled.
-pub struct DrillChange(DefaultDrill);
+pub struct DrillChange {
+    drill: DefaultDrill,
+    /// The schedule that it replaces.
+    before: Option<String>,
+}
 
 impl DrillChange {
     /// Validates its interval.
     pub fn plan(client: &Client, source: &str, interval: &str) -> Result<Self, Failure> {
-        DefaultDrill::plan(client, source, interval).map(Self)
+        let drill = DefaultDrill::plan(client, source, interval)?;
+        let before = schedule::list(client)?.into_iter().find(|it| it.subject == source && it.drill == drill.name());
+        Ok(Self { drill, before: before.map(|it| it.schedule) })
     }
 
     /// Its line in a plan.
     pub fn change(&self) -> KeyChange {
-        KeyChange { key: "drill".to_owned(), before: "-".to_owned(), after: self.0.schedule().to_owned() }
+        let before = self.before.clone().unwrap_or_else(|| "-".to_owned());
+        KeyChange { key: "drill".to_owned(), before, after: self.drill.schedule().to_owned() }
     }
 
     /// Schedules it, and says what it needs if the key has a passphrase.
     pub fn save(&self, client: &Client) -> Result<(), Failure> {
-        self.0.save(client)?;
+        self.drill.save(client)?;
         if let Some(failure) = key_problem(client) {
             client.warn(format!(
                 "the drill runs only if `up` can open the key: {}. If it has a passphrase, start `up` with --passphrase-file FILE",

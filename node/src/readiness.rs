@@ -25,7 +25,8 @@ use crate::stores::{FurtherStore, own_room};
 /// The kinds of advice.
 pub const KINDS: [&str; 5] = [WRITE_LOGIN, SECOND_COPY, KEY_COPY, ALERTS, DRILL];
 const WRITE_LOGIN: &str = "write-login";
-const SECOND_COPY: &str = "second-copy";
+/// The kind for a source that has no copy off this host.
+pub const SECOND_COPY: &str = "second-copy";
 const KEY_COPY: &str = "key-copy";
 const ALERTS: &str = "alerts";
 const DRILL: &str = "drill";
@@ -175,6 +176,12 @@ fn described(client: &Client, (kind, mut sources): Weakness) -> Advice {
         SECOND_COPY if FurtherStore::all(&root).iter().any(|it| !it.is_enrolled(&root)) => (
             format!("{names}: the only copy is on this host"),
             "The further store is filled once this host runs: strongroom up".to_owned(),
+        ),
+        SECOND_COPY if !FurtherStore::all(&root).is_empty() => (
+            format!("{names}: every copy is on one volume of this host"),
+            format!(
+                "Add a store elsewhere with `depot add`, or if there is one, raise the copies: strongroom source set {first} --copies N"
+            ),
         ),
         SECOND_COPY => (
             format!("{names}: the only copy is on this host"),

@@ -8,10 +8,12 @@
 //! Each store holds one repository for all sources, like the room's own depot, so that either can be taken over.
 
 pub mod add;
+pub(crate) mod findings;
 pub(crate) mod serve;
 pub(crate) mod watch;
 
 use std::path::{Path, PathBuf};
+use strongroom_core::error::Code;
 
 use serde::{Deserialize, Serialize};
 use strongroom_host::Home;
@@ -21,7 +23,8 @@ use strongroom_operations::coordinator::{Coordinator, depots};
 
 use crate::layout::paths;
 use crate::room::rebuild::remove_folder;
-use crate::room::settings::DepotPlace;
+use crate::room::settings::{DepotPlace, Settings};
+use crate::room::store::{TAKE_OVER, is_url};
 
 const FILE: &str = "store.toml";
 
@@ -58,7 +61,7 @@ impl FurtherStore {
     fn save(&self, root: &Path) -> Result<(), Failure> {
         let what = || format!("can't save the store {}", self.place.name);
         let (path, text) = (format!("{}/{}/{FILE}", paths::STORES, self.place.name), toml::to_string(self));
-        let text = text.map_err(|error| Failure::because(strongroom_core::error::Code::Internal, what(), error))?;
+        let text = text.map_err(|error| Failure::because(Code::Internal, what(), error))?;
         Home::open(root).and_then(|home| home.write(&path, &text)).attempt(what)
     }
 }
@@ -77,6 +80,17 @@ pub fn pending(client: &Client) -> Result<Vec<(String, String)>, Failure> {
         stores.retain(|store| known.iter().all(|it| it.name != store.place.name));
     }
     Ok(stores.into_iter().map(|it| (it.place.name, it.location)).collect())
+}
+
+/// Refuses to remove the room's first depot if that is a directory outside it, which a stopped room can't work without.
+pub fn require_removable(client: &Client, name: &str) -> Result<(), Failure> {
+    let settings = own_room(client).map(|root| Settings::of_room(&root)).transpose()?.flatten();
+    if settings.is_none_or(|it| it.depot_name() != name || it.depot.as_deref().is_none_or(is_url)) {
+        return Ok(());
+    }
+    Err(Failure::new(Code::Usage, format!("{name} is this room's first depot, which can't be removed")).advise(format!(
+        "To replace it, add another store and let `up` fill it. Then stop `up`, and take that store over: {TAKE_OVER}"
+    )))
 }
 
 /// Stops serving a store, if this host has one with that name. Its files stay.

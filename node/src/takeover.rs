@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::installation::client::new_run;
+use strongroom_operations::retention::forget::resume_after_takeover;
 use strongroom_operations::schedule::Schedule;
 
 use format::{Description, SavedSource};
@@ -170,6 +171,7 @@ impl Takeover {
         for name in sources.iter().filter(|it| it.continues && it.resume_command.is_some()).map(|it| &it.source) {
             queue_backup(client, name).unwrap_or_else(|failure| client.warn(failure.chain().join(": ")));
         }
+        resume_after_takeover(client).unwrap_or_else(|failure| client.warn(failure.chain().join(": ")));
         Ok(TakenOver { room: document, sources })
     }
 }
@@ -190,13 +192,17 @@ fn has_passphrase(client: &Client, key: &Path) -> bool {
 }
 
 fn open_repository(store: &Store) -> Result<(Depot, Keyring), Failure> {
-    let (backend, what) = (DepotStorage::in_store(store)?.backend, || format!("can't read from {}", store.storage()));
+    let what = || format!("can't read from {}", store.storage());
     let empty = || {
         Failure::new(Code::NoRoom, format!("{} holds no backups of a single host", store.storage())).advise(
             "Give the path or URL that `init --depot` or `depot add` was given, and check that it is mounted. For a \
              cluster's depot, see docs/runbooks/lost-quorum.md.",
         )
     };
+    if store.directory().is_some_and(|it| !it.is_dir()) {
+        return Err(empty());
+    }
+    let backend = DepotStorage::in_store(store)?.backend;
     backend.read_format().attempt(what)?.ok_or_else(empty)?;
     let depot = Depot::open(backend).attempt(what)?;
     let keyring = depot.read_keyring().attempt(what)?.ok_or_else(empty)?;

@@ -139,7 +139,7 @@ pub(super) fn summarise(output: &Output, report: &BackupReport) -> Exit {
     }
     if !report.protected {
         let what = format!("snapshot {} is durable but not protected yet", totals.snapshot);
-        let next = "See which copies are missing with `strongroom schedule show` and `strongroom depot ls`. A room's \
+        let next = "See why a copy is missing with `strongroom status`. A room's \
                     other depots receive copies only while `strongroom up` is running.";
         output.found(&Failure::new(Code::NotProtected, what).advise(next));
     }

@@ -148,6 +148,7 @@ fn rm(change: &DepotChange, app: &App) -> Result<Exit, Failure> {
             .document(Schema::Depot, &DepotDocument { name, from: "active", to: "removed", done, last_copies: None });
         return Ok(Exit::Done);
     }
+    stores::require_removable(app, name)?;
     let mut group = Coordinator::open(app)?;
     let row = depots::plan_removal(&mut group, name)?;
     app.output.say(format!(

@@ -87,7 +87,7 @@ fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failur
 
 /// The snapshot to restore. With `--to NAME`, `latest` is that source's.
 fn selector(options: &Restore, app: &App) -> Result<String, Failure> {
-    Ok(destination(options, options.target()).own_latest(app, &options.selector()?))
+    destination(options, options.target()).own_latest(app, &options.selector()?)
 }
 
 /// Asks whether to go on. `what` says what would happen, for when nobody is there to ask.

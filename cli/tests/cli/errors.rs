@@ -30,7 +30,7 @@ fn failures_say_what_happened_to_what_why_and_what_next() {
         "target_not_empty",
         shown(&place, &["restore", "latest", "--to", &place.url("cmdb.db")], 2)
     );
-    insta::assert_snapshot!("source_for_snapshot", shown(&place, &["show", "cmdb"], 1));
+    insta::assert_snapshot!("source_for_snapshot", shown(&place, &["restore", "cmdb", "--to", "sqlite:back.db"], 1));
     insta::assert_snapshot!("no_time", shown(&place, &["show", "cmdb@soon"], 2));
     insta::assert_snapshot!("too_early", shown(&place, &["show", "cmdb@2001-01-01"], 1));
 }

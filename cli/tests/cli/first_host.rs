@@ -77,8 +77,11 @@ fn on_terminal(place: &Place, arguments: &[&str], typed: &str) -> Ran {
     let line: Vec<String> = words.map(|word| format!("'{}'", word.to_str().unwrap())).collect();
     let mut terminal = Command::new("script");
     terminal.args(["--quiet", "--return", "--command", &line.join(" "), "/dev/null"]).current_dir(place.path(""));
-    for (name, _) in command.get_envs() {
-        terminal.env_remove(name);
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => terminal.env(name, value),
+            None => terminal.env_remove(name),
+        };
     }
     let mut child = terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut input = child.stdin.take().unwrap();

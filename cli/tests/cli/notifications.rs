@@ -7,7 +7,7 @@ mod routing;
 mod settings;
 
 use crate::harness::{Place, holding, sample};
-use crate::up::{Running, free_address, wait_for};
+use crate::up::{Running, wait_for};
 use crate::webhook::Webhook;
 
 fn move_file(place: &Place, from: &str, to: &str) {

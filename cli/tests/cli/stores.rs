@@ -110,7 +110,9 @@ fn a_copy_of_a_room_that_writes_at_the_same_place_of_a_chain_is_told() {
 #[test]
 fn a_store_that_is_not_to_be_used_is_refused_before_anything_is_made() {
     let place = Place::empty();
-    for url in ["s3://id:secret@bucket/p", "ftp://bucket", "s3://bucket/p?endpoint=http://192.0.2.1:9000", "depot"] {
+    for url in
+        ["s3://id:secret@bucket/p", "ftp://bucket", "s3://bucket/p?endpoint=http://192.0.2.1:9000", "missing/depot"]
+    {
         let refused = place.run(&["init", "--depot", url]).ended_with(2);
         assert!(refused.err.contains("SR0001"), "{}", refused.err);
         assert!(!place.room().exists());

@@ -47,8 +47,7 @@ pub(crate) fn failed(side: Side, subject: &str, error: Error) -> SourceError {
     }
     if side == Side::Connect && std::error::Error::source(&error).is_some_and(|it| it.to_string() == "password missing")
     {
-        let next =
-            "Give it with --password-file, PGPASSWORD or ~/.pgpass; that file is ignored unless its mode is 0600.";
+        let next = "Give it with --password-file (for a source: strongroom source set NAME --password-file FILE), PGPASSWORD or ~/.pgpass; that file is ignored unless its mode is 0600.";
         return SourceError::engine(Code::SourceLogin, subject, "the server requires a password, and none was found")
             .advise(next);
     }

@@ -93,7 +93,7 @@ impl Forms<'_> {
     fn form(&self, step: &str, again: Option<&str>, fields: &Markup, button: &str) -> Markup {
         let form = html! { form method="post" action={ "/setup/" (step) } {
             (self.context.csrf())
-            div.settings { (fields) }
+            div.settings.roomy { (fields) }
             p { button.primary { (button) } }
         } };
         html! { @if let Some(summary) = again { details open[self.failed == step] { summary { (summary) } (form) } } @else { (form) } }
@@ -154,7 +154,9 @@ impl Forms<'_> {
     }
 
     fn store(&self, overview: &Overview) -> Markup {
-        let is_done = overview.depots.len() > 1;
+        let has_store = overview.depots.len() > 1;
+        let is_done = has_store
+            && readiness::advice(self.context.client(), overview).iter().all(|it| it.kind != readiness::SECOND_COPY);
         let fields = html! {
             (self.input("Name of the store", "store", "nas", true))
             (self.input("Directory or bucket", "location", "/mnt/nas/strongroom", true))
@@ -166,7 +168,7 @@ impl Forms<'_> {
             is_done,
             &html! {
                 p { "A directory on a NAS, or a bucket such as " code { "s3://backups/cmdb?credentials_file=/etc/strongroom/s3" } ". It holds only encrypted data." }
-                @if is_done { p { "Stores: " (overview.depots.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ")) } }
+                @if has_store { p { "Stores: " (overview.depots.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ")) } }
                 (self.form("store", is_done.then_some("Add another store"), &fields, "Test and add the store"))
             },
         )

@@ -177,6 +177,11 @@ impl DefaultDrill {
         Ok(Self(Scheduled { starts_early: true, ..scheduled }))
     }
 
+    /// Its name among the source's drills.
+    pub fn name(&self) -> &str {
+        self.0.drill.name()
+    }
+
     /// Its schedule, such as `every 1w`.
     pub fn schedule(&self) -> &str {
         &self.0.schedule

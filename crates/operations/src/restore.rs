@@ -87,12 +87,13 @@ impl Destination<'_> {
 
     /// A selector or a range in which `latest` is the newest snapshot of the source that this names, if it names one.
     #[doc(hidden)]
-    pub fn own_latest(&self, client: &Client, selector: &str) -> String {
+    pub fn own_latest(&self, client: &Client, selector: &str) -> Result<String, Failure> {
         let qualified = |end: &str| match self.source_name(client) {
-            Some(source) if steps_back(end).is_some() => format!("{source}@{end}"),
-            _ => end.to_owned(),
+            // A mistyped name is reported as a wrong target, not as a missing snapshot.
+            Some(source) if steps_back(end).is_some() => self.login(client).map(|_| format!("{source}@{end}")),
+            _ => Ok(end.to_owned()),
         };
-        selector.split("..").map(qualified).collect::<Vec<_>>().join("..")
+        Ok(selector.split("..").map(qualified).collect::<Result<Vec<_>, _>>()?.join(".."))
     }
 
     /// The URL and the stored password. A password file takes precedence.

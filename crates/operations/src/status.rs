@@ -45,7 +45,7 @@ pub(crate) fn check_with(
 ) -> Result<(model::Overview, Vec<finding::Finding>), Failure> {
     let (overview, mut findings) = evaluate(client, coordinator, Some(&Histories::new(client)))?;
     findings.extend(client.installation().host.delivery_problems(client));
-    findings.extend(client.installation().host.store_problems(client));
+
     Ok((overview, findings))
 }
 
@@ -66,6 +66,7 @@ pub fn evaluate(
     let sources: Vec<_> = overview.sources.iter().map(|it| (it.source.as_str(), it.name.as_str())).collect();
     findings.extend(client.installation().depots.unreported_problems(client, &sources));
     damage::drop_symptoms(&mut findings);
+    client.installation().host.explain_stores(client, &mut findings);
     findings.sort_by_key(|finding| finding.gravity);
     Ok((overview, findings))
 }

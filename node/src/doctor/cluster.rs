@@ -52,8 +52,8 @@ fn cluster(client: &Client, room: Option<&Room>) -> Result<Vec<Check>, Failure> 
     let embedded = room.filter(|_| !client.has_scheduler());
     embedded.map(super::coordinator::require_consistent).transpose()?;
     let mut coordinator = Coordinator::for_status(client)?;
-    let (overview, mut findings) = status::evaluate(client, &mut coordinator, None)?;
-    findings.extend(client.installation().host.store_problems(client));
+    let (overview, findings) = status::evaluate(client, &mut coordinator, None)?;
+
     let members = text::plural(overview.members.len() as u64, "member", "members");
     let mut checks = vec![Check::ok("coordinator", format!("{members}, leader term {}", overview.term))];
     let active = overview.depots.iter().filter(|depot| depot.state == "active").count() as u64;

@@ -1,6 +1,6 @@
 //! Gives operations the files and the notifications of this host.
 
-use crate::stores::{FurtherStore, own_room, watch};
+use crate::stores::{self, FurtherStore, own_room};
 use std::any::Any;
 use std::sync::Arc;
 
@@ -57,8 +57,8 @@ impl Host for ThisHost {
         Some(room::settings::Settings::of_room(&own_room(client)?).ok()??.depot_name().to_owned())
     }
 
-    fn store_problems(&self, client: &Client) -> Vec<Finding> {
-        own_room(client).filter(|_| client.has_scheduler()).map(|root| watch::findings(&root)).unwrap_or_default()
+    fn explain_stores(&self, client: &Client, findings: &mut Vec<Finding>) {
+        stores::findings::explain(client, findings);
     }
 
     fn report_restore(

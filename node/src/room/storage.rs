@@ -1,6 +1,6 @@
 //! Opens a room's depot: in the room's directory, or in the directory or object store that its settings name.
 
-use super::store::{Store, is_url, not_mounted, open_bucket, owner_id};
+use super::store::{Store, TAKE_OVER, is_url, not_mounted, open_bucket, owner_id};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use strongroom_repository::storage::Storage;
@@ -84,10 +84,15 @@ pub(super) fn open(
         let backend = Arc::clone(repositories.all().backend());
         return Ok((DepotStorage { backend, store: None, name: directory.display().to_string() }, repositories));
     }
-    let advise = |failure: Failure| match settings.depot.as_deref() {
+    let advise = |failure: Failure| {
+        match settings.depot.as_deref() {
         None => with_depot_advice(failure, root),
-        Some(directory) if !is_url(directory) && failure.code() == Code::NoRoom => not_mounted(directory),
+        Some(directory) if !is_url(directory) && failure.code() == Code::NoRoom => not_mounted(directory).advise(format!(
+            "Mount {directory}. If the room has another store, `strongroom up` works with that meanwhile. If this one is \
+             lost, take the other over: {TAKE_OVER}"
+        )),
         Some(_) => failure,
+    }
     };
     let place = DepotStorage::open(root, settings.depot.as_deref()).map_err(advise)?;
     let repositories = RoomRepositories::shared(Arc::clone(&place.backend), root.join(paths::KEYRING_LOCK));

@@ -25,6 +25,8 @@ use strongroom_repository::storage::Storage;
 use crate::layout::paths;
 
 const OWNER_VERSION: u32 = 1;
+/// The command that continues in a new room.
+pub(crate) const TAKE_OVER: &str = "strongroom --room NEW_DIRECTORY init --depot STORE --key FILE";
 
 /// The contents of `host/owner`.
 #[derive(Serialize, Deserialize)]
@@ -164,10 +166,9 @@ impl Store {
         match self.owner()? {
             Some(owner) if owner.id != id => {
                 let what = format!("the host {} has taken over {}", text::shown(&owner.host), self.storage);
-                Err(Failure::new(Code::RoomExists, what).advise(
-                    "Use that host; this room no longer writes there. To move back, take over again into a new room: \
-                     strongroom --room NEW_DIRECTORY init --depot STORE --key FILE",
-                ))
+                Err(Failure::new(Code::RoomExists, what).advise(format!(
+                    "Use that host; this room no longer writes there. To move back, take over again: {TAKE_OVER}"
+                )))
             }
             None if self.directory().is_some() => Err(not_mounted(&self.location)),
             _ => Ok(()),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use strongroom_core::error::Code;
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::finding::Finding;
+
 use tokio::sync::watch;
 
 use crate::layout::paths;
@@ -57,6 +57,14 @@ impl Outage {
         self.path().exists()
     }
 
+    /// What `up` has recorded: the cause, and the next step.
+    pub(crate) fn recorded(&self) -> Option<(String, String)> {
+        std::fs::read_to_string(self.path())
+            .ok()?
+            .split_once('\n')
+            .map(|(what, next)| (what.to_owned(), next.to_owned()))
+    }
+
     /// Records and logs a failure, unless it is the same as before.
     pub(crate) fn report(&self, failure: &Failure) {
         let (error, next) = (failure.chain().join(": ").replace('\n', " "), failure.next());
@@ -74,19 +82,4 @@ impl Outage {
             tracing::info!(depot = self.name, "the store can be used again");
         }
     }
-}
-
-/// A finding for each store that the room's `up` can't use.
-pub(crate) fn findings(root: &Path) -> Vec<Finding> {
-    let finding = |entry: std::fs::DirEntry| {
-        let text = std::fs::read_to_string(entry.path()).ok()?;
-        let (what, next) = text.split_once('\n')?;
-        Some(Finding::attention(
-            "store_unavailable",
-            format!("depot {}", entry.file_name().to_string_lossy()),
-            what,
-            next,
-        ))
-    };
-    std::fs::read_dir(root.join(paths::OUTAGES)).into_iter().flatten().flatten().filter_map(finding).collect()
 }

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use strongroom_core::error::Code;
+use strongroom_repository::Depot;
 
 use strongroom_agent_state::registered::RegisteredSource;
 use strongroom_coordinator::recovery::backup::look;
 use strongroom_coordinator::state::base::counters::{Counter, count};
 use strongroom_core::entropy::random_array;
 use strongroom_core::id::DepotId;
-use strongroom_core::seal::HostKey;
+use strongroom_core::seal::{HostKey, Keyring};
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
@@ -93,27 +95,35 @@ impl Target {
         if may_wait && self.is_behind(client, &store)? {
             return Ok(false);
         }
-        let opened = Room::beside_daemons(client)?;
+        let settings =
+            Settings::of_room(root)?.ok_or_else(|| Failure::new(Code::Busy, "the room is being upgraded"))?;
+        // The file matters most when the room's own depot is gone.
+        let keyring = Room::beside_daemons(client).and_then(|it| it.trusted_keyring());
+        let keyring = keyring.or_else(|failure| stored_keyring(&store, &settings).ok_or(failure))?;
         let state = state_backup::in_memory(client)?;
         let events = count(&look(state.as_slice()).attempt(what)?.1, Counter::AuditEvents).attempt(what)?;
         let fingerprint = local.fingerprint(events);
-        let description = self.describe(client, &opened, local, &state)?;
-        store.write(
-            format::FILE,
-            format::encode(&description, &state, &opened.trusted_keyring()?, client.entropy.as_ref())?,
-        )?;
+        let description = self.describe(client, root, &settings, local, &state)?;
+        store.write(format::FILE, format::encode(&description, &state, &keyring, client.entropy.as_ref())?)?;
         home.write(&self.marker(), &fingerprint).attempt(what).map(|()| true)
     }
 
-    fn describe(&self, client: &Client, room: &Room, local: LocalState, state: &[u8]) -> Result<Description, Failure> {
-        let (settings, what) = (room.settings(), || "can't encrypt the sources for the recovery file");
+    fn describe(
+        &self,
+        client: &Client,
+        root: &Path,
+        settings: &Settings,
+        local: LocalState,
+        state: &[u8],
+    ) -> Result<Description, Failure> {
+        let what = || "can't encrypt the sources for the recovery file";
         let key: Zeroizing<[u8; 32]> = Zeroizing::new(random_array(client.entropy.as_ref()).attempt(what)?);
         let mut sources = Vec::new();
         for (source, saved) in local.sources {
             let document = source.seal(&HostKey::new(settings.profile, *key), client.entropy.as_ref()).attempt(what)?;
             sources.push(SavedSource { document: hex::encode(document), ..saved });
         }
-        let seed = read_key(&RealDisk::open(room.root()).attempt(what)?, &self.key_file, "the depot's key")?;
+        let seed = read_key(&RealDisk::open(root).attempt(what)?, &self.key_file, "the depot's key")?;
         Ok(Description {
             site: settings.site.clone(),
             region: settings.region.clone(),
@@ -128,6 +138,12 @@ impl Target {
             state_hash: format::hash(state),
         })
     }
+}
+
+/// A store's keyring, if it has the public key that the room's settings pin.
+fn stored_keyring(store: &Store, settings: &Settings) -> Option<Keyring> {
+    let depot = Depot::open(DepotStorage::in_store(store).ok()?.backend).ok()?;
+    depot.read_keyring().ok()?.filter(|it| it.continues(&settings.epoch))
 }
 
 /// What the recovery file holds of this host's own files.

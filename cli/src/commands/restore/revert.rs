@@ -46,7 +46,7 @@ pub(in crate::commands) fn run(options: &Revert, app: &App) -> Result<Exit, Fail
 
 fn revert_in(options: &Revert, app: &App, to: Destination<'_>) -> Result<Exit, Failure> {
     let request = RevertRequest {
-        range: &to.own_latest(app, &options.range),
+        range: &to.own_latest(app, &options.range)?,
         transaction: options.transaction.as_deref(),
         filter: options.filter.request(&options.classes),
         reapply: options.reapply,

@@ -160,3 +160,19 @@ fn a_new_version_of_the_server_brings_the_drill_forward() {
     let _running = Running::again(&place);
     wait_for(&place, "another drill", || drilled() != first);
 }
+
+#[test]
+fn a_terminal_asks_again_for_a_passphrase_and_offers_the_parts_of_a_record() {
+    let place = Place::empty();
+    assert!(place.command(&["init"]).env("STRONGROOM_PASSPHRASE", "right").output().unwrap().status.success());
+    place.source(
+        "cmdb",
+        "CREATE TABLE site (id INTEGER PRIMARY KEY); CREATE TABLE rack (id INTEGER PRIMARY KEY, site REFERENCES site);
+                          INSERT INTO site VALUES (1); INSERT INTO rack VALUES (1, 1)",
+    );
+    place.run(&["backup", "cmdb"]).done();
+    place.change("cmdb.db", "DELETE FROM rack; DELETE FROM site");
+    let restored =
+        on_terminal(&place, &["restore", "latest", "--record", "rack:1", "--to", "cmdb"], "\nwrong\nright\n");
+    assert_prints(&restored.done(), &["Try again", "Restored 2 records"]);
+}

@@ -150,6 +150,7 @@ fn story(user: &User, sql: &dyn Fn(&str) -> String) {
         &["serial 500"],
     );
     user.run("verify --read-data").done();
+    wait_for(&user.place, "a status without findings", || user.run("status").code == Some(0));
 }
 
 /// Two accidents, repaired by the commands that are printed.
@@ -160,6 +161,7 @@ fn repair(user: &User, sql: &dyn Fn(&str) -> String, search: &str) {
     wait_for(&user.place, "the alert", || {
         user.webhook.events("warning").iter().any(|it| it["kind"] == "suspect_snapshot")
     });
+    assert_eq!(printed(&user.run("show cmdb").done(), "revert"), revert);
     let reverted = user.run(&format!("{revert} --yes")).done();
     assert_eq!(sql(BLANKED), "0");
     let undone = user.run(&format!("{} --yes", printed(&reverted, "restore --undo"))).done();

@@ -1,8 +1,11 @@
 //! Further stores of one host.
 
+use strongroom_testkit::emulator::{Emulator, s3_credentials};
+
 use crate::harness::{Place, files_below};
 use crate::mysql::assert_prints;
 use crate::up::{Running, wait_for};
+use crate::webhook::Webhook;
 
 pub(super) fn wait_for_copies(place: &Place, snapshots: usize, copies: usize) {
     wait_for(place, "the copies", || {
@@ -20,6 +23,8 @@ fn a_later_store_gets_all_history_and_its_absence_is_an_outage() {
         place.day(day);
         place.run(&["backup", "cmdb"]).done();
     }
+    let webhook = Webhook::start();
+    place.run(&["notify", "set", "--webhook", &webhook.url()]).done();
     let _running = Running::up(&place);
     let add = ["depot", "add", "nas", "nas", "--jurisdiction", "fr"];
     assert_eq!(place.json(&[&add[..], &["--plan"]].concat())["done"], false);
@@ -33,6 +38,8 @@ fn a_later_store_gets_all_history_and_its_absence_is_an_outage() {
     wait_for(&place, "the outage", || place.run(&["status"]).out.contains("is not mounted"));
     place.day(3);
     place.run(&["backup", "cmdb", "--timeout", "5"]).ended_with(4);
+    wait_for(&place, "the alert", || webhook.events("warning").iter().any(|it| it["kind"] == "store_unavailable"));
+    assert!(!place.run(&["status"]).out.contains("strongroom token"));
     assert_eq!(std::fs::read_dir(place.path("nas")).unwrap().count(), 0);
     std::fs::rename(place.path("unmounted"), place.path("nas")).unwrap();
     wait_for_copies(&place, 3, 2);
@@ -68,7 +75,31 @@ fn a_store_that_cannot_be_used_is_refused() {
     assert_prints(&add("nas", other.path("nas").to_str().unwrap()), &["backups of another installation"]);
     assert_ne!(add("nas", "cmdb.db").code, Some(0));
     assert_prints(&add("nas", "nas").done(), &["same volume"]);
+    place.run(&["source", "set", "cmdb", "--copies", "2"]).done();
+    assert_prints(&place.run(&["status"]), &["Start `strongroom up`"]);
     assert_prints(&place.run(&["depot", "ls"]).done(), &["starts with `strongroom up`"]);
     place.run(&["depot", "rm", "nas"]).done();
     assert!(!place.run(&["depot", "ls"]).done().out.contains("nas"));
+}
+
+#[test]
+fn a_bucket_is_a_further_store_if_it_has_the_lock_that_is_asked_for() {
+    let Some(moto) = Emulator::moto("a_bucket_is_a_further_store", &[]) else { return };
+    moto.make_bucket("plain", "");
+    moto.make_bucket("locked", "x-amz-bucket-object-lock-enabled: true\r\n");
+    let (_directory, credentials) = s3_credentials();
+    let options =
+        format!("endpoint=http://{}&credentials_file={credentials}&lock=governance&lock_days=30", moto.address);
+    let (place, new) = (Place::with_sample(), Place::empty());
+    let add = |bucket: &str| place.run(&["depot", "add", "cloud", &format!("s3://{bucket}/cmdb?{options}"), "--yes"]);
+    assert_ne!(add("missing").code, Some(0));
+    assert_ne!(add("plain").code, Some(0));
+    add("locked").done();
+    let running = Running::up(&place);
+    wait_for_copies(&place, 1, 2);
+    wait_for(&place, "the recovery file", || moto.ask("GET", "/locked?list-type=2", "").1.contains("host/recovery"));
+    drop(running);
+    let key = place.room().join("keys/room.key");
+    new.run(&["init", "--depot", &format!("s3://locked/cmdb?{options}"), "--key", key.to_str().unwrap()]).done();
+    assert_eq!(new.json(&["restore", "cmdb@latest", "--to", &new.url("back.db")])["root_equal"], true);
 }

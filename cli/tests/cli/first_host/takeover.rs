@@ -78,6 +78,7 @@ fn a_host_that_returns_does_not_touch_its_further_store() {
     take_over(&new, old.path("nas").to_str().unwrap(), &old.room().join("keys/room.key")).done();
     assert_prints(&new.run(&["hold", "ls"]).done(), &["case 4711"]);
 
+    assert_prints(&old.run(&["status"]).ended_with(1), &["has taken over"]);
     let (before, _returned) = (contents(&old.path("nas")), Running::again(&old));
     wait_for(&old, "the finding", || old.run(&["status"]).out.contains("has taken over"));
     old.run(&["backup", "cmdb", "--timeout", "5"]).ended_with(4);
@@ -112,4 +113,28 @@ fn the_golden_store_is_taken_over_and_a_damaged_recovery_file_is_refused() {
     bare.source("cmdb", "CREATE TABLE ci (id INTEGER PRIMARY KEY)");
     bare.run(&["backup", "cmdb"]).done();
     assert_eq!(bare.snapshots().len(), 3);
+}
+
+#[test]
+fn a_lost_first_depot_is_replaced_by_taking_another_store_over() {
+    let (old, new) = (with_history(&["--depot", "first"]), Place::empty());
+    old.run(&["schedule", "pause", "cmdb"]).done();
+    old.run(&["depot", "add", "second", "second", "--yes"]).done();
+    let running = Running::up(&old);
+    wait_for_copies(&old, 2, 2);
+    std::fs::remove_dir_all(old.path("first")).unwrap();
+    wait_for(&old, "the outage", || old.run(&["status"]).out.contains("is not mounted"));
+    assert_prints(&old.run(&["depot", "rm", "local", "--yes"]).ended_with(2), &["--key FILE"]);
+    old.run(&["hold", "add", "cmdb@latest", "--reason", "during the outage"]).done();
+    // Two rewrites, because the first may have read the state before the hold.
+    for reason in ["one", "two"] {
+        let before = std::fs::read(old.path("second/host/recovery")).ok();
+        old.run(&["hold", "add", "cmdb@latest", "--reason", reason]).done();
+        wait_for(&old, "the recovery file", || std::fs::read(old.path("second/host/recovery")).ok() != before);
+    }
+    drop(running);
+    assert_prints(&old.run(&["status"]).ended_with(10), &["take the other over"]);
+    take_over(&new, old.path("second").to_str().unwrap(), &old.room().join("keys/room.key")).done();
+    assert_prints(&new.run(&["hold", "ls"]).done(), &["case 4711", "during the outage"]);
+    new.run(&["forget", "cmdb", "--plan"]).done();
 }

@@ -25,6 +25,7 @@ const WITHOUT_MODE: &[&str] = &[
     "coordinator recover",
     "coordinator run",
     "demo",
+    "depot add",
     "depot enrol",
     "depot run",
     "depot scrub",

@@ -90,11 +90,9 @@ pub trait Host: Send + Sync {
         None
     }
 
-    /// A finding for each of this host's stores that can't be used.
+    /// Adds a finding for each of this host's stores that can't be used, and corrects the advice of its symptoms.
     #[doc(hidden)]
-    fn store_problems(&self, _client: &Client) -> Vec<Finding> {
-        Vec::new()
-    }
+    fn explain_stores(&self, _client: &Client, _findings: &mut Vec<Finding>) {}
 
     /// Reports the progress of a restore to the incident of its source, until the result is dropped.
     fn report_restore(

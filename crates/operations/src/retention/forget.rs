@@ -295,3 +295,12 @@ fn correct_times(client: &Client, subject: &mut Subject) -> Result<Vec<Change>, 
     }
     Ok(times.chunks(BATCH_MAX).map(|times| Change::CorrectTimes(times.to_vec())).collect())
 }
+
+/// Ends the pause of deletions that a takeover causes, as any recovery does. A pause with another cause stays.
+#[doc(hidden)]
+pub fn resume_after_takeover(client: &Client) -> Result<(), Failure> {
+    let subjects = Coordinator::look(client)?.subjects(None)?;
+    let paused = subjects.iter().filter(|it| it.state.pause == Some(strongroom_retention::guard::Pause::Recovered));
+    let changes: Vec<_> = paused.map(|it| (it.state.source, Change::Resume)).collect();
+    super::submit(client, &changes, "deletion stays paused; `strongroom forget --resume` resumes it")
+}

@@ -1,5 +1,6 @@
 //! Counts the snapshots that a change of retention drops.
 
+use strongroom_access::approval::shortens;
 use strongroom_core::contract::Contract;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
@@ -12,7 +13,7 @@ use strongroom_retention::{DAY_MS, Sequences};
 use super::Subject;
 use crate::coordinator::Coordinator;
 
-/// The snapshots of a source that its retention keeps now, and that a new one would not.
+/// The snapshots of a source that a new retention does not keep.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetentionImpact {
     /// The source's name.
@@ -47,7 +48,10 @@ impl RetentionImpact {
         if changed.needs_tags() {
             subject.tags = coordinator.known_tags(row)?;
         }
-        let dropped = due(&subject, &changed).without(&due(&subject, &subject.state)).count();
+        // After a shortening, the number is that of `forget --plan`, which includes those that were due anyway.
+        let is_shorter = shortens(&before.retention, &after.retention) || after.shortens_tag_rules(before);
+        let known = if is_shorter { Sequences::default() } else { due(&subject, &subject.state) };
+        let dropped = due(&subject, &changed).without(&known).count();
         let forgotten = subject.state.deletions.tombstones().forgotten;
         let total = subject.history.iter().filter(|it| !forgotten.contains(it.sequence)).count() as u64;
         let period_ms = subject.state.expiry.trash_ms;
