@@ -44,13 +44,6 @@ use crate::room::storage::DepotStorage;
 use crate::room::store::{Store, owner_id};
 use crate::stores::FurtherStore;
 
-/// Exists in a room that has taken over.
-const MARKER: &str = "state/taken-over";
-
-pub(crate) fn has_taken_over(root: &Path) -> bool {
-    root.join(MARKER).exists()
-}
-
 /// The store and the key to take over from.
 #[derive(Clone, Copy, Debug)]
 pub struct TakeoverRequest<'a> {
@@ -139,7 +132,7 @@ impl Takeover {
         let (disk, what) =
             (create::begin(&root, false, client)?, || format!("can't create a room in {}", root.display()));
         keep_key(&disk, &key)?;
-        durable_write(&disk, MARKER, b"").attempt(what)?;
+        durable_write(&disk, paths::TAKEN_OVER, b"").attempt(what)?;
         store.claim(&owner_id(&root)?)?;
         let mut unfinished = Unfinished::assemble(&root, disk, settings, client)?;
         let (description, state) = match recovered {

@@ -9,6 +9,7 @@ use strongroom_operations::installation::client::new_run;
 use strongroom_operations::policy;
 use strongroom_operations::policy::stored::KeyChange;
 use strongroom_operations::residency_plan::ResidencyPlan;
+use strongroom_operations::retention::impact::RetentionImpact;
 use strongroom_operations::schedule::Schedule;
 
 use super::policy::approve;
@@ -87,7 +88,8 @@ fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
             app.output.say(format!("New: {step}."));
         }
         approve(&app.output, change.residency.as_slice(), options.yes || options.asked.plan)?;
-        super::confirm::retention(&app.output, change.retention.as_slice(), options.yes || options.asked.plan)?;
+        let impact = RetentionImpact::of_change(&mut schedule, &change)?;
+        super::confirm::retention(&app.output, impact.as_slice(), options.yes || options.asked.plan)?;
         if !options.asked.plan {
             schedule.set_policy(app, &change)?;
         }

@@ -2,6 +2,7 @@
 
 mod pages;
 mod help;
+mod wrong_uses;
 
 use crate::harness::{Place, Ran};
 

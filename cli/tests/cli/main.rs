@@ -58,4 +58,3 @@ mod up;
 mod upgrade;
 mod walk;
 mod webhook;
-mod wrong_uses;

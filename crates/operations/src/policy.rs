@@ -423,7 +423,7 @@ mod tests {
         let after = changed(example(), &Terms { rpo: Some("1m".into()), ..Terms::default() }).unwrap();
         let refused = checked(&after).unwrap_err();
         assert_eq!(refused.code(), Code::Usage);
-        assert!(refused.chain()[1].contains("rpo_s"), "{:?}", refused.chain());
+        assert!(refused.chain()[1].contains("the RPO is 1m"), "{:?}", refused.chain());
         let wrong = changed(example(), &Terms { jurisdictions: vec!["XX".into()], ..Terms::default() }).unwrap_err();
         assert!(wrong.to_string().starts_with("--jurisdictions \"XX\": "), "{wrong}");
     }

@@ -1,7 +1,7 @@
 //! Changes a source's backup policy, and starts, stops and pauses its runs.
 
 use crate::coordinator::members::ask_leader;
-use crate::retention::impact::RetentionImpact;
+
 use strongroom_access::approval::shortens;
 use strongroom_core::contract::{Contract, Label};
 use strongroom_core::error::Code;
@@ -36,7 +36,7 @@ pub struct Schedule {
 
 /// A validated policy, and how it differs from the current one.
 pub struct PolicyChange {
-    after: Contract,
+    pub(crate) after: Contract,
     /// The jurisdictions that have to be created first.
     pub steps: Vec<Step>,
     /// The keys of the policy document that differ.
@@ -45,9 +45,6 @@ pub struct PolicyChange {
     pub settings: Vec<KeyChange>,
     /// What it means for residency, if those rules change.
     pub residency: Option<ResidencyPlan>,
-    /// The snapshots that it drops, if any.
-    #[doc(hidden)]
-    pub retention: Option<RetentionImpact>,
 }
 
 impl Schedule {
@@ -149,7 +146,7 @@ impl Schedule {
         Ok(PolicyChange {
             changes: changes.map(|(key, before, after)| KeyChange { key, before, after }).collect(),
             settings: format::differences(&before, &after),
-            retention: RetentionImpact::of(&mut self.coordinator, &self.row, [&before, &after])?,
+
             residency,
             steps,
             after,

@@ -38,6 +38,8 @@ pub(crate) const RESTORES: &str = "state/restores";
 pub(crate) const SPOOL: &str = "spool";
 /// The directory of each further store's depot daemon, by its name.
 pub(crate) const STORES: &str = "stores";
+/// Exists in a room that has taken over from a lost host.
+pub(crate) const TAKEN_OVER: &str = "state/taken-over";
 /// The scheduled drills.
 pub(crate) const DRILLS: &str = "drills";
 /// For each store that `up` can't use now: the reason, by the depot's name.

@@ -15,6 +15,7 @@ use strongroom_operations::source::copies::CopiesChange;
 use strongroom_repository::{Depot, DepotFormat};
 
 use super::{FurtherStore, own_room, pending};
+use crate::layout::paths;
 use crate::room::settings::{DepotPlace, Settings};
 use crate::room::storage::DepotStorage;
 use crate::room::store::{Store, owner_id};
@@ -191,7 +192,7 @@ fn require_no_other_backups(
             )));
     }
     // Only a room that has taken over may reuse the other stores of the lost host.
-    if store.owner()?.is_some() && !crate::takeover::has_taken_over(root) {
+    if store.owner()?.is_some() && !root.join(paths::TAKEN_OVER).exists() {
         store.require_owner(&owner_id(root)?)?;
     }
     Ok(())

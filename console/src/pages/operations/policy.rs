@@ -6,6 +6,7 @@ use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
 use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::policy::Terms;
+use strongroom_operations::retention::impact::RetentionImpact;
 use strongroom_operations::schedule::{PolicyChange, Schedule};
 
 use super::{POLICY_ROLES, address, done, owned_field, planned, reason_field, require_role};
@@ -114,7 +115,8 @@ fn changes(change: &PolicyChange) -> Markup {
 }
 
 fn plan(context: &Context<'_>, client: &Client, source: &str) -> Result<Markup, Failure> {
-    let change = Schedule::find(Coordinator::look(client)?, source)?.plan_policy(client, None, &terms(context)?)?;
+    let mut schedule = Schedule::find(Coordinator::look(client)?, source)?;
+    let change = schedule.plan_policy(client, None, &terms(context)?)?;
     if change.changes.is_empty() {
         return Ok(html! { div.notice role="status" { "The policy already has these settings." } });
     }
@@ -130,7 +132,7 @@ fn plan(context: &Context<'_>, client: &Client, source: &str) -> Result<Markup, 
         p.hint { "Nothing has been changed yet." }
         (changes(&change))
         @for step in &change.steps { p { "New: " (step) "." } }
-        @if let Some(impact) = &change.retention {
+        @if let Some(impact) = RetentionImpact::of_change(&mut schedule, &change)? {
             div.notice.warn { p { (with_commands(&impact.sentence())) } label.check { input type="checkbox" required; "Drop those snapshots" } }
         }
         @if let Some(residency) = &change.residency {

@@ -12,6 +12,7 @@ use strongroom_retention::{DAY_MS, Sequences};
 
 use super::Subject;
 use crate::coordinator::Coordinator;
+use crate::schedule::{PolicyChange, Schedule};
 
 /// The snapshots of a source that a new retention does not keep.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +58,12 @@ impl RetentionImpact {
         let period_ms = subject.state.expiry.trash_ms;
         let trash_ms = if period_ms < TRASH_MS_DEFAULT { period_ms } else { period_ms.max(DROPPED_TRASH_MS) };
         Ok((dropped > 0).then_some(Self { source: subject.name, dropped, total, trash_ms }))
+    }
+
+    /// The same for a planned change.
+    pub fn of_change(schedule: &mut Schedule, change: &PolicyChange) -> Result<Option<Self>, Failure> {
+        let Ok(before) = schedule.policy() else { return Ok(None) };
+        Self::of(&mut schedule.coordinator, &schedule.row, [&before, &change.after])
     }
 
     /// What the change means, for the person who makes it.

@@ -180,8 +180,13 @@ pub fn change(
     let policy = schedule.as_mut().filter(|_| has_policy).map(plan).transpose()?;
     let policy = policy.filter(|change| !change.changes.is_empty());
     let residency = policy.as_ref().and_then(|it| it.residency.clone());
-    let retention = policy.as_ref().map(|it| it.retention.as_slice()).unwrap_or_default();
-    let done = confirm(&SourcePlan { residency: residency.as_slice(), retention })?;
+    let impact = schedule
+        .as_mut()
+        .zip(policy.as_ref())
+        .map(|(it, change)| RetentionImpact::of_change(it, change))
+        .transpose()?
+        .flatten();
+    let done = confirm(&SourcePlan { residency: residency.as_slice(), retention: impact.as_slice() })?;
     if done {
         if let Some((schedule, policy)) = schedule.as_mut().zip(policy.as_ref()) {
             schedule.set_policy(client, policy)?;
