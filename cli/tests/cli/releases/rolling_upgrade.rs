@@ -148,7 +148,7 @@ fn slow_status_names_the_hosts_that_hold_back_a_feature_level() {
     let place = &Place::empty();
     let (old, new) =
         (Release { place, program: previous.as_ref() }, Release { place, program: &program("strongroom") });
-    let status = || new.run("--room berlin status").out;
+    let status = || new.run("--room berlin status -v").out;
     old.run("--room berlin init --site berlin --jurisdiction DE").done();
     let listen = format!("--listen {} --depot-listen {}", free_address(), free_address());
     let _berlin = new.up("berlin", &listen);

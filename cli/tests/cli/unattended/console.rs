@@ -63,5 +63,5 @@ fn slow_a_refused_identity_is_a_finding_until_it_is_replaced() {
     std::fs::remove_dir_all(place.path("portal")).unwrap();
     add_portal(&place);
     assert_healthy(&place);
-    Visitor::at(&link).get("/").has(&["All is well"]);
+    Visitor::at(&link).get("/").has(&["Sites and copies"]);
 }
