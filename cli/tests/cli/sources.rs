@@ -10,7 +10,7 @@ fn slow_a_source_with_a_wrong_url_gives_its_name_back() {
     place.run(&["init"]).done();
     place.source("right", "CREATE TABLE a (id INTEGER PRIMARY KEY); INSERT INTO a VALUES (1)");
     place.run(&["source", "add", "cmdb", "postgres://nobody@127.0.0.1:1/none"]).done();
-    place.run(&["source", "add", "cmdb", &place.url("right.db")]).ended_with(2);
+    place.run(&["source", "add", "cmdb", "postgres://nobody@127.0.0.1:1/other"]).ended_with(2);
 
     // Nobody is there to ask.
     let refused = place.run(&["source", "rm", "cmdb"]).ended_with(2);

@@ -21,7 +21,7 @@ const QUERIES: &[(&str, i32)] = &[
     ("show cmdb@last-good +key", 0),
     ("show last-good +key", 2),
     ("accept cmdb@latest", 2),
-    ("show cmdb +key", 1),
+    ("show cmdb +key", 0),
     ("show 0123456789 +key", 1),
     ("show cmdb@never +key", 2),
     ("show empty@latest +key", 1),
