@@ -145,10 +145,8 @@ fn story(user: &User, sql: &dyn Fn(&str) -> String) {
     let _running = user.follow(take_over, 4);
     assert_eq!(sql("SELECT name FROM dcim_device WHERE id = 7"), "akron-rtr01");
     user.wait_for_copies(before + 1);
-    assert_prints(
-        &user.run(&format!("diff cmdb@latest~{} cmdb@latest~{}", before, before - 1)).done(),
-        &["serial 500"],
-    );
+    let ids = [0, 1].map(|at| user.json("snapshots cmdb")[at]["snapshot"].as_str().unwrap().to_owned());
+    assert_prints(&user.run(&format!("diff {}", ids.join(" "))).done(), &["serial 500"]);
     user.run("verify --read-data").done();
     wait_for(&user.place, "a status without findings", || user.run("status").code == Some(0));
 }
