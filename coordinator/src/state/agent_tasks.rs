@@ -9,7 +9,7 @@ use strongroom_model::agent_tasks::{AgentTasks, LocalSources, PendingAgents, Pen
 
 use super::base::context::Context;
 use super::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use super::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use super::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
 use super::base::rows::{Listed, Rows, Table, Unreadable};
 use super::base::tables::tables;
 use super::keys::{self, Endorsements};
@@ -18,7 +18,7 @@ use super::registry::agents::{AgentState, Agents};
 use super::registry::sources::{RetiredSources, Sources};
 use super::retention::erasure;
 
-/// The most sources in one log entry.
+/// Maximum number of sources in one log entry.
 const CONFIRMED_MAX: usize = 64;
 
 tables! {
@@ -37,19 +37,19 @@ pub struct ConfirmTask {
     pub task: CompletedTask,
 }
 
-/// What an agent has done.
+/// A task that an agent has completed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompletedTask {
-    /// It encrypts sources only to an epoch.
+    /// The agent encrypts these sources only under the given epoch.
     Switch {
-        /// Their key domain.
+        /// The sources' key domain.
         domain: DomainId,
         /// The epoch.
         epoch: EpochNumber,
         /// The sources.
         sources: Vec<SourceId>,
     },
-    /// It has no files of this source.
+    /// The agent has no files of this source.
     Erasure(SourceId),
 }
 
@@ -63,14 +63,14 @@ impl Effect for ConfirmTask {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
     fn rows_written_max(&self) -> usize {
         ROWS_WRITTEN_MAX + CONFIRMED_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Agents>(&self.agent, Thing::Agent)?;
         match &self.task {
             CompletedTask::Switch { epoch, sources, .. } => {
@@ -98,7 +98,7 @@ fn all<T: Table>(rows: &Rows) -> Listed<T> {
     }
 }
 
-/// The newest epoch and the keyring's document of each domain that has left its first epoch.
+/// The newest epoch and the keyring document of each domain that is past its first epoch.
 fn advanced_domains(rows: &Rows) -> Result<BTreeMap<DomainId, (EpochNumber, String)>, Unreadable> {
     let parsed = keys::sets(rows)?
         .into_iter()
@@ -117,7 +117,7 @@ fn task(rows: &Rows, source: SourceId, domain: DomainId, agent: AgentId) -> Resu
     }))
 }
 
-/// An erasure must be confirmed by the source's last agent, and by the one from which it moved there.
+/// An erasure must be confirmed by the source's last agent and, if the source was moved, by the previous agent.
 fn pending_erasures(rows: &Rows) -> Result<Vec<PendingTask>, Unreadable> {
     let mut pending = Vec::new();
     for (source, row) in all::<RetiredSources>(rows)? {
@@ -145,7 +145,7 @@ pub fn pending(rows: &Rows) -> Result<PendingAgents, Unreadable> {
     Ok(PendingAgents { switches, erasures: pending_erasures(rows)? })
 }
 
-/// Compares an agent's sources with the state. Returns what it still has to do, and what is to be recorded.
+/// Compares an agent's sources with the state. Returns its remaining tasks, and the completed tasks to record.
 pub fn compare(
     rows: &Rows,
     agent: AgentId,

@@ -28,22 +28,22 @@ use crate::state::base::tables;
 use crate::state::base::tables::tables;
 
 tables! {
-    /// Events by their place in the audit log: their canonical bytes.
+    /// The canonical bytes of each event, by its index in the audit log.
     AuditEvents = AUDIT_EVENTS: LeafIndex => Vec<u8>;
     /// The tree's frontier, encoded.
     AuditFrontier = AUDIT_FRONTIER: () => Vec<u8>;
-    /// The hashes above the leaves that stand for good: one for each full subtree of 256, 256² … events.
+    /// The inner tree hashes that are final: one for each full subtree of 256, 256² … events.
     AuditTiles = AUDIT_TILES: TileCoordinate => TreeHash;
 }
 
-/// What an event says beside the action, its object and its outcome.
-pub(crate) struct Circumstances {
+/// The fields of an event other than its action, object and outcome.
+pub(crate) struct EventMetadata {
     pub(in crate::state) stamp: Stamp,
     pub(in crate::state) request: RequestDigest,
     pub(in crate::state) decision: Decision,
 }
 
-/// Any text as the object of an event: printable ASCII, cut to the limit.
+/// Converts any text to an event's object: printable ASCII, truncated to the limit.
 pub(crate) fn printable(text: &str) -> String {
     strongroom_residency::events::bounded(text.replace(|c: char| c != ' ' && !c.is_ascii_graphic(), "?"))
 }
@@ -51,7 +51,7 @@ pub(crate) fn printable(text: &str) -> String {
 /// Appends an event.
 pub(crate) fn append(
     cx: &mut Context<'_>,
-    around: &Circumstances,
+    around: &EventMetadata,
     action: &str,
     object: &str,
     outcome: &Outcome,
@@ -60,21 +60,21 @@ pub(crate) fn append(
     append_as(cx, actor, around, action, object, outcome)
 }
 
-/// Appends an event about somebody else than the one who asked for this entry.
+/// Appends an event with the given actor, who need not be the sender of this entry.
 fn append_as(
     cx: &mut Context<'_>,
     actor: &Actor,
-    around: &Circumstances,
+    around: &EventMetadata,
     action: &str,
     object: &str,
     outcome: &Outcome,
 ) -> Result<(), Fault> {
-    // The actions are our own, and all other texts are of narrower forms than an event's: none is ever refused.
+    // Can't fail: the actions are constants, and all other texts have stricter formats than an event requires.
     let event = event(cx, actor, around, action, object, outcome)
         .map_err(|_| Unreadable::Malformed { table: tables::AUDIT_EVENTS })?;
     let bytes = event.encode();
     let mut frontier = decoded(cx.change.get::<AuditFrontier>(&())?)?;
-    // A log is full after 2^63 events: a frontier that says so was not written here.
+    // A log is full after 2^63 events, so a frontier that reports a full log is corrupt.
     let appended =
         frontier.append(leaf_hash(&bytes)).map_err(|_| Unreadable::Malformed { table: tables::AUDIT_FRONTIER })?;
     cx.put::<AuditEvents>(&appended.leaf, &bytes)?;
@@ -89,7 +89,7 @@ fn append_as(
 fn event(
     cx: &Context<'_>,
     actor: &Actor,
-    around: &Circumstances,
+    around: &EventMetadata,
     action: &str,
     object: &str,
     outcome: &Outcome,
@@ -108,7 +108,7 @@ fn event(
     })
 }
 
-/// The decision as events know it: whoever is nobody was not asked about.
+/// The decision as recorded in an event. No policy is evaluated for the system actor.
 const fn decision(actor: &Actor, verdict: Verdict) -> core_audit::Decision {
     match (actor, verdict) {
         (Actor::System, _) => core_audit::Decision::System,
@@ -127,7 +127,7 @@ pub fn frontier(rows: &Rows) -> Result<Frontier, Unreadable> {
     decoded(rows.get::<AuditFrontier>(&())?)
 }
 
-/// How many events there are as of the last entry, and the root over them: what a checkpoint is to promise.
+/// The number of events and their root as of the last entry, which is what a checkpoint signs.
 pub fn head(rows: &Rows) -> Result<TreeHead, Unreadable> {
     Ok(frontier(rows)?.head())
 }

@@ -54,7 +54,7 @@ use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, Set
 use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
 use crate::state::schedule::source_move::MoveSource;
 
-/// What policies know a command as that the audit log does not tell.
+/// The policy action of a command that is not audited.
 const fn unprivileged(command: &Command) -> &'static str {
     match command {
         Command::OpenSession(_) => "session.open",
@@ -64,12 +64,12 @@ const fn unprivileged(command: &Command) -> &'static str {
         Command::OpenUpload(_) => "upload.open",
         Command::CloseUpload(_) => "upload.close",
         Command::KeepCheckpoint(_) => "audit.sign",
-        // No policy permits what has no name of its own.
+        // No policy permits this action.
         _ => "unnamed",
     }
 }
 
-/// The action of a command that shares one with others, or whose audit events have several.
+/// The policy action of a command that shares it with other commands, or whose audit events use several actions.
 const fn grouped(command: &Command) -> Option<&'static str> {
     Some(match command {
         Command::RecordDisclosure(RecordDisclosure { kind: DisclosureKind::Reveal, .. }) => "secret.reveal",
@@ -104,7 +104,7 @@ const fn grouped(command: &Command) -> Option<&'static str> {
         Command::ChangeKeys(_) => "key.change",
         Command::ConfirmTask(_) => "agent.report",
         Command::ChangeAccess(ChangeAccess(Access::EnrolTotp { .. } | Access::VerifyTotp(_))) => "totp.verify",
-        // Whoever may withdraw a request may also make one.
+        // Permission to withdraw a request includes permission to make one.
         Command::ChangeAccess(ChangeAccess(Access::Request(_) | Access::Explain(..))) => "approval.reject",
         Command::ChangeAccess(ChangeAccess(Access::Link { .. })) => "operator.change",
         _ => return None,
@@ -122,13 +122,13 @@ macro_rules! commands {
                 match self { $(Self::$name(command) => command,)* }
             }
 
-            /// What policies know it as: `noun.verb`. For most commands it is also what the audit log says.
+            /// The action that policies evaluate, as `noun.verb`. For most commands it is also the audit action.
             pub fn action(&self) -> &'static str {
                 let audited = || self.effect().audited().map(|audited| audited.action);
                 grouped(self).or_else(audited).unwrap_or_else(|| unprivileged(self))
             }
 
-            /// Whether the audit log tells of it.
+            /// Whether the command is recorded in the audit log.
             pub fn is_audited(&self) -> bool {
                 self.effect().audited().is_some()
             }
@@ -150,57 +150,57 @@ commands! {
     OpenSession,
     /// Defines a jurisdiction.
     PutJurisdiction,
-    /// Takes a jurisdiction away.
+    /// Removes a jurisdiction.
     RemoveJurisdiction,
     /// Defines a region.
     PutRegion,
-    /// Takes a region away.
+    /// Removes a region.
     RemoveRegion,
     /// Defines a site.
     PutSite,
-    /// Takes a site away.
+    /// Removes a site.
     RemoveSite,
-    /// Registers a member, or changes where it listens.
+    /// Registers a member, or changes its addresses.
     PutMember,
-    /// Takes out a member that is not part of the group.
+    /// Retires a member that is not in the Raft configuration.
     RetireMember,
-    /// Notes a member's boot.
+    /// Records a member's boot.
     MemberBooted,
     /// Mints a join token.
     MintToken,
-    /// Takes a join token back.
+    /// Revokes a join token.
     RevokeToken,
-    /// Spends a join token and registers who joins.
+    /// Spends a join token and registers its bearer.
     SpendToken,
-    /// Notes a certificate.
+    /// Records an issued certificate.
     IssueCertificate,
     /// Denies a certificate or an identity.
     Deny,
     /// Moves a depot from one state to another.
     SetDepotState,
-    /// Changes what a depot says of itself.
+    /// Changes a depot's capacity, key or address.
     ChangeDepot,
-    /// Notes what an agent says of itself.
+    /// Records an agent's version and boot number.
     ReportAgent,
-    /// Takes out an agent.
+    /// Retires an agent.
     RetireAgent,
     /// Registers a source.
     RegisterSource,
-    /// Changes what is known of a source.
+    /// Changes a source's metadata.
     ChangeSource,
-    /// Promises something else for a source.
+    /// Changes a source's backup policy.
     SetContract,
     /// Pauses a source, or resumes it.
     PauseSource,
-    /// Lets a run wait.
+    /// Queues a run.
     QueueRun,
     /// Starts a run.
     StartRun,
-    /// Notes how far a run is.
+    /// Records a run's progress.
     ReportRun,
     /// Ends a run.
     FinishRun,
-    /// Bounds the runs of a host group.
+    /// Limits the concurrent runs of a host group.
     SetHostGroupCap,
     /// Opens an upload session.
     OpenUpload,
@@ -208,7 +208,7 @@ commands! {
     CloseUpload,
     /// Fences an upload session.
     FenceUpload,
-    /// Makes a snapshot part of its source's chain.
+    /// Appends a snapshot to its source's chain.
     CommitSnapshot,
     /// Registers a receipt.
     RegisterReceipt,
@@ -218,43 +218,43 @@ commands! {
     SetOperatorRoles,
     /// Removes an operator.
     RemoveOperator,
-    /// Founds the group anew.
+    /// Forces a new cluster.
     Refound,
     /// Registers the key with which a member signs the audit log.
     RegisterAuditKey,
-    /// Keeps a signed checkpoint of the audit log.
+    /// Stores a signed checkpoint of the audit log.
     KeepCheckpoint,
     /// Disables a source, or enables it.
     DisableSource,
-    /// Lets accrued time pass.
+    /// Advances cluster time.
     PassTime,
     /// Retires a source.
     RetireSource,
-    /// Takes a copy of the whole state.
+    /// Records a backup of the whole state.
     TakeBackup,
-    /// Says who asked for a change of the members.
+    /// Records who requested a membership change.
     AskChange,
-    /// Says who asked the leader to hand over.
+    /// Records who requested a leadership transfer.
     HandOver,
-    /// Says when a write counts as agreed on.
+    /// Sets the commit rule.
     SetCommitRule,
-    /// Says in which regions the leader is to be.
+    /// Sets the preferred leader regions.
     PreferRegions,
-    /// Says that somebody reads a source's packs.
+    /// Records a read of a source's packs.
     ReadSource,
-    /// Makes a snapshot that a depot holds part of its source's chain again.
+    /// Recovers a snapshot that a depot holds into its source's chain.
     RegainSnapshot,
-    /// Says what an agent or a depot was seen to do.
+    /// Reports observed misbehaviour of an agent or a depot.
     ReportIncident,
     /// Raises the feature level.
     EnableFeatures,
     /// Records a restore.
     ReportRestore,
-    /// Records that somebody reads the packs of a removed source.
+    /// Records a read of a removed source's packs.
     ReadRemovedSource,
     /// Takes one step of moving a source to another agent.
     MoveSource,
-    /// Forgets a lost depot.
+    /// Removes a lost depot.
     RemoveDepot,
     /// Configures automatic storage failover.
     SetFailover,
@@ -286,7 +286,7 @@ commands! {
     ReviewRestore,
     /// Records which of a depot's snapshots are damaged.
     ReportDamage,
-    /// Has depots read their copies of a source.
+    /// Requests that depots verify their copies of a source.
     RequestCheck,
     /// Records the deadline of a scheduled drill.
     ExpectDrill,
@@ -296,7 +296,7 @@ commands! {
     ReportComparison,
     /// Confirms that a suspect change was intended.
     AcceptSnapshot,
-    /// Has backups check the result of a restore.
+    /// Makes backups check the result of a restore.
     WatchRestore,
     /// Restores a source's findings to a room's rebuilt coordinator.
     ImportFindings,

@@ -9,7 +9,7 @@ pub use strongroom_model::drills::{DRILL_ACTION, Measured, ReportDrill};
 
 use super::base::context::Context;
 use super::base::effect::{Audited, Effect};
-use super::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use super::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
 use super::base::rows::{Rows, Unreadable};
 use super::base::tables::tables;
 use super::base::text::Name;
@@ -22,7 +22,7 @@ const DRILLS_MAX: usize = 16;
 tables! {
     /// The newest result of each drill of a source, oldest first.
     Drills = DRILLS: SourceId => Vec<DrillRow>;
-    /// By when the next result of each scheduled drill of a source is expected.
+    /// The deadline for the next result of each scheduled drill of a source.
     DrillDeadlines = DRILL_DEADLINES: SourceId => BTreeMap<Name, WallTime>;
 }
 
@@ -40,7 +40,7 @@ impl Effect for ReportDrill {
         Some(Audited { action: DRILL_ACTION, object: printable(&self.object()) })
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Sources>(&self.source, Thing::Source)?;
         let mut rows = cx.change.get::<Drills>(&self.source)?.unwrap_or_default();
         replace(&mut rows, DrillRow { report: self.clone(), time: cx.wall });
@@ -49,7 +49,8 @@ impl Effect for ReportDrill {
     }
 }
 
-/// Records by when the next result of a scheduled drill is expected, so that it is missed even if its host is lost.
+/// Records the deadline for a scheduled drill's next result, so that a missed drill is detected even if its host is
+/// lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpectDrill {
     /// The source.
@@ -66,7 +67,7 @@ impl Effect for ExpectDrill {
         Some(Audited { action, object: format!("{} {}", self.source, self.name) })
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Sources>(&self.source, Thing::Source)?;
         let mut deadlines = cx.change.get::<DrillDeadlines>(&self.source)?.unwrap_or_default();
         deadlines.remove(&self.name);

@@ -1,4 +1,4 @@
-//! Copies into the audit log what reports need and later commands overwrite: names, policies and the catalog's state.
+//! Copies data that reports need, but later commands overwrite, into the audit log: names, policies and catalog state.
 
 pub mod catalog;
 mod policy;
@@ -26,7 +26,7 @@ tables! {
     AuditedNames = AUDITED_NAMES: Subject => Name;
 }
 
-/// What is read before a command is applied, because the command may remove it.
+/// Data that is read before a command is applied, because the command may remove it.
 pub(crate) struct PendingEvidence {
     names: Vec<(Subject, Name)>,
     policy: Option<ContractDocument>,

@@ -16,9 +16,9 @@ const LEVEL: FeatureLevel = FeatureLevel::COMPACT_HISTORY;
 /// The feature levels that hosts are known to support. They are not part of the replicated state.
 #[derive(Clone, Debug, Default)]
 pub struct HostLevels {
-    /// Those of depots.
+    /// The level of each depot.
     pub depots: BTreeMap<DepotId, FeatureLevel>,
-    /// Those of agents.
+    /// The level of each agent.
     pub agents: BTreeMap<AgentId, FeatureLevel>,
 }
 
@@ -29,7 +29,7 @@ impl HostLevels {
         Ok(self.outdated_hosts(rows, enabled(rows)?)?.into_iter().next())
     }
 
-    /// All such hosts, if those whose release is unknown support the level `assumed`.
+    /// All hosts that run an older release. A host whose release is unknown is taken to support the level `assumed`.
     pub fn outdated_hosts(&self, rows: &Rows, assumed: FeatureLevel) -> Result<Vec<String>, Unreadable> {
         let mut hosts = Vec::new();
         let is_outdated = |level: Option<&FeatureLevel>| level.copied().unwrap_or(assumed) < LEVEL;

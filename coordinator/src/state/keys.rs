@@ -12,7 +12,7 @@ use strongroom_model::constants::keyring_bytes_max;
 use super::audit::printable;
 use super::base::context::Context;
 use super::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use super::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use super::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use super::base::rows::{Rows, Unreadable};
 use super::base::tables::tables;
 use super::query::PAGE_ROWS_MAX;
@@ -37,7 +37,7 @@ impl ChangeKeys {
     }
 }
 
-/// The keyring of a document, if it can be published.
+/// Parses a keyring document, and checks that it can be published.
 pub fn publishable(document: &[u8]) -> Result<Keyring, Refusal> {
     let keyring = Keyring::from_json(document).ok().filter(|it| document.len() <= keyring_bytes_max(it.is_certified()));
     keyring.filter(|it| it.has_valid_signature() && it.sources().next().is_none()).ok_or(Refusal::BadKeyring)
@@ -67,7 +67,7 @@ impl Effect for ChangeKeys {
         ROWS_WRITTEN_MAX + ENDORSED_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         match &self.0 {
             KeyChange::Endorse(sources) => {
                 require(sources.len() <= ENDORSED_MAX, Refusal::TooMany(Thing::Source))?;
@@ -117,10 +117,10 @@ impl Effect for ReportKeys {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Depots>(&self.depot, Thing::Depot)?;
         let mut set = cx.need::<KeySets>(&self.report.domain, Thing::Keyring)?;
         require(set.revision == self.report.revision, Refusal::Changed(Thing::Keyring))?;

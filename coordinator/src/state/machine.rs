@@ -20,7 +20,7 @@ use strongroom_core::id::RequestDigest;
 
 use crate::id::Position;
 use crate::state::audit;
-use crate::state::audit::{Circumstances, refused};
+use crate::state::audit::{EventMetadata, refused};
 use crate::state::base::actor::{Actor, Stamp, Verdict};
 use crate::state::base::configuration::Configuration;
 use crate::state::base::context::Context;
@@ -43,11 +43,11 @@ use crate::state::request::Request;
 use crate::state::{access, sensitive};
 
 tables! {
-    /// The machine's own notes.
+    /// The state machine's metadata.
     Meta = META: () => Notes;
 }
 
-/// What the machine notes with each flush. The digest is over the rows without it.
+/// The metadata that is written with each flush. Its digest covers all other rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notes {
     position: Position,
@@ -56,12 +56,12 @@ pub struct Notes {
     stamp: Stamp,
 }
 
-/// What is to go to the base in one transaction.
+/// The changes to flush to the base in one transaction.
 #[derive(Clone, Debug)]
 pub struct Frozen {
-    /// All changed rows, the machine's notes among them.
+    /// All changed rows, including the state machine's metadata.
     pub layer: Arc<Layer>,
-    /// The last entry that is part of it.
+    /// The last entry whose changes are included.
     pub position: Position,
     /// The digest after that entry.
     pub digest: StateDigest,
@@ -78,7 +78,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// The machine over a base, as of its last flush; an empty base is the state before the first entry.
+    /// Opens the state machine as of the base's last flush. An empty base is the state before the first entry.
     pub fn open(base: Arc<dyn Base>) -> Result<Self, Unreadable> {
         let unread = Rows::over(Arc::clone(&base), StateDigest::default());
         let notes = unread.get::<Meta>(&())?.unwrap_or_default();
@@ -86,11 +86,11 @@ impl Machine {
         Ok(Self { rows: Rows::over(base, digest), position, configuration, stamp })
     }
 
-    /// The rows of a machine that stands at `position` before any command: what a new member's base begins with.
+    /// Writes the initial rows of a new member's base: the metadata of a machine at `position`, before any command.
     pub fn found(rows: &mut Layer, position: Position, configuration: &Configuration) -> Result<(), Unreadable> {
         let notes = Notes { position, configuration: configuration.clone(), ..Notes::default() };
         let mut found = Rows::over(Arc::new(MemoryBase::default()), StateDigest::default());
-        found.note::<Meta>(&(), &notes)?;
+        found.put_metadata::<Meta>(&(), &notes)?;
         for (key, value) in found.freeze().iter().flat_map(|layer| layer.iter()) {
             rows.set(key.to_vec(), value.map(<[u8]>::to_vec));
         }
@@ -127,8 +127,8 @@ impl Machine {
         self.rows.changed()
     }
 
-    /// Applies one committed entry. Empty bytes are a leader's no-op. An entry at or before the last one is rejected,
-    /// and nothing moves.
+    /// Applies one committed entry. Empty bytes are a leader's no-op. An entry at or before the last applied one is
+    /// rejected and changes nothing.
     pub fn apply(&mut self, at: Position, bytes: &[u8]) -> Result<Outcome, Unreadable> {
         if at.index <= self.position.index {
             return Ok(Outcome::Rejected(Refusal::OutOfOrder));
@@ -138,8 +138,8 @@ impl Machine {
         Ok(outcome)
     }
 
-    /// Applies a committed change of the configuration, and first the request that came with it, if there is one. The
-    /// configuration changes whatever becomes of the request.
+    /// Applies a committed configuration change, after the request that it carries, if any. The configuration changes
+    /// even if the request is rejected.
     pub fn apply_configuration(
         &mut self,
         at: Position,
@@ -152,8 +152,8 @@ impl Machine {
         let outcome = self.run(at, context)?;
         let stamp = self.stamp;
         self.in_context(at, &Actor::System, |cx| {
-            members::follow(cx, &new)?;
-            membership::tell(cx, stamp, &new)?;
+            members::sync_with_configuration(cx, &new)?;
+            membership::audit_configuration(cx, stamp, &new)?;
             Ok(Outcome::Done(Answer::Applied))
         })?;
         self.configuration = new;
@@ -161,7 +161,7 @@ impl Machine {
         Ok(outcome)
     }
 
-    /// What would come of these bytes if they were the next entry; nothing of it stays.
+    /// Returns the outcome that these bytes would have as the next entry, without changing the state.
     pub fn foresee(&mut self, bytes: &[u8]) -> Result<Outcome, Unreadable> {
         let (request, digest) = match Request::decode(bytes) {
             Ok(decoded) => decoded,
@@ -172,14 +172,14 @@ impl Machine {
         let (change, configuration) = (self.rows.change(), &self.configuration);
         let (now_ms, wall, actor) = (stamp.accrued_ms, stamp.wall, &request.actor);
         let mut cx = Context { change, at, now_ms, wall, actor, configuration, consequences: Vec::new() };
-        match enter(&mut cx, &request, digest, stamp) {
+        match apply_request(&mut cx, &request, digest, stamp) {
             Ok(outcome) => Ok(outcome),
             Err(Fault::Refused(refusal)) => Ok(Outcome::Rejected(refusal)),
             Err(Fault::Unreadable(unreadable)) => Err(unreadable),
         }
     }
 
-    /// Whether an actor may act, as the state is.
+    /// Whether an actor is authorised to operate the cluster in the current state.
     pub(super) fn may_act(&mut self, actor: &Actor) -> Result<bool, Unreadable> {
         let Stamp { accrued_ms: now_ms, wall } = self.stamp;
         let (change, at, configuration) = (self.rows.change(), self.position, &self.configuration);
@@ -191,27 +191,27 @@ impl Machine {
         }
     }
 
-    /// Takes what changed for the base; nothing while an earlier layer is on its way.
+    /// Freezes the changed rows for flushing. Returns `None` while an earlier layer is still being flushed.
     pub fn freeze(&mut self) -> Option<Frozen> {
         if self.rows.is_frozen() {
             return None;
         }
         let (position, digest, configuration) = (self.position, self.digest(), self.configuration.clone());
         let notes = self.notes();
-        // Notes are plain numbers and sets, which can always be written.
-        self.rows.note::<Meta>(&(), &notes).ok()?;
+        // The metadata has only numbers and sets, so encoding it can't fail.
+        self.rows.put_metadata::<Meta>(&(), &notes).ok()?;
         self.rows.freeze().map(|layer| Frozen { layer, position, digest, configuration })
     }
 
-    /// The frozen layer is in the base now.
+    /// Drops the frozen layer, once it has been flushed to the base.
     pub fn thaw(&mut self) {
         self.rows.thaw();
     }
 
-    /// The digest of what would be noted now, for those who carry the state elsewhere.
+    /// The digest of the current metadata, which verifies a transferred state.
     pub fn notes_digest(&self) -> Result<NotesDigest, Unreadable> {
         let mut rows = Rows::over(Arc::new(MemoryBase::default()), StateDigest::default());
-        rows.note::<Meta>(&(), &self.notes())?;
+        rows.put_metadata::<Meta>(&(), &self.notes())?;
         let mut carried = Carried::default();
         for page in rows.pages(1) {
             carried.count(&page?);
@@ -234,7 +234,7 @@ impl Machine {
         };
         self.stamp = self.stamp.advanced(request.stamp);
         let stamp = self.stamp;
-        self.in_context(at, &request.actor, |cx| enter(cx, &request, digest, stamp))
+        self.in_context(at, &request.actor, |cx| apply_request(cx, &request, digest, stamp))
     }
 
     fn in_context(
@@ -258,30 +258,31 @@ impl Machine {
                 cx.change.commit()?;
                 Ok(outcome)
             }
-            // What surrounds an effect is never refused; if it were, nothing of the entry would count.
+            // Only a command's own effect can be refused. A refusal from the surrounding steps would discard the whole
+            // entry.
             Err(Fault::Refused(refusal)) => Ok(Outcome::Rejected(refusal)),
             Err(Fault::Unreadable(unreadable)) => Err(unreadable),
         }
     }
 }
 
-/// The digest that the machine's notes promise for all other rows of a state: that of no rows, if there are no notes.
+/// The digest that the metadata records for all other rows; the digest of an empty state if there is no metadata.
 pub fn promised_digest(
     get: impl FnOnce(&[u8]) -> Result<Option<Vec<u8>>, Unreadable>,
 ) -> Result<StateDigest, Unreadable> {
     Ok(read_row::<Meta>(&(), get)?.unwrap_or_default().digest)
 }
 
-/// Applies a request unless it was before, remembers and audits what came of it.
-fn enter(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: Stamp) -> Result<Outcome, Fault> {
+/// Applies a request unless it is a duplicate, then stores and audits its outcome.
+fn apply_request(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: Stamp) -> Result<Outcome, Fault> {
     let effect = request.command.effect();
     let is_denied = request.decision.verdict == Verdict::Denied;
     let session = match request.session {
-        None if effect.retry() == Retry::ByNature || is_denied => None,
+        None if effect.retry() == Retry::Idempotent || is_denied => None,
         None => return Ok(Outcome::Rejected(Refusal::SessionNeeded)),
         Some((session, sequence)) => match session::admit(cx, session, sequence, request.acknowledged_below)? {
-            Admission::Before(outcome) => return Ok(outcome),
-            // What policy denies is audited, whether or not its session stands.
+            Admission::Duplicate(outcome) => return Ok(outcome),
+            // A request that policy denies is audited even if its session is invalid.
             Admission::Refused(_) if is_denied => None,
             Admission::Refused(refusal) => return Ok(Outcome::Rejected(refusal)),
             Admission::New(row) => Some(((session, sequence), row)),
@@ -289,24 +290,24 @@ fn enter(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: 
     };
     let is_allowed = !is_denied && is_still_permitted(cx, &request.command)?;
     let evidence = PendingEvidence::read(cx, &request.command)?;
-    let effected = if is_allowed { apply_approved(cx, &request.command) } else { Err(Refusal::Forbidden.into()) };
-    let outcome = match effected {
+    let result = if is_allowed { apply_approved(cx, &request.command) } else { Err(Refusal::Forbidden.into()) };
+    let outcome = match result {
         Ok(answer) => {
             debug_assert!(cx.change.written() <= effect.rows_written_max(), "an effect writes more than it says");
             evidence.map(|it| it.record(cx, &request.command)).transpose()?;
             Outcome::Done(answer)
         }
         Err(Fault::Refused(refusal)) => {
-            cx.change.forget();
+            cx.change.discard();
             cx.consequences.clear();
             Outcome::Rejected(request_approval(cx, &request.command, refusal)?)
         }
         Err(unreadable) => return Err(unreadable),
     };
     if let Some((request_id, row)) = session {
-        session::remember(cx, request_id, request.acknowledged_below, row, &outcome)?;
+        session::store_outcome(cx, request_id, request.acknowledged_below, row, &outcome)?;
     }
-    let around = Circumstances { stamp, request: digest, decision: request.decision };
+    let around = EventMetadata { stamp, request: digest, decision: request.decision };
     if let Some(audited) = effect.audited()
         && (!is_denied || refused::is_first(cx, audited.action, request.decision)?)
     {
@@ -335,7 +336,7 @@ fn is_still_permitted(cx: &Context<'_>, command: &Command) -> Result<bool, Fault
     Ok(operators::can_operate(cx, cx.actor)? || operators::has_role(cx, cx.actor, roles)?)
 }
 
-/// Applies a command. One that needs an approval uses it up, and is rejected without one.
+/// Applies a command. A command that needs an approval consumes it, and is rejected without one.
 fn apply_approved(cx: &mut Context<'_>, command: &Command) -> Result<Answer, Fault> {
     let description = sensitive::describe(cx, command)?;
     let unapproved = description.and_then(|description| access::use_approval(cx, &description).err());

@@ -26,19 +26,20 @@ use crate::state::registry::operators;
 use crate::state::registry::operators::{OperatorIdentities, OperatorRole, Operators};
 use crate::state::request::Request;
 
-/// How many ways to go on are kept in mind; with more, nothing is certain. Each order that is not certain adds one.
+/// Maximum number of possible states that are tracked; beyond it, no prediction is made. Each command with an uncertain
+/// outcome adds one.
 const POSSIBLE_MAX: usize = 16;
 
-/// A request that waits and bears on the question.
+/// An uncommitted request that affects the prediction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// An order about the rule.
+    /// A command that sets the commit rule.
     Rule {
-        /// The order.
+        /// The command.
         order: SetCommitRule,
-        /// Who gave it.
+        /// The command's sender.
         actor: Actor,
-        /// Whether it comes in a session.
+        /// Whether the command was sent in a session.
         has_session: bool,
     },
     /// An operator is added, removed, or gets other roles.
@@ -46,7 +47,7 @@ pub enum Waiting {
 }
 
 impl Waiting {
-    /// What a request is to the question; nothing if it does not bear on it.
+    /// Classifies a request; `None` if it does not affect the prediction.
     pub fn of(request: &Request) -> Option<Self> {
         if request.decision.verdict == Verdict::Denied {
             return None;
@@ -64,14 +65,14 @@ impl Waiting {
         }
     }
 
-    /// The same of a request as the log has it. What can't be read is rejected by every member, and bears on nothing.
+    /// Classifies an encoded request. Every member rejects a request that can't be decoded, so that yields `None`.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         Self::of(&Request::decode(bytes).ok()?.0)
     }
 }
 
-/// The first entry behind which the rule is off for certain, if it is on in front of them. `waiting` are all requests
-/// that bear on it behind where the state stands.
+/// The first entry after which the cross-region rule is certainly off, if it is currently on. `waiting` must have all
+/// relevant requests after the last applied entry.
 pub fn turned_off(
     machine: &mut Machine,
     waiting: &BTreeMap<LogIndex, Waiting>,
@@ -101,7 +102,7 @@ pub fn turned_off(
     Ok(None)
 }
 
-/// Whether an actor may act behind changes of these operators, whatever becomes of those.
+/// Whether an actor is certainly authorised after pending changes to these operators, whatever their outcomes.
 fn may_certainly_act(machine: &mut Machine, actor: &Actor, changed: &BTreeSet<&Name>) -> Result<bool, Unreadable> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if changed.is_empty() || !operators::is_operator(subject) {

@@ -26,48 +26,48 @@ use crate::state::schedule::runs::{
     schedule_now,
 };
 
-/// Newest snapshots among which the newest protected one is looked for. A source that has none among so many is in need
-/// of help, and is shown to owe since its registration.
+/// Number of recent snapshots that are searched for the newest protected one. A source with none among them needs
+/// attention, and is shown as overdue since its registration.
 pub const SNAPSHOTS_SEARCHED_MAX: usize = 256;
 
-/// Runs that are read at once: mostly the newest was started.
-const RUNS_AT_ONCE: usize = 4;
+/// Number of runs read per page. Usually the newest run has been started.
+const RUNS_PER_PAGE: usize = 4;
 
-/// Snapshots that are read at once: mostly the newest or the one before is protected.
-const SNAPSHOTS_AT_ONCE: usize = 4;
+/// Number of snapshots read per page. Usually the newest or second newest is protected.
+const SNAPSHOTS_PER_PAGE: usize = 4;
 
-/// Terms of sources, each for one version of its contract. As large as there are sources.
+/// The validated terms of each source, for one version of its backup policy. Has one entry per source.
 #[derive(Clone, Debug, Default)]
 pub struct TermsCache(BTreeMap<SourceId, (u32, Arc<Terms>)>);
 
 impl TermsCache {
-    /// Keeps the terms of a source as of a version of its contract.
+    /// Stores a source's terms for a version of its backup policy.
     pub fn keep(&mut self, source: SourceId, terms_version: u32, terms: Arc<Terms>) {
         self.0.insert(source, (terms_version, terms));
     }
 
-    /// The terms of a source, if they are of this version.
+    /// The terms of a source, if the cached ones have this version.
     pub fn get(&self, source: &SourceId, terms_version: u32) -> Option<&Arc<Terms>> {
         self.0.get(source).filter(|(kept, _)| *kept == terms_version).map(|(_, terms)| terms)
     }
 }
 
-/// A source as the planner sees it, and what a start must name.
+/// The planner's view of a source, with the data that is needed to start a run.
 #[derive(Clone, Debug)]
 pub struct PlannedSource {
-    /// What the plan is made of.
+    /// The planner's input.
     pub view: SourceView,
-    /// The agent that protects it.
+    /// The source's agent.
     pub agent: AgentId,
-    /// What a start must find unchanged.
+    /// The schedule state that must be unchanged when a run starts.
     pub seen: ScheduleSeen,
-    /// Runs that it ever had.
+    /// Total number of runs of the source.
     pub runs: u64,
-    /// The run by hand that waits.
+    /// The queued manual run.
     pub asked: Option<(RunId, RunPlan)>,
-    /// The run that is under way.
+    /// The run in progress.
     pub running: Option<(RunId, RunRow)>,
-    /// How many runs its host group may have at once, if somebody said so.
+    /// The host group's limit of concurrent runs, if the group has a row.
     pub host_group_cap: Option<u16>,
 }
 
@@ -76,26 +76,26 @@ pub struct PlannedSource {
 pub struct WithoutTerms {
     /// The source.
     pub source: SourceId,
-    /// The agent that protects it.
+    /// The source's agent.
     pub agent: AgentId,
-    /// The version of its contract.
+    /// The version of its backup policy.
     pub terms_version: u32,
-    /// The run that is under way.
+    /// The run in progress.
     pub running: Option<RunId>,
 }
 
-/// Some sources as the planner sees them.
+/// The planner's views of a batch of sources.
 #[derive(Clone, Debug, Default)]
 pub struct SourceViews {
-    /// Those whose terms are known.
+    /// The sources whose terms are cached.
     pub sources: Vec<PlannedSource>,
-    /// Those whose terms the cache does not have.
+    /// The sources whose terms are not cached.
     pub without_terms: Vec<WithoutTerms>,
-    /// The last source looked at, if there may be more after it.
+    /// The last source of the page, if more may follow.
     pub more_after: Option<SourceId>,
 }
 
-/// Some sources by their ids; those that are not there are left out.
+/// Views of the sources with these ids. Unknown ids are skipped.
 pub fn sources_named(rows: &Rows, cache: &TermsCache, sources: &[SourceId]) -> Result<SourceViews, Unreadable> {
     let mut found = SourceViews::default();
     for source in sources {
@@ -106,7 +106,7 @@ pub fn sources_named(rows: &Rows, cache: &TermsCache, sources: &[SourceId]) -> R
     Ok(found)
 }
 
-/// Views of at most `limit` sources after one.
+/// Views of at most `limit` sources, starting after the id `after`.
 pub fn source_views(
     rows: &Rows,
     cache: &TermsCache,
@@ -144,7 +144,7 @@ fn planned(rows: &Rows, source: SourceId, row: &SourceRow, terms: Arc<Terms>) ->
         SourceRow { is_paused: true, .. } => Standing::Paused,
         _ => Standing::Active,
     };
-    let asked = asked_for(rows, &schedule)?;
+    let asked = queued_manual_run(rows, &schedule)?;
     let view = SourceView {
         source,
         host_group: row.facts.host_group,
@@ -152,7 +152,7 @@ fn planned(rows: &Rows, source: SourceId, row: &SourceRow, terms: Arc<Terms>) ->
         standing,
         registered: AccruedMs(row.created_ms),
         last_success: last_success(rows, source)?,
-        last_run: last_run(rows, source)?.or_else(|| remembered(&schedule, row)),
+        last_run: last_run(rows, source)?.or_else(|| last_run_from_schedule(&schedule, row)),
         failures: schedule.failures,
         not_before: None,
         request: asked.map(|(_, plan)| RunRequest { is_forced: plan.cause == RunCause::Forced }),
@@ -169,8 +169,8 @@ fn planned(rows: &Rows, source: SourceId, row: &SourceRow, terms: Arc<Terms>) ->
 /// The newest snapshot that is protected and complete.
 fn last_success(rows: &Rows, source: SourceId) -> Result<Option<LastSuccess>, Unreadable> {
     let mut after = None;
-    for _ in 0..SNAPSHOTS_SEARCHED_MAX / SNAPSHOTS_AT_ONCE {
-        let page = query::snapshots(rows, source, after, SNAPSHOTS_AT_ONCE)?;
+    for _ in 0..SNAPSHOTS_SEARCHED_MAX / SNAPSHOTS_PER_PAGE {
+        let page = query::snapshots(rows, source, after, SNAPSHOTS_PER_PAGE)?;
         for (id, row) in &page.rows {
             if row.facts.is_complete && is_protected(rows, id, row)? {
                 let cut_wall = row.facts.interval.map_or(row.committed_wall, |(earliest, _)| earliest);
@@ -185,11 +185,11 @@ fn last_success(rows: &Rows, source: SourceId) -> Result<Option<LastSuccess>, Un
     Ok(None)
 }
 
-/// The newest run that was started. One that was called off while it waited was none.
+/// The newest run that was started. Runs that were cancelled while queued do not count.
 fn last_run(rows: &Rows, source: SourceId) -> Result<Option<LastRun>, Unreadable> {
     let mut after = None;
     loop {
-        let page = query::runs(rows, source, after, RUNS_AT_ONCE)?;
+        let page = query::runs(rows, source, after, RUNS_PER_PAGE)?;
         if let Some(run) = page.rows.iter().find(|(_, row)| row.started_ms.is_some()) {
             return started(rows, &run.1);
         }
@@ -200,9 +200,9 @@ fn last_run(rows: &Rows, source: SourceId) -> Result<Option<LastRun>, Unreadable
     }
 }
 
-/// What is left of the newest run that was started when requests that came to nothing have pushed its row out: enough for
-/// its period not to be run anew.
-fn remembered(schedule: &ScheduleRow, row: &SourceRow) -> Option<LastRun> {
+/// Reconstructs the newest started run from the schedule, after runs that never started have evicted its row. This
+/// keeps its period from being run again.
+fn last_run_from_schedule(schedule: &ScheduleRow, row: &SourceRow) -> Option<LastRun> {
     let period = schedule.seen.period?;
     let started = AccruedMs(schedule.succeeded_ms.unwrap_or(row.created_ms));
     let is_success = schedule.succeeded_period >= Some(period);
@@ -226,8 +226,8 @@ fn started(rows: &Rows, row: &RunRow) -> Result<Option<LastRun>, Unreadable> {
     Ok(Some(LastRun { period: Period(row.plan.period), attempt: row.plan.attempt, started, state }))
 }
 
-/// The run by hand that waits.
-fn asked_for(rows: &Rows, schedule: &ScheduleRow) -> Result<Option<(RunId, RunPlan)>, Unreadable> {
+/// The queued manual run.
+fn queued_manual_run(rows: &Rows, schedule: &ScheduleRow) -> Result<Option<(RunId, RunPlan)>, Unreadable> {
     let Some(run) = schedule.queued else { return Ok(None) };
     let row = rows.get::<Runs>(&run)?;
     Ok(row.map(|row| (run, row.plan)).filter(|(_, plan)| plan.cause.is_by_hand()))

@@ -36,7 +36,7 @@ use crate::state::registry::sources::{RetiredRow, RetiredSources, SourceNames, S
 use crate::state::schedule::runs::{HostGroupRow, HostGroups, RunRow, Runs, ScheduleRow, Schedules, SourceRuns};
 use crate::state::schedule::source_move::{MoveRow, Moves};
 
-/// Most rows on one page.
+/// Maximum number of rows on one page.
 pub const PAGE_ROWS_MAX: usize = 1_000;
 
 /// One page of a listing.
@@ -48,7 +48,7 @@ pub struct Page<K, V> {
     pub has_more: bool,
 }
 
-/// A page, or the state can't be read.
+/// The result of reading a page.
 pub type Paged<K, V> = Result<Page<K, V>, Unreadable>;
 
 fn page<T: Table>(rows: &Rows, prefix: &[u8], after: Option<&T::Key>, limit: usize) -> Paged<T::Key, T::Value> {
@@ -73,7 +73,7 @@ macro_rules! listings {
                 page::<$table>(rows, &[], after, limit)
             }
 
-            /// One of them.
+            /// Looks up one row of the table by its key.
             pub fn $one(rows: &Rows, key: &$key) -> Result<Option<$row>, Unreadable> {
                 rows.get::<$table>(key)
             }
@@ -88,11 +88,11 @@ listings! {
     regions, region: Regions, Name => RegionRow;
     /// Sites by name.
     sites, site: Sites, Name => SiteRow;
-    /// Members by id, the removed ones too.
+    /// Members by id, including removed ones.
     members, member: Members, MemberId => MemberRow;
     /// Depots by id.
     depots, depot: Depots, DepotId => DepotRow;
-    /// Agents by id, the retired ones too.
+    /// Agents by id, including retired ones.
     agents, agent: Agents, AgentId => AgentRow;
     /// Sources by id.
     sources, source: Sources, SourceId => SourceRow;
@@ -100,7 +100,7 @@ listings! {
     retired_sources, retired_source: RetiredSources, SourceId => RetiredRow;
     /// Sources that have moved to another agent, or are moving.
     moves, source_moves: Moves, SourceId => MoveRow;
-    /// Where each source stands in its periods.
+    /// The schedule state of each source.
     schedules, schedule: Schedules, SourceId => ScheduleRow;
     /// Host groups that had a run or a cap.
     host_groups, host_group: HostGroups, HostGroup => HostGroupRow;
@@ -110,22 +110,22 @@ listings! {
     epochs, epoch: Epochs, SourceId => EpochRow;
     /// Operators by name.
     operators, operator: Operators, Name => OperatorRow;
-    /// Foundings after the first, by epoch.
+    /// Forced bootstraps, by cluster epoch.
     refoundings, refounding: Refoundings, ClusterEpoch => RefoundingRow;
     /// Certificates by serial number.
     certificates, certificate: Certificates, CertificateSerial => CertificateRow;
-    /// The deny-list in the order of its versions; after a version, what was denied since.
+    /// The deny-list by version. Listing after a version returns the denials added since.
     denials, denial: Denials, u64 => Denial;
 }
 
-/// A join token as it may be shown.
+/// A join token without the hash of its secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenView {
-    /// For whom it is.
+    /// The token's restrictions.
     pub terms: TokenTerms,
-    /// Who minted it.
+    /// The actor that minted the token.
     pub minted_by: Actor,
-    /// Whether it can be spent.
+    /// Whether the token can be spent.
     pub state: TokenState,
 }
 
@@ -140,18 +140,18 @@ pub fn tokens(rows: &Rows, after: Option<&TokenId>, limit: usize) -> Paged<Token
     page::<Tokens>(rows, &[], after, limit)?.try_map(|token, row| Ok(Some((token, row.into()))))
 }
 
-/// The source that bears a name.
+/// The source with this name.
 pub fn source_named(rows: &Rows, name: &SourceName) -> Result<Option<(SourceId, SourceRow)>, Unreadable> {
     let Some(source) = rows.get::<SourceNames>(name)? else { return Ok(None) };
     Ok(rows.get::<Sources>(&source)?.map(|row| (source, row)))
 }
 
-/// The whole contract of a source.
+/// The full backup policy of a source.
 pub fn contract(rows: &Rows, source: &SourceId) -> Result<Option<ContractDocument>, Unreadable> {
     rows.get::<Contracts>(source)
 }
 
-/// Snapshots of a source, the newest first, after the one at a place in the chain.
+/// Snapshots of a source, newest first, with sequence numbers below `after`.
 pub fn snapshots(rows: &Rows, source: SourceId, after: Option<u64>, limit: usize) -> Paged<SnapshotId, SnapshotRow> {
     let after = after.map(|sequence| (source, Reverse(sequence)));
     let found = page::<SourceSnapshots>(rows, source.as_bytes(), after.as_ref(), limit)?;
@@ -163,7 +163,7 @@ pub fn snapshot(rows: &Rows, snapshot: &SnapshotId) -> Result<Option<SnapshotRow
     rows.get::<Snapshots>(snapshot)
 }
 
-/// How a snapshot's list of packs differs from the one before.
+/// The difference between a snapshot's pack list and the previous one.
 pub fn snapshot_packs(rows: &Rows, snapshot: &SnapshotId) -> Result<Option<PackDifference>, Unreadable> {
     rows.get::<SnapshotPacks>(snapshot)
 }
@@ -180,13 +180,13 @@ pub fn pack(rows: &Rows, pack: &PackId) -> Result<Option<PackRow>, Unreadable> {
     rows.get::<Packs>(pack)
 }
 
-/// The depots that have receipted a pack.
+/// The depots that have given a receipt for a pack.
 pub fn copies(rows: &Rows, pack: PackId) -> Result<Vec<(DepotId, CopyRow)>, Unreadable> {
     let copies = rows.list::<PackCopies>(pack.as_bytes(), None, PACK_COPIES_MAX)?;
     Ok(copies.into_iter().map(|((_, depot), copy)| (depot, copy)).collect())
 }
 
-/// Runs of a source, the newest first, after the one of an ordinal.
+/// Runs of a source, newest first, with ordinals below `after`.
 pub fn runs(rows: &Rows, source: SourceId, after: Option<u64>, limit: usize) -> Paged<RunId, RunRow> {
     let after = after.map(|ordinal| (source, Reverse(ordinal)));
     let found = page::<SourceRuns>(rows, source.as_bytes(), after.as_ref(), limit)?;
@@ -209,12 +209,12 @@ pub fn operator_of(rows: &Rows, subject: &Subject) -> Result<Option<(Name, Opera
     Ok(rows.get::<Operators>(&name)?.map(|row| (name, row)))
 }
 
-/// Since which version of the deny-list something is denied.
+/// The deny-list version since which a certificate or identity is denied.
 pub fn denied_since(rows: &Rows, denial: &Denial) -> Result<Option<u64>, Unreadable> {
     rows.get::<Denied>(denial)
 }
 
-/// Events of the audit log from a place on: the canonical bytes, which are what proofs are about, and the event.
+/// Audit events starting at index `from`. Each has its canonical bytes, which proofs cover, and its decoded form.
 pub fn audit_events(rows: &Rows, from: LeafIndex, limit: usize) -> Paged<LeafIndex, (Vec<u8>, AuditEvent)> {
     let after = from.0.checked_sub(1).map(LeafIndex);
     page::<AuditEvents>(rows, &[], after.as_ref(), limit)?.try_map(|place, bytes| {
@@ -224,7 +224,7 @@ pub fn audit_events(rows: &Rows, from: LeafIndex, limit: usize) -> Paged<LeafInd
     })
 }
 
-/// All counts, in the order of [`Counter::ALL`].
+/// The values of all counters, in the order of [`Counter::ALL`].
 pub fn counts(rows: &Rows) -> Result<Vec<(Counter, u64)>, Unreadable> {
     Counter::ALL.iter().map(|counter| Ok((*counter, count(rows, *counter)?))).collect()
 }

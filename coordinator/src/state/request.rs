@@ -15,7 +15,7 @@ pub use crate::state::base::actor::{ACCRUED_STEP_MS_MAX, Actor, Decision, Sequen
 use crate::state::base::outcome::Refusal;
 use crate::state::command::Command;
 
-/// Longest encoded request. Raft sends entries whole; a head with its list of packs is the longest of them.
+/// Maximum size of an encoded request. Raft does not split entries; the largest request is a head with its pack list.
 pub const REQUEST_BYTES_MAX: usize = 1024 * 1024;
 
 const VERSION: u8 = 1;
@@ -23,25 +23,25 @@ const VERSION: u8 = 1;
 /// One request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// The client's session and the request's number in it; none only for commands that are idempotent by nature.
+    /// The client's session and the request's sequence number; `None` only for idempotent commands.
     pub session: Option<(ClientSession, Sequence)>,
     /// The client will never again ask for outcomes below this number.
     pub acknowledged_below: Sequence,
-    /// Who asked.
+    /// The sender.
     pub actor: Actor,
-    /// How it was decided.
+    /// The leader's policy decision.
     pub decision: Decision,
-    /// When it was proposed.
+    /// When the request was proposed.
     pub stamp: Stamp,
-    /// What is to be done.
+    /// The command to apply.
     pub command: Command,
 }
 
-/// A request that is longer than the log takes.
+/// Error for a request that exceeds the size limit of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the request is {bytes} bytes; the limit is {REQUEST_BYTES_MAX}")]
 pub struct RequestTooLong {
-    /// Bytes that it would take.
+    /// The size of the encoded request.
     pub bytes: usize,
 }
 
@@ -55,7 +55,7 @@ struct Head {
 }
 
 impl Request {
-    /// The bytes for the log.
+    /// Encodes the request for the Raft log.
     pub fn encode(&self) -> Result<Vec<u8>, RequestTooLong> {
         let head = Head {
             session: self.session,
@@ -64,7 +64,7 @@ impl Request {
             decision: self.decision,
             stamp: self.stamp,
         };
-        // Serialising into memory can't fail: no type of a request refuses to be written.
+        // Serialising into memory can't fail for any type in a request.
         let bytes = postcard::to_extend(&head, vec![VERSION]).and_then(|out| postcard::to_extend(&self.command, out));
         let bytes = bytes.map_err(|_| RequestTooLong { bytes: usize::MAX })?;
         if bytes.len() > REQUEST_BYTES_MAX {
@@ -73,7 +73,7 @@ impl Request {
         Ok(bytes)
     }
 
-    /// The request that the bytes hold, and the BLAKE3-256 of its encoded command.
+    /// Decodes a request, and returns it with the BLAKE3-256 hash of its encoded command.
     pub fn decode(bytes: &[u8]) -> Result<(Self, RequestDigest), Refusal> {
         let (version, rest) = bytes.split_first().ok_or(Refusal::Malformed)?;
         if *version != VERSION {
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn accrued_time_never_goes_back_and_leaps_no_further_than_a_minute() {
+    fn cluster_time_never_decreases_and_advances_by_at_most_a_minute() {
         let now = stamp(100_000);
         assert_eq!(now.advanced(stamp(5)).accrued_ms, 100_000);
         assert_eq!(now.advanced(stamp(159_999)).accrued_ms, 159_999);
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_version_is_told_from_malformed_bytes() {
+    fn an_unknown_version_is_distinguished_from_malformed_bytes() {
         assert_eq!(Request::decode(&[2, 0, 0]), Err(Refusal::UnknownVersion));
         assert_eq!(Request::decode(&[1, 0, 0]), Err(Refusal::Malformed));
         assert_eq!(Request::decode(&[]), Err(Refusal::Malformed));

@@ -61,7 +61,7 @@ pub fn holding(rows: &Rows, source: SourceId, depot: DepotId) -> Result<Option<H
     rows.get::<Holdings>(&(source, depot))
 }
 
-/// What agents and depots have reported of a source's policy.
+/// The reports of agents and depots on a source's policy.
 pub fn reports(rows: &Rows, source: SourceId) -> Result<Vec<(Suspect, HostReport)>, Unreadable> {
     Ok(rows.get::<PolicyReports>(&source)?.unwrap_or_default())
 }
@@ -70,13 +70,14 @@ fn copy(rows: &Rows, source: SourceId) -> Result<PolicyCopy, Unreadable> {
     Ok(PolicyCopy { policy: policy(rows, source)?, lock: rows.get::<Locks>(&source)? })
 }
 
-/// All that is known about a source's residency.
+/// The full residency state of a source.
 pub fn describe(rows: &Rows, source: SourceId) -> Result<SourceResidency, Unreadable> {
     let (holdings, reports) = (holdings(rows, source)?, reports(rows, source)?);
     Ok(SourceResidency { copy: copy(rows, source)?, is_active: is_active(rows)?, holdings, reports })
 }
 
-/// A source's policy for a host at a site. There is none while an older member could lead and change it unnoticed.
+/// A source's policy for a host at a site. `None` while a member of an older release could become leader and change the
+/// policy unnoticed.
 pub fn update(rows: &Rows, source: SourceId, host: Suspect, site: &Name) -> Result<Option<PolicyUpdate>, Unreadable> {
     if !is_active(rows)? {
         return Ok(None);
@@ -101,7 +102,7 @@ pub fn may_remove(
     Ok(!replicas.is_empty() && replicas.iter().all(|(id, _)| conditions.of(id).liveness == Liveness::Up))
 }
 
-/// What a depot is to do about a source, at a cluster time.
+/// The residency directive for a depot's copy of a source, at cluster time `cluster_ms`.
 pub fn directive(
     rows: &Rows,
     source: SourceId,

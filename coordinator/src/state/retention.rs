@@ -32,18 +32,18 @@ pub fn settings(rows: &Rows) -> Result<Settings, Unreadable> {
     Ok(rows.get::<RetentionSettings>(&())?.unwrap_or_default())
 }
 
-/// The moment of a query.
+/// Builds the current time, as the retention rules need it, for a query.
 pub fn now(rows: &Rows, cluster_ms: u64, wall: WallTime, is_stopped_room: bool) -> Result<Now, Unreadable> {
     let recoveries = rows.list::<Refoundings>(&[], None, RECOVERIES_MAX)?.len() as u64;
     Ok(Now { cluster_ms, wall, snapshots: count(rows, Counter::Snapshots)?, recoveries, is_stopped_room })
 }
 
-/// The next sources whose retention was ever changed.
+/// The next page of sources whose retention was ever changed.
 pub fn tracked(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Vec<SourceId>, Unreadable> {
     Ok(rows.list::<Tracked>(&[], after, limit)?.into_iter().map(|(source, _)| source).collect())
 }
 
-/// The next sources for which depots get orders: the tracked ones, and those that have a journal.
+/// The next page of sources for which depots get orders: tracked sources, and those that have a journal.
 pub fn ordered(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Vec<SourceId>, Unreadable> {
     let mut sources = tracked(rows, after, limit)?;
     sources.extend(rows.list::<Journals>(&[], after, limit)?.into_iter().map(|(source, _)| source));
@@ -53,7 +53,8 @@ pub fn ordered(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Ve
     Ok(sources)
 }
 
-/// When a snapshot was taken, by the wall clock. Its row can't say that if it is older than the cluster's running time.
+/// When a snapshot was taken, by the wall clock. The time of a snapshot that predates cluster time is stored
+/// separately.
 pub fn taken(rows: &Rows, snapshot: &SnapshotRow) -> Result<WallTime, Unreadable> {
     let recorded = rows.get::<tables::SnapshotTimes>(&(snapshot.source, snapshot.facts.sequence))?;
     Ok(recorded.unwrap_or_else(|| snapshot.cut_wall()))
@@ -98,7 +99,7 @@ pub fn is_collected(rows: &Rows, pack: &PackId) -> Result<bool, Unreadable> {
     query::pack(rows, pack)?.map_or(Ok(false), |row| tables::is_collected(rows, &row))
 }
 
-/// The size of a source's packs as far as it is known, and its quota; 0 for none.
+/// The known size of a source's packs, and its quota. A quota of 0 means no limit.
 pub fn usage(rows: &Rows, source: SourceId) -> Result<(u64, u64), Unreadable> {
     let tracking = rows.get::<Tracked>(&source)?;
     let default = tracking.as_ref().and_then(|it| it.has_default_quota.then_some(QUOTA_BYTES_DEFAULT));
@@ -134,7 +135,7 @@ pub fn state(rows: &Rows, source: SourceId, now: Now) -> Result<Option<SourceSta
     Ok(Some(state.with_journal(rows.get::<Journals>(&source)?.is_some())))
 }
 
-/// The next snapshots of a source that are not collected, ascending. The page after the last one is empty.
+/// The next page of a source's uncollected snapshots, ascending. The page after the last one is empty.
 pub fn history(rows: &Rows, source: SourceId, after: u64) -> Result<Vec<Entry>, Unreadable> {
     let unordered = rows.get::<Tracked>(&source)?.map(|it| it.unordered).unwrap_or_default();
     let remaining = Sequences::range(after.saturating_add(1), newest(rows, source)?);
@@ -143,7 +144,7 @@ pub fn history(rows: &Rows, source: SourceId, after: u64) -> Result<Vec<Entry>, 
     page.filter_map(|sequence| entry(rows, source, sequence, &unordered).transpose()).collect()
 }
 
-/// What a depot is to do with a source.
+/// A depot's collection order for a source.
 pub fn order(
     rows: &Rows,
     source: SourceId,
@@ -154,7 +155,7 @@ pub fn order(
     extended_order(rows, source, depot, now, conditions).map(|order| order.basic)
 }
 
-/// What a depot is to do with a source, including its manifests, journal and erasures.
+/// A depot's collection order for a source, including its manifests, journal and erasures.
 pub fn extended_order(
     rows: &Rows,
     source: SourceId,
@@ -169,7 +170,7 @@ pub fn extended_order(
     let role = if state.deletions.erased.is_some() {
         Role::Erased
     } else if is_forbidden {
-        // A residency directive removes it.
+        // A forbidden copy is removed by a residency directive instead.
         Role::Existing
     } else {
         role(rows, source, depot, conditions, may_delete && state.holds.is_empty())?

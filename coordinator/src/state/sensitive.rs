@@ -1,6 +1,6 @@
-//! Recognises and describes the commands that need a second person while approvals are on.
+//! Recognises and describes the commands that need a second person's approval while approvals are on.
 //!
-//! An approval is bound to the description, so that must contain everything that the command decides. All members must
+//! An approval is bound to the description, so the description must cover every effect of the command. All members must
 //! compute the same text: a change to it needs a feature level.
 
 mod reductions;
@@ -37,12 +37,12 @@ use crate::state::registry::sources::{RetiredSources, Sources};
 
 type Summary = Result<Option<String>, Fault>;
 
-/// What a second person must approve before an operator's command takes effect, if anything.
+/// Describes what a second person must approve before an operator's command takes effect; `None` if nothing.
 pub(crate) fn describe(cx: &Context<'_>, command: &Command) -> Result<Option<Description>, Fault> {
     describe_with_guards(cx, command, false)
 }
 
-/// The same; with `assumes_guards`, as if guards were on.
+/// Like [`describe`]. With `assumes_guards`, it behaves as if guards were on.
 pub(crate) fn describe_with_guards(
     cx: &Context<'_>,
     command: &Command,
@@ -108,7 +108,7 @@ fn name_of(cx: &Context<'_>, source: SourceId) -> Result<String, Fault> {
     Ok(facts.map_or_else(|| source.to_string(), |facts| facts.name.to_string()))
 }
 
-/// A requester who could create or impersonate an operator would need no second person.
+/// Describes changes to operators. They need approval, or a requester could create or impersonate the second person.
 fn people(cx: &Context<'_>, command: &Command) -> Summary {
     let unscoped = |name: &Name, subject, roles| GrantRoles { name: name.clone(), subject, roles, scope: None };
     let grant = match command {
@@ -175,7 +175,7 @@ fn differences(before: &Contract, after: &Contract) -> Vec<String> {
     keys.into_iter().map(|key| format!("{key} from {} to {}", shown(&before, key), shown(&after, key))).collect()
 }
 
-/// A group may allow places or forbid them, so any change of one that is in use can widen a policy.
+/// A group of countries may be allowed or forbidden, so any change to one that is in use can widen a policy.
 fn jurisdiction(cx: &Context<'_>, put: &PutJurisdiction) -> Summary {
     let before = cx.change.get::<Jurisdictions>(&put.name)?.filter(|row| row.references > 0 && row.codes != put.codes);
     let codes = put.codes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");

@@ -1,4 +1,4 @@
-//! The life of a request for approval: filed, approved or rejected, and used once.
+//! The lifecycle of an approval request: it is filed, approved or rejected, and used once.
 
 use strongroom_access::approval::{Approval, Description, Explanation, Person, is_reason};
 use strongroom_core::features::FeatureLevel;
@@ -11,7 +11,7 @@ use crate::state::base::text::Subject;
 use crate::state::registry::access::{AccessSettings, Approvals, Explanations, RequestParts};
 use crate::state::registry::operators::{OperatorIdentities, Operators, registered};
 
-/// The most open requests.
+/// Maximum number of open requests.
 pub(crate) const APPROVALS_MAX: usize = 64;
 
 fn lifetime_ms(cx: &Context<'_>) -> Result<u64, Fault> {
@@ -23,7 +23,7 @@ fn caller(cx: &Context<'_>) -> Result<Person, Fault> {
     Ok(Person { name: name.to_string(), identity: row.subject.to_string() })
 }
 
-/// The request with an id, unless it has expired.
+/// The request with this id, unless it has expired.
 fn open(cx: &Context<'_>, id: u64) -> Result<Option<Approval>, Fault> {
     let lifetime_ms = lifetime_ms(cx)?;
     Ok(cx.change.get::<Approvals>(&id)?.filter(|it| it.left_ms(lifetime_ms, cx.now_ms) > 0))
@@ -33,7 +33,7 @@ fn record(cx: &mut Context<'_>, action: &'static str, id: u64, text: &str) {
     cx.audit((action, printable(&format!("{id:016x} {text}"))));
 }
 
-/// Whether a person is still registered with a role that approves.
+/// Whether a person is still registered with a role that may approve requests.
 fn may_approve(cx: &Context<'_>, person: &Person) -> Result<bool, Fault> {
     let Ok(subject) = Subject::new(&person.identity) else { return Ok(false) };
     let Some(name) = cx.change.get::<OperatorIdentities>(&subject)? else { return Ok(false) };
@@ -47,7 +47,7 @@ fn is_requester(cx: &Context<'_>, request: &Approval, operator: &Person) -> Resu
             && Staff::read(cx)?.is_one_person(&operator.name, &request.requester.name)))
 }
 
-/// The caller's request with an id, if it is open and its approver, if any, may still approve it.
+/// The caller's request with this id, if it is open and its approver, if any, may still approve it.
 fn own(cx: &Context<'_>, id: u64) -> Result<Option<Approval>, Fault> {
     let Some(approval) = open(cx, id)?.filter(|it| it.requester.identity == cx.actor.as_str()) else { return Ok(None) };
     let is_valid = match &approval.approver {
@@ -57,7 +57,7 @@ fn own(cx: &Context<'_>, id: u64) -> Result<Option<Approval>, Fault> {
     Ok(is_valid.then_some(approval))
 }
 
-/// The same, if it is for exactly this.
+/// Like [`own`], but only if the request has exactly this description.
 fn matching(cx: &Context<'_>, id: u64, description: &Description) -> Result<Option<Approval>, Fault> {
     Ok(own(cx, id)?.filter(|it| it.description.is_same(description)))
 }
@@ -68,7 +68,7 @@ fn remove(cx: &mut Context<'_>, id: u64) {
     cx.change.remove::<RequestParts>(&id);
 }
 
-/// Removes the approval of the caller's request, or refuses the request if it has none.
+/// Consumes the approval of the caller's request, or refuses the request if it has none.
 pub(crate) fn use_approval(cx: &mut Context<'_>, description: &Description) -> Result<(), Fault> {
     let id = description.id(cx.actor.as_str());
     let (id, approver) = if let Some(approver) = matching(cx, id, description)?.and_then(|it| it.approver) {
@@ -97,7 +97,7 @@ fn use_part(cx: &mut Context<'_>, description: &Description) -> Result<Option<(u
     Ok(None)
 }
 
-/// Files one request for several changes, unless it is open already.
+/// Files one request for several changes, unless that request is already open.
 pub(super) fn file_combined(cx: &mut Context<'_>, parts: &[Description]) -> Result<(), Fault> {
     let is_line = |it: &Description| it.confidential.is_none() && !it.summary.contains('\n');
     require(!parts.is_empty() && parts.iter().all(is_line), Refusal::Malformed)?;
@@ -110,7 +110,7 @@ pub(super) fn file_combined(cx: &mut Context<'_>, parts: &[Description]) -> Resu
     cx.put::<RequestParts>(&id, &parts.to_vec())
 }
 
-/// Adds a reason or a plan to the caller's request. After its approval, both stay as the approver saw them.
+/// Adds a reason or a plan to the caller's request. Neither can change once the request is approved.
 pub(super) fn explain(cx: &mut Context<'_>, id: u64, added: &Explanation) -> Result<(), Fault> {
     let request = open(cx, id)?.ok_or(Refusal::Missing(Thing::Request))?;
     require(is_requester(cx, &request, &caller(cx)?)?, Refusal::Forbidden)?;
@@ -126,7 +126,7 @@ pub(super) fn explain(cx: &mut Context<'_>, id: u64, added: &Explanation) -> Res
     )
 }
 
-/// Files the caller's request, unless it is waiting already.
+/// Files the caller's request, unless it is already open.
 pub(crate) fn file_request(cx: &mut Context<'_>, description: Description) -> Result<(), Fault> {
     let id = description.id(cx.actor.as_str());
     if matching(cx, id, &description)?.is_some() {
@@ -139,7 +139,7 @@ pub(crate) fn file_request(cx: &mut Context<'_>, description: Description) -> Re
     cx.put::<Approvals>(&id, &Approval { description, requester, approver: None, since_ms: now_ms, since: cx.wall })
 }
 
-/// Removes requests, and returns how many are left.
+/// Removes the matching requests, and returns the number that remain.
 fn remove_where(cx: &mut Context<'_>, is_gone: impl Fn(&Approval) -> bool) -> Result<usize, Fault> {
     let mut all = cx.change.list_before::<Approvals>(&[], None, APPROVALS_MAX)?;
     for (id, _) in all.extract_if(.., |(_, approval)| is_gone(approval)) {

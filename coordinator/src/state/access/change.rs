@@ -11,15 +11,15 @@ use super::people;
 use crate::state::audit::printable;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::text::{Name, Subject};
 use crate::state::registry::access::{AccessSettings, Authenticator, Authenticators};
 use crate::state::registry::operators::{OperatorRole, Operators, registered};
 
-/// The most bytes of the confidential part of a request.
+/// Maximum size of the confidential part of a request.
 const CONFIDENTIAL_BYTES_MAX: usize = 32 << 10;
 
-/// An operator's request about access.
+/// An operator's access control command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeAccess(pub Change);
 
@@ -42,14 +42,14 @@ impl Effect for ChangeAccess {
     }
 
     fn retry(&self) -> Retry {
-        if self.0 == Change::Expire { Retry::ByNature } else { Retry::BySession }
+        if self.0 == Change::Expire { Retry::Idempotent } else { Retry::NeedsSession }
     }
 
     fn rows_written_max(&self) -> usize {
         ROWS_WRITTEN_MAX + 3 * APPROVALS_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         match &self.0 {
             Change::Configure(settings) => configure(cx, settings)?,
             Change::Approve(id) => approvals::approve(cx, *id)?,
@@ -91,7 +91,7 @@ fn caller(cx: &Context<'_>) -> Result<Subject, Fault> {
     Ok(registered(cx, cx.actor)?.ok_or(Refusal::Forbidden)?.1.subject)
 }
 
-/// Accepts a code, which must be later than the `used` step.
+/// Accepts a one-time password, whose time step must be later than `used`.
 fn accept(cx: &mut Context<'_>, subject: &Subject, secret: &Secret, code: u32, used: Option<u64>) -> Result<(), Fault> {
     let step = totp::step_of(secret, code, cx.wall).ok_or(Refusal::WrongCode)?;
     require(Some(step) > used, Refusal::UsedCode)?;

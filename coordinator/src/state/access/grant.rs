@@ -8,29 +8,29 @@ use strongroom_access::Scope;
 use crate::state::audit::printable;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
 use crate::state::base::text::{Name, Subject};
 use crate::state::registry::access::Scopes;
 use crate::state::registry::operators::{AddOperator, OperatorRole, Operators, SetOperatorRoles};
 
-/// The most sources and environments of one scope.
+/// Maximum number of sources and environments in one scope.
 const SCOPE_ENTRIES_MAX: usize = 1_024;
 
 /// Registers an operator, or replaces the roles and the scope of a registered one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantRoles {
-    /// The name.
+    /// The operator's name.
     pub name: Name,
     /// The identity, if the operator is new.
     pub subject: Option<Subject>,
     /// The roles, at least one.
     pub roles: BTreeSet<OperatorRole>,
-    /// The sources for which they hold; `None` for the whole cluster.
+    /// The sources to which the roles apply; `None` for the whole cluster.
     pub scope: Option<Scope>,
 }
 
 impl GrantRoles {
-    /// The roles and the scope in words.
+    /// The roles and the scope as text.
     pub(in crate::state) fn granted(&self) -> String {
         let roles = self.roles.iter().map(|role| role.name()).collect::<Vec<_>>().join(",");
         let Some(Scope { sources, environments }) = &self.scope else { return roles };
@@ -45,7 +45,7 @@ impl Effect for GrantRoles {
         Some(Audited::new(if self.subject.is_some() { "operator.add" } else { "operator.change" }, &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let (name, roles) = (self.name.clone(), self.roles.clone());
         let subject = if let Some(subject) = self.subject.clone() {
             AddOperator { name, subject: subject.clone(), roles }.apply(cx)?;

@@ -12,12 +12,12 @@ use crate::state::base::text::Name;
 use crate::state::registry::access::{AccessSettings, Logins, Scopes};
 use crate::state::registry::operators::{OperatorRow, Operators};
 
-/// No fewer than the operators that can be registered.
+/// Limit for listing operators. At least the number that can be registered.
 pub(super) const OPERATORS_LISTED: usize = 1_024;
-/// The most logins of one operator.
+/// Maximum number of logins per operator.
 const LOGINS_MAX: usize = 8;
 
-/// All operators by person, and those who may approve any request.
+/// All operators grouped by person, and the operators who may approve any request.
 #[derive(Default)]
 pub(super) struct Staff {
     people: People,
@@ -44,8 +44,9 @@ impl Staff {
         self.people.count(&self.approvers) >= 2
     }
 
-    /// Whether two operators count as one person. Release 0.2.0 let one person be both of the required approvers; their
-    /// operators count separately until there is a second person, who could otherwise never be registered.
+    /// Whether two operators count as one person. Release 0.2.0 let one person be both required approvers. That
+    /// person's operators count separately until a second person exists, because otherwise no second person could be
+    /// registered.
     pub(super) fn is_one_person(&self, one: &str, other: &str) -> bool {
         self.people.is_same(one, other) && self.has_two_approvers()
     }
@@ -60,7 +61,7 @@ pub(crate) fn require_approvers(cx: &Context<'_>, without: Option<&Name>) -> Res
     Ok(require(has_two, Refusal::TooFewApprovers)?)
 }
 
-/// Whether an operator's logins are all that makes two other operators one person.
+/// Whether an operator's logins are the only link that makes two other operators count as one person.
 pub(crate) fn joins_others(cx: &Context<'_>, name: &Name) -> Result<bool, Fault> {
     let others = Staff::read(cx)?.people.operators_of(name.as_str()).cloned().collect();
     let mut remaining = cx.change.list_before::<Operators>(&[], None, OPERATORS_LISTED)?;

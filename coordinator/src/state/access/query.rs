@@ -43,7 +43,7 @@ pub(crate) fn covers_request(rows: &Rows, scope: &Scope, id: u64) -> Result<bool
     covers_all(rows, scope, &rows.get::<RequestParts>(&id)?.unwrap_or_else(|| vec![request.description]))
 }
 
-/// Adds the explanations of requests and the operators' logins to what [`describe`] has returned.
+/// Adds the requests' explanations and the operators' logins to the result of [`describe`].
 pub(crate) fn document(rows: &Rows, caller: &Subject, state: AccessState) -> Result<AccessDocument, Unreadable> {
     let (operators, mut document) = (rows.list::<Operators>(&[], None, OPERATORS_LISTED)?, AccessDocument::default());
     for (name, row) in &operators {
@@ -74,7 +74,7 @@ pub fn has_requests(rows: &Rows) -> Result<bool, Unreadable> {
     Ok(!rows.list::<Approvals>(&[], None, 1)?.is_empty())
 }
 
-/// What a caller may know about access.
+/// The access control state that is visible to a caller.
 pub fn describe(rows: &Rows, caller: &Subject, now: Now, is_stopped_room: bool) -> Result<AccessState, Unreadable> {
     let settings = rows.get::<AccessSettings>(&())?.unwrap_or_default();
     let (lifetime_ms, scope) = (settings.approval_ms, rows.get::<Scopes>(caller)?);

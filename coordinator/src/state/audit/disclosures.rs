@@ -7,9 +7,9 @@ use strongroom_model::evidence::{ATTACHMENT_BYTES_MAX, DisclosureKind};
 use super::{attachments, printable};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected, Refusal, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, require};
 
-/// What an event's object has room for beside the source and the attachment's digest.
+/// The space that remains in an event's object after the source and the attachment's digest.
 const SUMMARY_BYTES_MAX: usize = 147;
 
 /// Records that a source's data has left its depot, as the operator's client reports it.
@@ -17,7 +17,7 @@ const SUMMARY_BYTES_MAX: usize = 147;
 pub struct RecordDisclosure {
     /// The source.
     pub source: SourceId,
-    /// How it left.
+    /// How the data was disclosed.
     pub kind: DisclosureKind,
     /// Ids, counts and options.
     pub summary: String,
@@ -32,7 +32,7 @@ impl Effect for RecordDisclosure {
         Some(Audited { action: self.kind.action(), object: printable(object.trim_end()) })
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         require(
             self.summary.len() <= SUMMARY_BYTES_MAX && self.details.len() <= ATTACHMENT_BYTES_MAX,
             Refusal::TooLong,

@@ -8,21 +8,21 @@ use strongroom_core::incident::{IncidentKind, Suspect};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected};
+use crate::state::base::outcome::{Answer, ApplyResult};
 use crate::state::base::text::Reason;
 
-/// Says what an agent or a depot was seen to do.
+/// Reports observed misbehaviour of an agent or a depot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportIncident {
-    /// What was seen.
+    /// The kind of incident.
     pub kind: IncidentKind,
-    /// Who did it.
+    /// The host that misbehaved.
     pub suspect: Suspect,
-    /// The source that it was about, if one was named.
+    /// The affected source, if one was named.
     pub source: Option<SourceId>,
-    /// The error that it came to, or the call.
+    /// The resulting error, or the name of the call.
     pub reason: Reason,
-    /// How often the same was seen within the hour, this time included.
+    /// Number of identical incidents within the hour, including this one.
     pub times: u64,
 }
 
@@ -35,10 +35,10 @@ impl Effect for ReportIncident {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, _: &mut Context<'_>) -> Effected {
+    fn apply(&self, _: &mut Context<'_>) -> ApplyResult {
         Ok(Answer::Applied)
     }
 }

@@ -1,7 +1,7 @@
 //! An index of the audit log, with which a report skips the routine events outside its period.
 //!
-//! The wall clock can jump, so the log is not sorted by time. Each block of events has a row with its earliest and latest
-//! time, and the positions of its other than routine events. Blocks without a row are read in full.
+//! The wall clock can jump, so the log is not sorted by time. Each block of events has a row with its earliest and
+//! latest time, and the positions of its non-routine events. Blocks without a row are read in full.
 
 use std::ops::RangeInclusive;
 
@@ -22,7 +22,7 @@ const BLOCK_EVENTS: u64 = 256;
 /// A search returns once it has read this many rows, because it runs on the member's thread.
 const SEARCH_ROWS: usize = 512;
 
-/// The actions that schedules repeat. The stored index depends on this list, so a change needs a feature level.
+/// The actions that recur on a schedule. The stored index depends on this list, so a change needs a feature level.
 const ROUTINE: [&str; 16] = [
     "catalog.state",
     "certificate.issue",
@@ -63,11 +63,12 @@ pub struct BlockSummary {
 pub(crate) struct Matches {
     /// Positions and canonical bytes.
     pub(crate) events: Vec<(u64, Vec<u8>)>,
-    /// Where the search continues, unless the log has ended.
+    /// The position at which the search continues; `None` at the end of the log.
     pub(crate) next: Option<u64>,
 }
 
-/// Summarises the next block, if it is complete in a log of `size` events. An older log catches up by a block for each event.
+/// Summarises the next block, if it is complete in a log of `size` events. A log that predates the index catches up by
+/// one block per event.
 pub(super) fn extend(cx: &mut Context<'_>, size: u64) -> Result<(), Fault> {
     let start = cx.change.get::<AuditIndexed>(&())?.unwrap_or_default();
     let end = start + BLOCK_EVENTS;
@@ -84,7 +85,7 @@ pub(super) fn extend(cx: &mut Context<'_>, size: u64) -> Result<(), Fault> {
     cx.put::<AuditIndexed>(&(), &end)
 }
 
-/// Finds the events that are in a period or are not routine, from a position on.
+/// Finds the events that are in a period or are not routine, starting at position `from`.
 pub(crate) fn find(rows: &Rows, mut from: u64, period: &RangeInclusive<WallTime>) -> Result<Matches, Unreadable> {
     let (size, mut events, mut read) = (super::frontier(rows)?.size().0, Vec::new(), 0);
     while from < size && read < SEARCH_ROWS {

@@ -13,18 +13,18 @@ use super::{AuditEvents, AuditTiles};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables;
 
-/// A hash of the audit log that can't be had.
+/// Failure to read a hash of the audit log.
 #[derive(Debug, thiserror::Error)]
 pub enum HashUnreadable {
     /// The rows can't be read.
     #[error(transparent)]
     Rows(#[from] Unreadable),
-    /// The log of this state is not as large.
+    /// The audit log does not reach this position yet.
     #[error("the audit log has no hash at level {}, place {} yet", .0.level, .0.index)]
     Absent(TileCoordinate),
 }
 
-/// An event that can't be proven.
+/// Failure to build the inclusion proof of an event.
 #[derive(Debug, thiserror::Error)]
 pub enum EventUnproven {
     /// The rows can't be read.
@@ -38,12 +38,12 @@ pub enum EventUnproven {
     Path(#[from] ProofError<HashUnreadable>),
 }
 
-/// The rows of the state as the source of the tree's hashes.
+/// Reads the Merkle tree's hashes from the rows of the state.
 #[derive(Clone, Copy)]
 pub struct AuditHashes<'a>(&'a Rows);
 
 impl<'a> AuditHashes<'a> {
-    /// The hashes of these rows.
+    /// Creates a hash source over these rows.
     pub const fn of(rows: &'a Rows) -> Self {
         Self(rows)
     }
@@ -54,7 +54,7 @@ impl HashSource for AuditHashes<'_> {
 
     fn node(&self, at: TileCoordinate) -> Result<TreeHash, HashUnreadable> {
         let found = if at.level == 0 {
-            // A leaf's hash is that of its event, which is kept anyway.
+            // Leaf hashes are computed from the events, which are stored anyway.
             self.0.get::<AuditEvents>(&LeafIndex(at.index))?.map(|bytes| leaf_hash(&bytes))
         } else {
             self.0.get::<AuditTiles>(&at)?
@@ -63,7 +63,7 @@ impl HashSource for AuditHashes<'_> {
     }
 }
 
-/// The proof that an event is in the log that a checkpoint promises.
+/// Builds the proof that an event is included in the log that a checkpoint covers.
 pub fn prove_event(rows: &Rows, leaf: LeafIndex, checkpoint: SignedCheckpoint) -> Result<EventProof, EventUnproven> {
     let bytes = rows.get::<AuditEvents>(&leaf)?.ok_or(EventUnproven::NoEvent(leaf))?;
     let malformed = |_| Unreadable::Malformed { table: tables::AUDIT_EVENTS };

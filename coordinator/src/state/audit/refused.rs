@@ -13,7 +13,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;
 
-use super::{Circumstances, append_as};
+use super::{EventMetadata, append_as};
 use crate::state::base::actor::{Actor, Decision, Stamp};
 use crate::state::base::context::Context;
 use crate::state::base::counters::{Counter, count};
@@ -21,25 +21,25 @@ use crate::state::base::outcome::{Fault, Outcome, Refusal};
 use crate::state::base::rows::{Key, Rows, Unreadable};
 use crate::state::base::tables::tables;
 
-/// The time within which repetitions are one event.
+/// The window within which repeats are aggregated into one event.
 pub const WINDOW_MS: u64 = 60 * 60 * 1_000;
-/// Callers and actions that are kept apart at once: more than an installation has people, and few enough that nobody
-/// fills the log by being many.
+/// Maximum number of (caller, action) pairs that are counted separately. It exceeds a cluster's number of users, but is
+/// too small to flood the log from many identities.
 pub const KEPT_MAX: u64 = 256;
-/// Repetitions of one caller and action within a window that a leader proposes; and of all callers together that are not
-/// kept apart.
+/// Maximum number of repeats that a leader proposes per window, for each (caller, action) pair and for all untracked
+/// callers together.
 pub const PROPOSED_MAX: u64 = 1_000;
-/// What the event says that tells of callers which are not kept apart.
-const OTHERS: &str = "request.deny";
-/// Counts that one entry turns into events at most.
+/// The action of the event that aggregates the untracked callers.
+const UNTRACKED_ACTION: &str = "request.deny";
+/// Maximum number of counts that one log entry turns into events.
 const SWEPT_PER_ENTRY_MAX: usize = 2;
 
 tables! {
-    /// Denied requests that were made more than once, by the window and the hash of caller and action.
+    /// Repeat counts of denied requests, by window and by the hash of caller and action.
     RefusedRequests = REFUSED_REQUESTS: RefusedKey => RefusedRow;
 }
 
-/// A window of accrued time, and the first bytes of a hash over caller and action; zeros for those beyond the bound.
+/// A window of cluster time, and a truncated hash of caller and action. The hash is zero for untracked callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RefusedKey {
     window: u64,
@@ -72,20 +72,20 @@ impl Key for RefusedKey {
     }
 }
 
-/// What one caller was denied within a window.
+/// The denied requests of one caller and action within a window.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedRow {
-    /// Who asked; the group itself stands for callers that are not kept apart.
+    /// The caller; `Actor::System` for the untracked callers.
     pub actor: Actor,
-    /// What for.
+    /// The denied action.
     pub action: String,
-    /// By which policies.
+    /// The policy decision.
     pub decision: Decision,
-    /// How often it was asked for after the event that told of it.
+    /// Number of repeats after the request that was audited individually.
     pub repeated: u64,
 }
 
-/// Counts a denied request. Says whether it is to be told by an event of its own.
+/// Counts a denied request. Returns whether it needs its own audit event.
 pub(crate) fn is_first(cx: &mut Context<'_>, action: &str, decision: Decision) -> Result<bool, Fault> {
     let key = RefusedKey::new(cx.now_ms, cx.actor, action);
     if let Some(row) = cx.change.get::<RefusedRequests>(&key)? {
@@ -101,14 +101,14 @@ pub(crate) fn is_first(cx: &mut Context<'_>, action: &str, decision: Decision) -
     }
     let others = RefusedKey::others(cx.now_ms);
     let row = cx.change.get::<RefusedRequests>(&others)?;
-    let unknown = || RefusedRow { actor: Actor::System, action: OTHERS.to_owned(), decision, repeated: 0 };
+    let unknown = || RefusedRow { actor: Actor::System, action: UNTRACKED_ACTION.to_owned(), decision, repeated: 0 };
     let row = row.unwrap_or_else(unknown);
     let repeated = row.repeated.saturating_add(1);
     cx.put::<RefusedRequests>(&others, &RefusedRow { repeated, ..row })?;
     Ok(false)
 }
 
-/// Turns a few counts into events whose window is over. Once none is left, nothing is looked at until the next window.
+/// Turns a few counts of ended windows into events. Once none is left, the table is not read until the next window.
 pub(crate) fn sweep(cx: &mut Context<'_>, stamp: Stamp) -> Result<(), Fault> {
     let now = cx.now_ms / WINDOW_MS;
     if cx.count(Counter::RefusalsSweptWindow)? >= now {
@@ -123,7 +123,7 @@ pub(crate) fn sweep(cx: &mut Context<'_>, stamp: Stamp) -> Result<(), Fault> {
         }
         if row.repeated > 0 {
             let around =
-                Circumstances { stamp, request: RequestDigest([0; RequestDigest::LEN]), decision: row.decision };
+                EventMetadata { stamp, request: RequestDigest([0; RequestDigest::LEN]), decision: row.decision };
             let object = format!("repeated {} times", row.repeated);
             append_as(cx, &row.actor, &around, &row.action, &object, &Outcome::Rejected(Refusal::Forbidden))?;
         }
@@ -134,7 +134,7 @@ pub(crate) fn sweep(cx: &mut Context<'_>, stamp: Stamp) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Whether a request of this kind was denied so often by now that another one need not be in the log.
+/// Whether this caller and action were denied so often that further requests need not be proposed.
 pub fn is_told_enough(rows: &Rows, actor: &Actor, action: &str, now_ms: u64) -> Result<bool, Unreadable> {
     let mut row = rows.get::<RefusedRequests>(&RefusedKey::new(now_ms, actor, action))?;
     if row.is_none() && count(rows, Counter::RefusalsKept)? >= KEPT_MAX {

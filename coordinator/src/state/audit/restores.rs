@@ -8,14 +8,14 @@ pub use strongroom_model::restores::{
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected};
+use crate::state::base::outcome::{Answer, ApplyResult};
 
 impl Effect for ReportRestore {
     fn audited(&self) -> Option<Audited> {
         Some(Audited { action: RESTORE_ACTION, object: self.object() })
     }
 
-    fn apply(&self, _: &mut Context<'_>) -> Effected {
+    fn apply(&self, _: &mut Context<'_>) -> ApplyResult {
         Ok(Answer::Applied)
     }
 }
@@ -25,7 +25,7 @@ impl Effect for ReportPointRestore {
         Some(Audited { action: RESTORE_ACTION, object: self.object() })
     }
 
-    fn apply(&self, _: &mut Context<'_>) -> Effected {
+    fn apply(&self, _: &mut Context<'_>) -> ApplyResult {
         Ok(Answer::Applied)
     }
 }
@@ -36,17 +36,17 @@ impl Effect for ReviewRestore {
         Some(Audited { action: REVIEW_ACTION, object: format!("{} {} {verdict}", self.source, self.restore) })
     }
 
-    fn apply(&self, _: &mut Context<'_>) -> Effected {
+    fn apply(&self, _: &mut Context<'_>) -> ApplyResult {
         Ok(Answer::Applied)
     }
 }
 
-/// Records that somebody reads the packs of a removed source in a depot.
+/// Records a read of a removed source's packs from a depot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadRemovedSource {
     /// The source.
     pub source: SourceId,
-    /// Where they are read.
+    /// The depot that is read.
     pub depot: DepotId,
 }
 
@@ -56,10 +56,10 @@ impl Effect for ReadRemovedSource {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, _: &mut Context<'_>) -> Effected {
+    fn apply(&self, _: &mut Context<'_>) -> ApplyResult {
         Ok(Answer::Applied)
     }
 }

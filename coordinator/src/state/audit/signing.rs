@@ -22,18 +22,18 @@ use crate::id::MemberId;
 use crate::state::audit::AuditFrontier;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Key, Rows, Unreadable};
 use crate::state::base::tables;
 use crate::state::base::tables::tables;
 
-/// Most keys that sign: what the header of an export names.
+/// Maximum number of active signing keys, all of which are listed in an export's header.
 pub const AUDIT_KEYS_MAX: usize = 64;
 
 tables! {
-    /// Keys that sign the audit log, by their short names.
+    /// Keys that sign the audit log, by key id.
     AuditKeys = AUDIT_KEYS: NoteKeyId => AuditKeyRow;
-    /// Keys that signed once and never will again.
+    /// Retired keys, which never sign again.
     RetiredAuditKeys = AUDIT_KEYS_RETIRED: NoteKeyId => AuditKeyRow;
     /// The newest checkpoint.
     AuditCheckpoint = AUDIT_CHECKPOINT: () => SignedCheckpoint;
@@ -42,24 +42,24 @@ tables! {
 /// A key that signs the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditKeyRow {
-    /// Whose it is.
+    /// The member that owns the key.
     pub member: MemberId,
-    /// Its public half, and the log's name.
+    /// The public key, with the log's name.
     pub key: VerifierKey,
-    /// Accrued time at which it was registered.
+    /// Cluster time of the registration.
     pub registered_ms: u64,
 }
 
 /// Registers the key with which a member signs the audit log when it leads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterAuditKey {
-    /// The member; it votes.
+    /// The member, which must be a voter.
     pub member: MemberId,
     /// The key; all keys have the same name.
     pub key: VerifierKey,
 }
 
-/// Keeps a checkpoint that the leader signed.
+/// Stores a checkpoint that the leader signed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeepCheckpoint {
     /// The checkpoint.
@@ -82,10 +82,10 @@ impl Effect for RegisterAuditKey {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let id = self.key.id();
         if let Some(known) = cx.change.get::<AuditKeys>(&id)? {
             require(known.key == self.key && known.member == self.member, Refusal::Exists(Thing::AuditKey))?;
@@ -113,16 +113,16 @@ impl Effect for KeepCheckpoint {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let newest = cx.change.get::<AuditCheckpoint>(&())?;
         if newest.as_ref() == Some(&self.checkpoint) {
             return Ok(Answer::Applied);
         }
         let stale = Refusal::Changed(Thing::Checkpoint);
-        // Two keys of one name and one id can't be registered.
+        // Can't fail: two keys with the same name and id can't be registered.
         let trusted = TrustedKeys::new(known_keys(cx)?).map_err(|_| stale)?;
         let verified = self.checkpoint.verify(&trusted).map_err(|_| Refusal::Missing(Thing::AuditKey))?;
         let head = verified.checkpoint().head();
@@ -132,15 +132,15 @@ impl Effect for KeepCheckpoint {
         };
         let events = events.map_err(|_| Unreadable::Malformed { table: tables::AUDIT_FRONTIER })?.head();
         let is_larger = newest.is_none_or(|newest| newest.unverified().head().size < head.size);
-        let is_no_promise = head.size > events.size || (head.size == events.size && head.root != events.root);
-        require(is_larger && !is_no_promise, stale)?;
+        let is_inconsistent = head.size > events.size || (head.size == events.size && head.root != events.root);
+        require(is_larger && !is_inconsistent, stale)?;
         cx.put::<AuditCheckpoint>(&(), &self.checkpoint)?;
         Ok(Answer::Applied)
     }
 }
 
-/// Retires the oldest key that nobody signs with any more, now that a member brings a new one.
-fn retire(cx: &mut Context<'_>, brings: MemberId) -> Result<(), Fault> {
+/// Retires the oldest unused key, to make room for a new key of the member `registrant`.
+fn retire(cx: &mut Context<'_>, registrant: MemberId) -> Result<(), Fault> {
     let keys = cx.change.list_before::<AuditKeys>(&[], None, AUDIT_KEYS_MAX)?;
     let mut newest: BTreeMap<MemberId, (u64, NoteKeyId)> = BTreeMap::new();
     for (id, row) in &keys {
@@ -154,7 +154,7 @@ fn retire(cx: &mut Context<'_>, brings: MemberId) -> Result<(), Fault> {
     };
     let is_in_use = |id: &NoteKeyId, row: &AuditKeyRow| {
         let is_newest = newest.get(&row.member).is_some_and(|(_, newest)| newest == id);
-        let is_voters = row.member != brings && cx.configuration.voters.contains(&row.member);
+        let is_voters = row.member != registrant && cx.configuration.voters.contains(&row.member);
         (is_newest && is_voters) || has_signed(&row.key)
     };
     let unused = keys.iter().filter(|(id, row)| !is_in_use(id, row));
@@ -169,7 +169,7 @@ fn known_keys(cx: &Context<'_>) -> Result<Vec<VerifierKey>, Fault> {
     Ok(rows.into_iter().map(|(_, row)| row.key).collect())
 }
 
-/// All keys that sign, with their members.
+/// All active signing keys, with their members.
 pub fn audit_keys(rows: &Rows) -> Result<Vec<AuditKeyRow>, Unreadable> {
     Ok(rows.list::<AuditKeys>(&[], None, AUDIT_KEYS_MAX)?.into_iter().map(|(_, row)| row).collect())
 }

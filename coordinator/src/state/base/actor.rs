@@ -6,24 +6,24 @@ use strongroom_core::time::WallTime;
 
 use crate::state::base::text::Subject;
 
-/// The accrued time that one entry may add at most: a leader whose clock is wrong by years moves the group a minute.
+/// Maximum cluster time that one entry can add, so a leader whose clock is wrong by years advances it by a minute.
 pub const ACCRUED_STEP_MS_MAX: u64 = 60_000;
 
-/// A request's number within its session, counted by the client.
+/// A request's sequence number within its session, assigned by the client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Sequence(pub u64);
 
-/// Who asked.
+/// The sender of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Actor {
-    /// The group itself: its scheduler, its watchdogs.
+    /// The cluster itself, such as its scheduler or a watchdog.
     System,
-    /// Whoever holds a certificate of this identity.
+    /// The holder of a certificate for this identity.
     Identity(Subject),
 }
 
 impl Actor {
-    /// The actor as the audit log names it.
+    /// The actor's name in the audit log.
     pub fn as_str(&self) -> &str {
         match self {
             Self::System => "system",
@@ -32,26 +32,26 @@ impl Actor {
     }
 }
 
-/// What policy said to the leader.
+/// The result of the leader's policy evaluation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Verdict {
     /// The request may take effect.
     Allowed,
-    /// It may not. Such a request is in the log for the audit's sake, and is rejected by every member.
+    /// The request is denied. It is in the log only to be audited, and every member rejects it.
     Denied,
 }
 
-/// How the leader decided upon the request, and by which policies.
+/// The leader's decision on a request, and the policies that it evaluated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
-    /// What they said.
+    /// Whether the request is allowed.
     pub verdict: Verdict,
-    /// Hash of the set of policies; zeros where none was asked.
+    /// Hash of the policy set; zeros if no policy was evaluated.
     pub policy_hash: PolicyHash,
 }
 
 impl Default for Decision {
-    /// Allowed, and no policy was asked.
+    /// Allowed without policy evaluation.
     fn default() -> Self {
         Self { verdict: Verdict::Allowed, policy_hash: PolicyHash([0; PolicyHash::LEN]) }
     }
@@ -60,9 +60,9 @@ impl Default for Decision {
 /// When the leader proposed the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
-    /// Accrued cluster time in milliseconds. All durations count in it.
+    /// Cluster time in milliseconds, in which the state machine measures durations.
     pub accrued_ms: u64,
-    /// The leader's wall clock, for people; nothing is decided by it.
+    /// The leader's wall clock. It can jump, so it is used for display and where a rule needs calendar time.
     pub wall: WallTime,
 }
 
@@ -73,7 +73,7 @@ impl Default for Stamp {
 }
 
 impl Stamp {
-    /// The stamp after an entry that was given one: accrued time never goes back, and forward by a bounded step.
+    /// The stamp after an entry that carries `given`. Cluster time never decreases, and advances by a bounded step.
     #[must_use]
     pub fn advanced(self, given: Self) -> Self {
         let furthest = self.accrued_ms.saturating_add(ACCRUED_STEP_MS_MAX);

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Bytes that are not as long as they should be.
+/// Error for a byte string of the wrong length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what} can't be {bytes} bytes long")]
 pub struct BytesOutOfForm {
@@ -20,7 +20,7 @@ macro_rules! bytes {
         pub struct $name(Box<[u8]>);
 
         impl $name {
-            /// The bytes, if there are as many as there should be.
+            /// Wraps the bytes, if their length is valid.
             pub fn new(bytes: &[u8]) -> Result<Self, BytesOutOfForm> {
                 match bytes.len() {
                     $len => Ok(Self(bytes.into())),
@@ -51,13 +51,13 @@ macro_rules! bytes {
 }
 
 bytes!(
-    /// A key that checks signatures: 32 bytes of Ed25519, or an uncompressed point of P-256.
+    /// A verification key: 32 bytes for Ed25519, or an uncompressed P-256 point.
     PublicKey,
     "a public key",
     32 | 65
 );
 bytes!(
-    /// A signature in either profile. Whoever proposed the command has checked it.
+    /// A signature in either cipher suite. The proposer of the command has verified it.
     Signature,
     "a signature",
     64
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_of_another_length_are_not_decoded() {
+    fn bytes_of_the_wrong_length_are_not_decoded() {
         for (len, fits) in [(31, false), (32, true), (64, false), (65, true)] {
             let bytes = postcard::to_stdvec(&vec![7_u8; len]).unwrap();
             assert_eq!(postcard::from_bytes::<PublicKey>(&bytes).is_ok(), fits, "{len} bytes");

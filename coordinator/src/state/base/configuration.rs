@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::MemberId;
 
-/// The members of the group by what they do.
+/// The cluster's members by role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Configuration {
     /// The voting members.
@@ -25,19 +25,19 @@ pub struct Configuration {
 }
 
 impl Configuration {
-    /// Whether a member has any part in the group.
+    /// Whether a member has any role in the configuration.
     pub fn has(&self, member: MemberId) -> bool {
         [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next]
             .iter()
             .any(|set| set.contains(&member))
     }
 
-    /// Whether a member's votes count, in either half of a joint configuration.
+    /// Whether a member is a voter in either half of a joint configuration.
     pub fn has_voter(&self, member: MemberId) -> bool {
         self.voters.contains(&member) || self.voters_outgoing.contains(&member)
     }
 
-    /// All members with any part in the group.
+    /// All members with any role in the configuration.
     pub fn members(&self) -> BTreeSet<MemberId> {
         let sets = [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next];
         sets.into_iter().flatten().copied().collect()
@@ -45,18 +45,20 @@ impl Configuration {
 }
 
 impl Configuration {
-    /// The configuration of a group of one.
+    /// The configuration of a single-member cluster.
     pub fn single(member: MemberId) -> Self {
         Self { voters: BTreeSet::from([member]), ..Self::default() }
     }
 
-    /// Whether this member decides by itself, whoever listens.
+    /// Whether this member is the only voter. Learners are ignored.
     pub fn has_no_voter_but(&self, member: MemberId) -> bool {
         self.voters.len() == 1 && self.voters.contains(&member) && !self.is_joint()
     }
 
-    /// A name for it that fits into an event of the audit log: how many vote and listen, how many votes are being left,
-    /// and the first eight bytes of BLAKE3 over who does what, a line each, in the order of the ids.
+    /// A short description for an audit event.
+    ///
+    /// It has the numbers of voters, learners and outgoing voters, and the first eight bytes of a BLAKE3 hash over one
+    /// line per role and member, with each role's members in id order.
     pub fn summary(&self) -> String {
         let mut hasher = blake3::Hasher::new();
         let parts = [
@@ -77,12 +79,12 @@ impl Configuration {
         }
     }
 
-    /// Whether a change is under way.
+    /// Whether this is a joint configuration, which means that a membership change is in progress.
     pub fn is_joint(&self) -> bool {
         !self.voters_outgoing.is_empty()
     }
 
-    /// Whether a group can have this configuration: somebody decides, and nobody is two things at once.
+    /// Whether the configuration is valid: it has a voter, and no member has conflicting roles.
     pub fn is_sound(&self) -> bool {
         let is_apart = self.learners.iter().all(|id| !self.has_voter(*id));
         let is_next_known = self.learners_next.iter().all(|id| self.voters_outgoing.contains(id));

@@ -12,26 +12,26 @@ use crate::state::base::features::Features;
 use crate::state::base::outcome::{Fault, Refusal, Thing};
 use crate::state::base::rows::{Change, Table};
 
-/// What a command's effect works with.
+/// The context in which a command is applied.
 pub(crate) struct Context<'a> {
-    /// The rows.
+    /// The rows, including this command's uncommitted writes.
     pub(in crate::state) change: Change<'a>,
-    /// The entry's place in the log.
+    /// The entry's position in the Raft log.
     pub(in crate::state) at: Position,
-    /// Accrued cluster time of the entry.
+    /// Cluster time of the entry.
     pub(in crate::state) now_ms: u64,
-    /// The leader's wall clock, kept for people and never decided by.
+    /// The leader's wall clock when it proposed the entry.
     pub(in crate::state) wall: WallTime,
-    /// Who asked.
+    /// The sender of the request.
     pub(in crate::state) actor: &'a Actor,
-    /// Who votes and listens.
+    /// The current voters and learners.
     pub(in crate::state) configuration: &'a Configuration,
-    /// The audit events of the command's consequences, as action and object. They follow its own event if it succeeds.
+    /// Action and object of the audit events for the command's side effects. They follow its own event if it succeeds.
     pub(in crate::state) consequences: Vec<(&'static str, String)>,
 }
 
 impl Context<'_> {
-    /// Adds an audit event for a consequence of the command.
+    /// Adds an audit event for a side effect of the command.
     pub(in crate::state) fn audit(&mut self, event: (&'static str, String)) {
         self.consequences.push(event);
     }
@@ -41,12 +41,12 @@ impl Context<'_> {
         Ok(self.change.get::<Features>(&())?.unwrap_or_default() >= level)
     }
 
-    /// A row that must be there.
+    /// Reads a row, and refuses the command if the row is missing.
     pub(in crate::state) fn need<T: Table>(&self, key: &T::Key, thing: Thing) -> Result<T::Value, Fault> {
         Ok(self.change.get::<T>(key)?.ok_or(Refusal::Missing(thing))?)
     }
 
-    /// Refuses if a row is there.
+    /// Refuses the command if the row exists.
     pub(in crate::state) fn need_none<T: Table>(&self, key: &T::Key, thing: Thing) -> Result<(), Fault> {
         match self.change.get::<T>(key)? {
             Some(_) => Err(Refusal::Exists(thing).into()),

@@ -8,7 +8,7 @@ use crate::state::base::tables::tables;
 
 macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// What is counted.
+        /// Identifies a counter.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u8)]
         pub enum Counter { $($(#[$doc])* $name,)* }
@@ -23,7 +23,7 @@ macro_rules! counters {
 counters! {
     /// Client sessions that are open.
     ClientSessions,
-    /// The day of accrued time up to which idle sessions were looked for.
+    /// The day of cluster time up to which idle sessions have been swept.
     SessionsSweptDay,
     /// Events in the audit log.
     AuditEvents,
@@ -35,11 +35,11 @@ counters! {
     Certificates,
     /// The newest version of the deny-list.
     DenyVersion,
-    /// Depots that take packs.
+    /// Depots that accept packs.
     DepotsActive,
-    /// Depots that are being emptied.
+    /// Depots that are being drained.
     DepotsDraining,
-    /// Depots that count as lost.
+    /// Depots that are marked as lost.
     DepotsLost,
     /// Agents that are not retired.
     Agents,
@@ -47,13 +47,13 @@ counters! {
     Sources,
     /// Sources that are paused.
     SourcesPaused,
-    /// Runs that wait.
+    /// Queued runs.
     RunsQueued,
-    /// Runs under way.
+    /// Runs in progress.
     RunsRunning,
-    /// Runs that ever succeeded.
+    /// Total number of successful runs.
     RunsSucceeded,
-    /// Runs that ever failed.
+    /// Total number of failed runs.
     RunsFailed,
     /// Upload sessions that are live.
     UploadsLive,
@@ -61,21 +61,22 @@ counters! {
     Snapshots,
     /// Snapshots that are protected.
     SnapshotsProtected,
-    /// How often it changed which depots are lawful or trusted; packs judged under an older number are judged anew.
+    /// Increases when the set of compliant or trusted depots changes. Packs that were checked under an older version
+    /// are checked again.
     PlacementVersion,
     /// Operators, auditors included.
     Operators,
-    /// Those who can operate.
+    /// Operators with the role `operator`.
     OperatorsInCharge,
     /// Entries of the deny-list.
     Denials,
-    /// Entries that have left the deny-list.
+    /// Entries that have been removed from the deny-list.
     DenialsEnded,
-    /// The day of accrued time up to which the deny-list was looked through.
+    /// The day of cluster time up to which the deny-list has been swept.
     DenialsSweptDay,
-    /// Callers and actions whose denied requests are counted.
+    /// The (caller, action) pairs whose denied requests are counted separately.
     RefusalsKept,
-    /// The window of accrued time up to which counts of denied requests were told.
+    /// The window of cluster time up to which the counts of denied requests have been audited.
     RefusalsSweptWindow,
 }
 
@@ -95,13 +96,13 @@ tables! {
     Counters = COUNTERS: Counter => u64;
 }
 
-/// The number of a counter.
+/// The value of a counter.
 pub fn count(rows: &Rows, counter: Counter) -> Result<u64, Unreadable> {
     Ok(rows.get::<Counters>(&counter)?.unwrap_or_default())
 }
 
 impl Context<'_> {
-    /// The number of a counter.
+    /// The value of a counter.
     pub(in crate::state) fn count(&self, counter: Counter) -> Result<u64, Unreadable> {
         Ok(self.change.get::<Counters>(&counter)?.unwrap_or_default())
     }
@@ -111,14 +112,14 @@ impl Context<'_> {
         self.change.put::<Counters>(&counter, &number)
     }
 
-    /// Counts one more, and gives the new number.
+    /// Increments a counter, and returns the new value.
     pub(in crate::state) fn count_up(&mut self, counter: Counter) -> Result<u64, Unreadable> {
         let number = self.count(counter)?.saturating_add(1);
         self.set_count(counter, number)?;
         Ok(number)
     }
 
-    /// Counts one less.
+    /// Decrements a counter.
     pub(in crate::state) fn count_down(&mut self, counter: Counter) -> Result<(), Unreadable> {
         let number = self.count(counter)?.saturating_sub(1);
         self.set_count(counter, number)

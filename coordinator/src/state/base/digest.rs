@@ -13,17 +13,17 @@ use serde::{Deserialize, Serialize};
 pub struct StateDigest([u64; 4]);
 
 impl StateDigest {
-    /// Takes a row in.
+    /// Adds a row.
     pub fn add(&mut self, key: &[u8], value: &[u8]) {
         self.fold(key, value, u64::wrapping_add);
     }
 
-    /// Takes a row out that was taken in before.
+    /// Removes a row that was added before.
     pub fn remove(&mut self, key: &[u8], value: &[u8]) {
         self.fold(key, value, u64::wrapping_sub);
     }
 
-    /// The digest as bytes, for the wire and for people.
+    /// The digest as bytes, for transmission and display.
     pub fn to_bytes(self) -> [u8; 32] {
         let mut bytes = [0; 32];
         for (place, lane) in bytes.chunks_exact_mut(8).zip(self.0) {
@@ -32,7 +32,7 @@ impl StateDigest {
         bytes
     }
 
-    /// The digest that [`Self::to_bytes`] gave.
+    /// The inverse of [`Self::to_bytes`].
     pub fn from_bytes(bytes: [u8; 32]) -> Self {
         let mut lanes = [0; 4];
         for (lane, place) in lanes.iter_mut().zip(bytes.as_chunks::<8>().0) {

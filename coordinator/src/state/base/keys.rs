@@ -91,7 +91,7 @@ impl Key for u64 {
     }
 }
 
-/// A day of accrued time and a session last used on it.
+/// A day of cluster time, and a session that was last used on that day.
 impl Key for (u64, ClientSession) {
     fn encode(&self, out: &mut Vec<u8>) {
         self.0.encode(out);
@@ -104,7 +104,7 @@ impl Key for (u64, ClientSession) {
     }
 }
 
-/// A time and a token.
+/// An expiry time and a token.
 impl Key for (u64, TokenId) {
     fn encode(&self, out: &mut Vec<u8>) {
         self.0.encode(out);
@@ -204,7 +204,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn keys_sort_as_their_bytes_and_are_read_back(one: (([u8; 16], u64), u64), other: (([u8; 16], u64), u64)) {
+        fn key_encoding_preserves_order_and_round_trips(one: (([u8; 16], u64), u64), other: (([u8; 16], u64), u64)) {
             let key = |parts: (([u8; 16], u64), u64)| (SourceId(parts.0.0), Reverse(parts.0.1));
             prop_assert_eq!(key(one).cmp(&key(other)), bytes(&key(one)).cmp(&bytes(&key(other))));
             prop_assert_eq!(Key::decode(&bytes(&key(one))), Some(key(one)));
@@ -212,7 +212,7 @@ mod tests {
         }
 
         #[test]
-        fn bytes_of_another_length_are_no_key(bytes: Vec<u8>) {
+        fn bytes_of_the_wrong_length_are_not_a_key(bytes: Vec<u8>) {
             prop_assert_eq!(<(SourceId, u64)>::decode(&bytes).is_some(), bytes.len() == 24);
             prop_assert_eq!(u64::decode(&bytes).is_some(), bytes.len() == 8);
         }

@@ -12,12 +12,12 @@ pub struct Layer {
 }
 
 impl Layer {
-    /// What the layer says of a key: nothing, that the row is gone, or its value.
+    /// Looks up a key: `None` if the row is unchanged, `Some(None)` if it is deleted, or else its new value.
     pub fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         self.rows.get(key).map(|value| value.as_deref())
     }
 
-    /// Notes the new value of a row, or that it is gone.
+    /// Records the new value of a row, or its deletion.
     pub fn set(&mut self, key: Vec<u8>, value: Option<Vec<u8>>) {
         self.rows.insert(key, value);
     }
@@ -37,7 +37,7 @@ impl Layer {
         self.rows.iter().map(|(key, value)| (key.as_slice(), value.as_deref()))
     }
 
-    /// The changes of keys from `from` on.
+    /// The changes whose keys are at or after `from`.
     pub(super) fn range(&self, from: &[u8]) -> btree_map::Range<'_, Vec<u8>, Option<Vec<u8>>> {
         self.rows.range::<[u8], _>((std::ops::Bound::Included(from), std::ops::Bound::Unbounded))
     }

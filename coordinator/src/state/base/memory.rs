@@ -15,7 +15,7 @@ pub struct MemoryBase {
 }
 
 impl MemoryBase {
-    /// Takes a frozen layer in, whole.
+    /// Applies a frozen layer atomically.
     pub fn flush(&self, layer: &Layer) {
         let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
         for (key, value) in layer.iter() {

@@ -7,17 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::base::rows::Unreadable;
 
-/// What a command came to.
+/// The outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// It took effect.
+    /// The command was applied.
     Done(Answer),
-    /// It did not, and left nothing but this.
+    /// The command was rejected, and had no effect.
     Rejected(Refusal),
 }
 
 impl Outcome {
-    /// The code of the refusal; nothing for success.
+    /// The code of the refusal; empty for success.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::Done(_) => "",
@@ -26,20 +26,20 @@ impl Outcome {
     }
 }
 
-/// What a command that took effect gives back.
+/// The result of a successful command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// Nothing but that it is done.
+    /// Success, without a value.
     Applied,
-    /// The fencing epoch under which writes are taken.
+    /// The fencing epoch under which writes are accepted.
     Epoch(u64),
-    /// The version of the deny-list from which the denial holds.
+    /// The version of the deny-list from which the denial applies.
     DenyVersion(u64),
-    /// Whether the snapshot, or those that a receipt bears upon, are protected now.
+    /// Whether the snapshot, or for a receipt the source's newest snapshot, is protected.
     Protected(bool),
 }
 
-/// Things that commands speak of.
+/// The kinds of resource to which commands refer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Thing {
     /// A legal territory.
@@ -48,7 +48,7 @@ pub enum Thing {
     Region,
     /// A location.
     Site,
-    /// A member of the group.
+    /// A member of the cluster.
     Member,
     /// A join token.
     Token,
@@ -72,19 +72,19 @@ pub enum Thing {
     Receipt,
     /// An operator.
     Operator,
-    /// A denial.
+    /// An entry of the deny-list.
     Denial,
     /// A key that signs the audit log.
     AuditKey,
     /// A checkpoint of the audit log.
     Checkpoint,
-    /// The rules of the group.
+    /// The cluster's rules.
     Rules,
     /// A legal hold.
     Hold,
     /// A request for approval.
     Request,
-    /// The source of an operator's one-time passwords.
+    /// An operator's authenticator for one-time passwords.
     Authenticator,
     /// The signed keyring of a key domain.
     Keyring,
@@ -92,7 +92,7 @@ pub enum Thing {
 
 macro_rules! refusals {
     ($($(#[doc = $doc:literal])* $name:ident $(($field:ty))? = $code:literal, $text:literal;)*) => {
-        /// Why a command was rejected: a fact that the caller can act on.
+        /// The reason why a command was rejected, on which the caller can act.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
         pub enum Refusal {
             $($(#[doc = $doc])* #[error($text)] $name $(($field))?,)*
@@ -111,61 +111,61 @@ macro_rules! refusals {
 }
 
 refusals! {
-    /// The request is of a version that this program does not know.
+    /// The request's encoding version is unknown to this release.
     UnknownVersion = "version", "the request has an unsupported version";
-    /// The request's bytes are those of none.
+    /// The request can't be decoded, or has an invalid field.
     Malformed = "malformed", "the request can't be read";
-    /// The entry does not follow the last one.
+    /// The entry's index is not after that of the last applied entry.
     OutOfOrder = "order", "the entry is at or before the last applied entry";
-    /// The command is not idempotent, and named no session.
+    /// The command is not idempotent, and was sent without a session.
     SessionNeeded = "session-needed", "the command needs a client session";
-    /// The session was never opened, or expired; what its earlier requests came to is unknown.
+    /// The session was never opened, or has expired. The outcomes of its earlier requests are unknown.
     NoSession = "no-session", "there is no such client session";
     /// Too many outcomes of the session are not acknowledged.
     SessionFull = "session-full", "the client session has too many unacknowledged outcomes";
     /// Too many sessions are open.
     SessionsFull = "sessions-full", "too many client sessions are open";
-    /// The client said that it needs this outcome no more.
+    /// The client has already acknowledged this outcome.
     AlreadyAcknowledged = "acknowledged", "the outcome was acknowledged and is no longer stored";
-    /// What the command names is not there.
+    /// A resource that the command refers to does not exist.
     Missing(Thing) = "missing", "there is no such {0:?}";
-    /// What the command would make is there already.
+    /// The resource that the command would create already exists.
     Exists(Thing) = "exists", "the {0:?} already exists";
-    /// What the command would remove or move is in use.
+    /// The resource that the command would remove or move is in use.
     Referenced(Thing) = "referenced", "the {0:?} is in use";
-    /// What the command names was retired, and its id is never used again.
+    /// The resource was retired, and its id is never reused.
     Retired(Thing) = "retired", "the {0:?} is retired";
-    /// The command rests on a state of the thing that is no longer so.
+    /// The command is based on an outdated state of the resource.
     Changed(Thing) = "changed", "the {0:?} was changed by another request";
-    /// The command says more of the thing than is allowed.
+    /// The command exceeds the limit for resources of this kind.
     TooMany(Thing) = "too-many", "too many objects of type {0:?}";
-    /// A country covers itself, and nothing else.
+    /// A jurisdiction that is named after a country must cover only that country.
     CountryMismatch = "country", "a jurisdiction named after a country code can cover only that country";
-    /// The boot number is not above the last one: the data folder was rolled back or copied.
+    /// The boot number is not higher than the last one: the data directory was rolled back or copied.
     StaleBoot(u64) = "stale-boot", "boot {0} was already recorded: the data directory was rolled back or copied";
-    /// The secret, role or place is not that of the token.
+    /// The secret, role or location does not match the token.
     TokenMismatch = "token-mismatch", "the token was created for a different purpose";
-    /// The token's time is over.
+    /// The token has expired.
     TokenExpired = "token-expired", "the token has expired";
     /// The token was used or revoked.
     TokenClosed = "token-closed", "the token was used or revoked";
-    /// The lifetime asked for is too long.
+    /// The requested lifetime, or a field of the command, is too long.
     TooLong = "too-long", "the lifetime is too long";
     /// The identity or certificate is on the deny-list.
     Denied = "denied", "the identity or certificate is denied";
-    /// The terms of the contract are empty, or beyond what can be promised.
+    /// The backup policy's settings are empty or out of range.
     BadContract = "bad-contract", "the backup policy's settings are out of range";
-    /// The home domain says whose keys seal the packs, and never changes.
+    /// The home domain determines the keys that encrypt the packs, so it never changes.
     DomainFixed = "domain-fixed", "a source's home domain can't change";
     /// The source is paused.
     Paused = "paused", "the source is paused";
-    /// Another run of the source is under way, or waits.
+    /// Another run of the source is in progress or queued.
     Busy = "busy", "another run of the source is in progress";
-    /// As many runs as the host group allows are under way.
+    /// The host group has reached its limit of concurrent runs.
     HostGroupFull = "host-group-full", "the host group has reached its limit of concurrent runs";
-    /// The period has its success, or a later one began.
+    /// The period already has a successful run, or a later period has begun.
     PeriodOver = "period-over", "the period already has a successful run, or has passed";
-    /// The planner saw another state than there is.
+    /// The state has changed since the planner read it.
     PlanStale = "plan-stale", "the plan is based on outdated state";
     /// A newer upload of the source, or an operator, fenced this one.
     Fenced(u64) = "fenced", "fenced by epoch {0}";
@@ -175,37 +175,37 @@ refusals! {
     ChainBroken = "chain-broken", "the manifest head does not follow the source's newest one";
     /// The head lists packs that another source owns, lists one twice, or drops one that was not listed.
     PackListBroken = "packs-broken", "the list of packs does not continue that of the previous manifest head";
-    /// The depot lies where the source's contract does not allow.
+    /// The source's backup policy does not allow the depot's location.
     Unlawful = "unlawful", "the depot is outside the jurisdictions of the source's backup policy";
     /// The depot is lost, and is not trusted until it is active again.
     DepotLost = "depot-lost", "the depot is marked as lost";
-    /// Somebody must be left who can operate the installation.
+    /// At least one operator must remain who can operate the cluster.
     LastOperator = "last-operator", "the last operator can't be removed";
-    /// Whoever is an operator has a role.
+    /// An operator must have at least one role.
     NoRole = "no-role", "an operator must have at least one role";
-    /// The identity is another operator's.
+    /// The identity belongs to another operator.
     IdentityTaken = "identity-taken", "the identity belongs to another operator";
-    /// Policy denies what was asked.
+    /// Policy denies the request.
     Forbidden = "forbidden", "policy denies the request";
     /// The source is disabled.
     Disabled = "disabled", "the source is disabled";
-    /// A snapshot that lacks something is no success.
+    /// An incomplete snapshot does not count as a success.
     Incomplete = "incomplete", "the snapshot is incomplete and does not count as a success";
-    /// The text is no name that a certificate could bear.
+    /// The text is not a valid identity for a certificate.
     NotAnIdentity = "no-identity", "the name is not a SPIFFE id that a cluster issues certificates for";
-    /// The deny-list has no room; what was to be denied is not denied.
+    /// The deny-list is full, so the denial was not recorded.
     DenyListFull = "deny-list-full", "the deny-list is full, so the entry was not added: deny the issuer instead";
-    /// A member's name bears its region.
+    /// A member's region can't change, because it is part of the member's identity.
     RegionFixed = "region-fixed", "a member's region can't change: join a new member in that region";
-    /// The source is between two agents.
+    /// The source is being moved to another agent.
     Moving = "moving", "the source is being moved to another agent";
-    /// A hold covers what was to be deleted.
+    /// A hold covers the data that would be deleted.
     Held = "held", "a hold covers it";
     /// A registered source keeps its newest snapshot and its newest protected one.
     Newest = "newest", "the newest snapshot of a source, its newest protected one, and both sides of a suspect change are always kept";
     /// A guard has paused the source's deletions.
     DeletionPaused = "deletion-paused", "the source's deletions are paused";
-    /// The snapshot has left the trash.
+    /// The snapshot's trash period is over.
     Expired = "trash-expired", "the snapshot was forgotten, and its trash period is over";
     /// Only a removed source can be erased.
     NotRemoved = "not-removed", "the source is still registered";
@@ -219,21 +219,21 @@ refusals! {
     ApprovalNeeded(u64) = "approval-needed", "request {0:016x} needs the approval of a second person";
     /// The requester tried to approve.
     OwnRequest = "own-request", "a request can't be approved by its requester";
-    /// Approvals need two people who may give them.
+    /// Approvals need two people who may approve.
     TooFewApprovers = "few-approvers", "approvals need two people with the role operator or security-officer for all sources";
     /// A one-time password is not valid now.
     WrongCode = "totp-wrong", "the one-time password is wrong or has expired";
-    /// A one-time password, or a later one, was accepted before.
+    /// This one-time password, or a later one, was already accepted.
     UsedCode = "totp-used", "the one-time password was already used";
     /// The caller has no authenticator.
     NotEnrolled = "totp-missing", "you have not enrolled an authenticator";
-    /// The role `operator` always holds for the whole cluster.
+    /// The role `operator` always applies to the whole cluster, and a scope can't be empty.
     BadScope = "bad-scope", "the role operator can't be limited to sources, and a scope can't be empty";
-    /// A keyring must be validly signed, by the authority of the stored one.
+    /// A keyring must have a valid signature from the authority of the stored keyring.
     BadKeyring = "bad-keyring", "the keyring is invalid, too large or signed by a different authority";
 }
 
-/// Why a command ended early: rejected, or the state can't be read.
+/// Why a command ended early: it was rejected, or the state can't be read.
 #[derive(Debug)]
 pub(crate) enum Fault {
     Refused(Refusal),
@@ -252,10 +252,10 @@ impl From<Unreadable> for Fault {
     }
 }
 
-/// What a command's effect gives.
-pub(crate) type Effected = Result<Answer, Fault>;
+/// The result of applying a command.
+pub(crate) type ApplyResult = Result<Answer, Fault>;
 
-/// Rejects for a reason unless a condition holds.
+/// Rejects the command with `refusal` unless the condition holds.
 pub(crate) fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal) }
 }

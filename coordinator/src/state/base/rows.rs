@@ -17,44 +17,44 @@ use crate::state::base::digest::StateDigest;
 use crate::state::base::layer::Layer;
 use crate::state::base::tables;
 
-/// One kind of row.
+/// A table: one type of row.
 pub trait Table {
-    /// The first byte of each key. No two tables share one, and a tag whose table is gone is not used again.
+    /// The first byte of each key. It is unique, and is not reused after a table is removed.
     const TAG: u8;
-    /// What names a row.
+    /// The type of a row's key.
     type Key: Key;
-    /// What a row holds.
+    /// The type of a row's value.
     type Value: Serialize + DeserializeOwned;
 }
 
-/// A typed key whose bytes sort as the rows are to be listed.
+/// A typed key whose encoding sorts in listing order.
 pub trait Key: Sized {
     /// Appends the key's bytes.
     fn encode(&self, out: &mut Vec<u8>);
 
-    /// Reads the key back; nothing if the bytes are those of no key.
+    /// Decodes a key; `None` if the bytes are not a valid key.
     fn decode(bytes: &[u8]) -> Option<Self>;
 }
 
-/// Rows as bytes, in key order: key, value.
+/// Encoded rows as (key, value), in key order.
 pub type RawRows = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// The rows below the layers, as they were flushed.
+/// The store of flushed rows, beneath the in-memory layers.
 pub trait Base: Send + Sync {
     /// The value of a row.
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Unreadable>;
 
-    /// At most `limit` rows with keys from `from` on that begin with `prefix`, in key order.
+    /// Returns at most `limit` rows whose keys start with `prefix` and are at or after `from`, in key order.
     fn scan(&self, prefix: &[u8], from: &[u8], limit: usize) -> Result<RawRows, Unreadable>;
 }
 
-/// A row that can't be read. The member must stop: it can't say any more what the state is.
+/// Failure to read a row. The member must stop, because it can no longer determine the state.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
-    /// The rows below can't be reached.
+    /// Reading from the base failed.
     #[error("the state's database can't be read")]
     Base(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// A row's bytes are not those of its table.
+    /// A row can't be decoded as its table's type.
     #[error("a row of table {table} is malformed")]
     Malformed {
         /// The table's tag.
@@ -65,7 +65,7 @@ pub enum Unreadable {
 /// All rows of the state.
 pub struct Rows {
     base: Arc<dyn Base>,
-    recall: ReadCache,
+    cache: ReadCache,
     frozen: Option<Arc<Layer>>,
     overlay: Layer,
     digest: StateDigest,
@@ -73,9 +73,9 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// The rows of a base whose digest is known.
+    /// Opens the rows of a base whose digest is known.
     pub fn over(base: Arc<dyn Base>, digest: StateDigest) -> Self {
-        Self { base, recall: ReadCache::default(), frozen: None, overlay: Layer::default(), digest, group_changes: 0 }
+        Self { base, cache: ReadCache::default(), frozen: None, overlay: Layer::default(), digest, group_changes: 0 }
     }
 
     /// A copy for trying out changes. It is valid until the next flush.
@@ -94,13 +94,13 @@ impl Rows {
         self.overlay.len()
     }
 
-    /// Counts the changes of rows about members and the group's rules since these rows were opened, so that whoever acts
-    /// on them need not read them again and again.
+    /// Number of changes to member rows and cluster rules since these rows were opened. Callers compare it to avoid
+    /// rereading those rows.
     pub const fn group_changes(&self) -> u64 {
         self.group_changes
     }
 
-    /// Takes what changed, for the base; nothing while an earlier layer is still on its way.
+    /// Freezes the changed rows for flushing. Returns `None` while an earlier layer is still being flushed.
     pub fn freeze(&mut self) -> Option<Arc<Layer>> {
         if self.frozen.is_some() {
             return None;
@@ -110,37 +110,38 @@ impl Rows {
         Some(layer)
     }
 
-    /// The frozen layer is in the base now.
+    /// Drops the frozen layer, once it has been flushed to the base.
     pub fn thaw(&mut self) {
         self.frozen = None;
-        self.recall.forget();
+        self.cache.discard();
     }
 
     /// The value of a row.
     pub fn get<T: Table>(&self, key: &T::Key) -> Result<Option<T::Value>, Unreadable> {
-        self.look(&row_key::<T>(key), |value| value.map(decode::<T>).transpose())?
+        self.with_value(&row_key::<T>(key), |value| value.map(decode::<T>).transpose())?
     }
 
-    /// At most `limit` rows of a table whose keys begin with `prefix` (bytes behind the tag), after the row `after`.
+    /// Lists at most `limit` rows of a table, starting after the key `after`. Only keys that start with `prefix`, not
+    /// counting the tag, are included.
     pub fn list<T: Table>(&self, prefix: &[u8], after: Option<&T::Key>, limit: usize) -> Listed<T> {
         let rows = self.scan(&tagged::<T>(prefix), after.map(row_key::<T>), limit)?;
         rows.iter().map(|(key, value)| Ok((decode_key::<T>(key)?, decode::<T>(value)?))).collect()
     }
 
-    /// Sets a row of the machine's own notes, which the digest leaves out.
-    pub(in crate::state) fn note<T: Table>(&mut self, key: &T::Key, value: &T::Value) -> Result<(), Unreadable> {
+    /// Sets a row of the state machine's metadata, which is excluded from the digest.
+    pub(in crate::state) fn put_metadata<T: Table>(&mut self, key: &T::Key, value: &T::Value) -> Result<(), Unreadable> {
         debug_assert!(!is_digested::<T>(), "only the machine's own notes stay out of the digest");
         let bytes = postcard::to_stdvec(value).map_err(|_| Unreadable::Malformed { table: T::TAG })?;
         self.overlay.set(row_key::<T>(key), Some(bytes));
         Ok(())
     }
 
-    /// Whether a layer is on its way to the base.
+    /// Whether a layer is being flushed to the base.
     pub(in crate::state) const fn is_frozen(&self) -> bool {
         self.frozen.is_some()
     }
 
-    /// The digest of all rows, counted anew: for a state that came from elsewhere. Reads `rows_at_once` at a time.
+    /// Recomputes the digest of all rows, to verify a transferred state. Reads `rows_at_once` rows at a time.
     pub fn count_digest(&self, rows_at_once: usize) -> Result<StateDigest, Unreadable> {
         let mut digest = StateDigest::default();
         for rows in self.pages(rows_at_once) {
@@ -149,7 +150,7 @@ impl Rows {
         Ok(digest)
     }
 
-    /// All rows in key order, the machine's notes among them, `rows_at_once` at a time.
+    /// All rows in key order, including the state machine's metadata, in pages of `rows_at_once`.
     pub fn pages(&self, rows_at_once: usize) -> impl Iterator<Item = Result<RawRows, Unreadable>> {
         let mut after = Some(None);
         std::iter::from_fn(move || {
@@ -167,12 +168,12 @@ impl Rows {
         Change { rows: self, writes: BTreeMap::new() }
     }
 
-    /// Looks at the bytes of a row where they lie.
-    fn look<R>(&self, key: &[u8], look: impl FnOnce(Option<&[u8]>) -> R) -> Result<R, Unreadable> {
+    /// Passes a row's bytes to a closure without copying them.
+    fn with_value<R>(&self, key: &[u8], visit: impl FnOnce(Option<&[u8]>) -> R) -> Result<R, Unreadable> {
         let layers = [Some(&self.overlay), self.frozen.as_deref()];
         match layers.into_iter().flatten().find_map(|layer| layer.get(key)) {
-            Some(value) => Ok(look(value)),
-            None => self.recall.look(key, |key| self.base.get(key), look),
+            Some(value) => Ok(visit(value)),
+            None => self.cache.with_value(key, |key| self.base.get(key), visit),
         }
     }
 
@@ -180,7 +181,7 @@ impl Rows {
         let mut from = after.map_or_else(|| prefix.to_vec(), successor);
         let mut found = Vec::new();
         while found.len() < limit {
-            // The base may give rows that a layer takes away: ask until there are enough, or no more.
+            // A layer may delete rows that the base returns, so scan until there are enough rows or none remain.
             let wanted = limit - found.len();
             let base = self.base.scan(prefix, &from, wanted)?;
             let until = if base.len() < wanted { None } else { base.last().map(|(key, _)| successor(key.clone())) };
@@ -204,7 +205,7 @@ impl Rows {
     fn commit(&mut self, writes: BTreeMap<Vec<u8>, Option<Vec<u8>>>) -> Result<(), Unreadable> {
         for (key, value) in writes {
             let new = value.as_deref();
-            let digest = self.look(&key, |old| {
+            let digest = self.with_value(&key, |old| {
                 (old != new).then(|| {
                     let mut digest = self.digest;
                     count_change(&mut digest, &key, old, new);
@@ -223,20 +224,20 @@ impl Rows {
 /// Rows of one table, in key order.
 pub type Listed<T> = Result<Vec<(<T as Table>::Key, <T as Table>::Value)>, Unreadable>;
 
-/// What one command reads and writes; nothing of it is seen by others until it is committed.
+/// The reads and writes of one command. Its writes are not visible elsewhere until it is committed.
 pub struct Change<'a> {
     rows: &'a mut Rows,
     writes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
 
 impl Change<'_> {
-    /// The value of a row, as this command has left it.
+    /// The value of a row, including this command's own writes.
     pub fn get<T: Table>(&self, key: &T::Key) -> Result<Option<T::Value>, Unreadable> {
         let key = row_key::<T>(key);
         let read = |value: Option<&[u8]>| value.map(decode::<T>).transpose();
         match self.writes.get(&key) {
             Some(value) => read(value.as_deref()),
-            None => self.rows.look(&key, read)?,
+            None => self.rows.with_value(&key, read)?,
         }
     }
 
@@ -250,8 +251,8 @@ impl Change<'_> {
         self.writes.len()
     }
 
-    /// Forgets all that was written: the command was rejected.
-    pub(in crate::state) fn forget(&mut self) {
+    /// Discards all writes, because the command was rejected.
+    pub(in crate::state) fn discard(&mut self) {
         self.writes.clear();
     }
 
@@ -262,25 +263,25 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Takes a row away.
+    /// Deletes a row.
     pub fn remove<T: Table>(&mut self, key: &T::Key) {
         self.writes.insert(row_key::<T>(key), None);
     }
 
-    /// Makes the writes part of the state. A change that is dropped instead leaves nothing.
+    /// Applies the writes to the state. Dropping the change instead discards them.
     pub fn commit(self) -> Result<(), Unreadable> {
         self.rows.commit(self.writes)
     }
 }
 
-/// Takes rows into a digest, except for the machine's own notes, which are no part of it.
+/// Adds rows to a digest, except for the state machine's metadata.
 pub fn count_rows(digest: &mut StateDigest, rows: &RawRows) {
     for (key, value) in rows.iter().filter(|(key, _)| key.first() != Some(&tables::META)) {
         digest.add(key, value);
     }
 }
 
-/// Takes the change of a row into a digest that has the old one.
+/// Updates a digest that includes a row's old value with its new value.
 pub fn count_change(digest: &mut StateDigest, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) {
     if key.first() == Some(&tables::META) {
         return;
@@ -293,7 +294,7 @@ pub fn count_change(digest: &mut StateDigest, key: &[u8], old: Option<&[u8]>, ne
     }
 }
 
-/// The value of a row, for those who have its bytes from somewhere.
+/// Reads and decodes a row through a function that fetches its bytes.
 pub(crate) fn read_row<T: Table>(
     key: &T::Key,
     get: impl FnOnce(&[u8]) -> Result<Option<Vec<u8>>, Unreadable>,
@@ -326,7 +327,7 @@ fn decode<T: Table>(bytes: &[u8]) -> Result<T::Value, Unreadable> {
     if rest.is_empty() { Ok(value) } else { Err(malformed()) }
 }
 
-/// The smallest key behind one.
+/// The smallest key that sorts after `key`.
 fn successor(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
@@ -337,9 +338,9 @@ pub(in crate::state) const fn is_digested<T: Table>() -> bool {
     T::TAG != tables::META
 }
 
-/// Rows that are looked up one at a time: those that are, or those that an entry leaves.
+/// Lookups of single rows, either in the applied state or in a command's uncommitted change.
 pub(crate) trait Lookup {
-    /// The row of a key.
+    /// The value of a row.
     fn row<T: Table>(&self, key: &T::Key) -> Result<Option<T::Value>, Unreadable>;
 }
 

@@ -12,7 +12,7 @@ macro_rules! tags {
 }
 
 tags! {
-    /// What the machine notes about itself; the only rows that the digest leaves out.
+    /// The state machine's metadata, the only table that is excluded from the digest.
     META = 0;
     COUNTERS = 1;
     CLIENT_SESSIONS = 2;

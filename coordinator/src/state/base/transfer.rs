@@ -10,12 +10,12 @@ use crate::state::base::digest::StateDigest;
 use crate::state::base::rows::{RawRows, count_rows};
 use crate::state::base::tables;
 
-/// The digest of the machine's notes: place, digest, configuration and stamp.
+/// The digest of the state machine's metadata: log position, state digest, configuration and stamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotesDigest([u8; 32]);
 
 impl NotesDigest {
-    /// The digest that is written so, in hexadecimal digits.
+    /// Parses a digest from hexadecimal digits.
     pub fn from_text(text: &str) -> Option<Self> {
         let mut bytes = [0; 32];
         hex::decode_to_slice(text, &mut bytes).ok()?;
@@ -29,7 +29,7 @@ impl fmt::Display for NotesDigest {
     }
 }
 
-/// The rows that were counted so far.
+/// Accumulates the digests of a transferred state.
 #[derive(Clone, Debug, Default)]
 pub struct Carried {
     digest: StateDigest,
@@ -37,10 +37,10 @@ pub struct Carried {
 }
 
 impl Carried {
-    /// Counts rows, in key order.
+    /// Adds rows, which must be in key order.
     pub fn count(&mut self, rows: &RawRows) {
         count_rows(&mut self.digest, rows);
-        // There is one row of notes. Whatever else came under its tag would be counted as well, and be one too many.
+        // There is only one metadata row. Any other row with its tag is hashed too, so it causes a mismatch.
         for (key, value) in rows.iter().filter(|(key, _)| key.first() == Some(&tables::META)) {
             self.notes.update(&(key.len() as u64).to_be_bytes()).update(key);
             self.notes.update(&(value.len() as u64).to_be_bytes()).update(value);
@@ -52,7 +52,7 @@ impl Carried {
         self.digest
     }
 
-    /// The digest of the notes.
+    /// The digest of the metadata.
     pub fn notes(&self) -> NotesDigest {
         NotesDigest(*self.notes.finalize().as_bytes())
     }

@@ -20,13 +20,13 @@ use crate::state::registry::depots::{DepotState, Depots};
 use crate::state::registry::places::Sites;
 use crate::state::registry::residency::allows;
 
-/// Most copies of a pack that are known: twice what any contract asks for, which is room for moving.
+/// Maximum number of recorded copies of a pack: twice the most that a policy can require, so that all can be moved.
 pub const PACK_COPIES_MAX: usize = 16;
 
 const _: () = assert!(2 * COPIES_MAX as usize <= PACK_COPIES_MAX, "all copies of a pack can move at once");
 
 tables! {
-    /// Which depot has receipted a pack.
+    /// The depots that have given a receipt for each pack.
     PackCopies = PACK_COPIES: (PackId, DepotId) => CopyRow;
 }
 
@@ -39,7 +39,7 @@ pub struct CopyRow {
     pub receipt: MerkleRoot,
 }
 
-/// Judges the packs of one source under its contract. Remembers what it learnt of depots while one command lasts.
+/// Checks the copies of a source's packs against its backup policy. Caches depot lookups for one command.
 pub(crate) struct CopyCheck {
     copies: usize,
     regions: usize,
@@ -47,7 +47,7 @@ pub(crate) struct CopyCheck {
     depots: BTreeMap<DepotId, Option<CompliantDepot>>,
 }
 
-/// A depot that counts.
+/// A depot whose copies count towards the policy.
 #[derive(Clone)]
 pub(in crate::state) struct CompliantDepot {
     region: Name,
@@ -55,7 +55,7 @@ pub(in crate::state) struct CompliantDepot {
 }
 
 impl CopyCheck {
-    /// The judge for a contract. Reads one row for each jurisdiction that it names.
+    /// Creates the checker for a backup policy. Reads one row for each jurisdiction that the policy names.
     pub(in crate::state) fn new(cx: &Context<'_>, source: SourceId, terms: &ContractTerms) -> Result<Self, Fault> {
         let (copies, regions) = (terms.copies.into(), terms.regions.into());
         Ok(Self { copies, regions, residency: read(&cx.change, source)?, depots: BTreeMap::new() })
@@ -66,32 +66,32 @@ impl CopyCheck {
         Ok(allows(&cx.change, &self.residency, depot, &cx.need::<Depots>(&depot, Thing::Depot)?)?)
     }
 
-    /// The standing of a depot that is about to give a receipt; refused if the depot does not count.
-    pub(in crate::state) fn require_lawful(
+    /// Looks up the depot that gives a receipt. Refuses if the depot is lost or not compliant.
+    pub(in crate::state) fn require_compliant(
         &mut self,
         cx: &Context<'_>,
         depot: DepotId,
     ) -> Result<CompliantDepot, Fault> {
         let row = cx.need::<Depots>(&depot, Thing::Depot)?;
         require(row.state != DepotState::Lost, Refusal::DepotLost)?;
-        Ok(self.standing(cx, depot)?.ok_or(Refusal::Unlawful)?)
+        Ok(self.compliant(cx, depot)?.ok_or(Refusal::Unlawful)?)
     }
 
-    /// Whether the copies of a pack are enough. Reads at most [`PACK_COPIES_MAX`] copies.
+    /// Whether a pack has enough compliant copies. Reads at most [`PACK_COPIES_MAX`] copies.
     pub(in crate::state) fn is_placed(&mut self, cx: &Context<'_>, pack: PackId) -> Result<bool, Fault> {
         let copies = cx.change.list_before::<PackCopies>(pack.as_bytes(), None, PACK_COPIES_MAX)?;
         let copies: Vec<_> = copies.into_iter().map(|((_, depot), copy)| (depot, copy.generation)).collect();
         self.is_enough(cx, &copies)
     }
 
-    /// Whether copies in these depots, each receipted in this generation, are enough.
+    /// Whether these copies satisfy the policy. Each is given as a depot and the generation of its receipt.
     pub(in crate::state) fn is_enough(&mut self, cx: &Context<'_>, copies: &[(DepotId, u32)]) -> Result<bool, Fault> {
         let mut counted = 0_usize;
         let mut regions = BTreeSet::new();
         for (depot, generation) in copies {
-            if let Some(standing) = self.standing(cx, *depot)?.filter(|standing| standing.generation == *generation) {
+            if let Some(compliant) = self.compliant(cx, *depot)?.filter(|compliant| compliant.generation == *generation) {
                 counted += 1;
-                regions.insert(standing.region);
+                regions.insert(compliant.region);
             }
         }
         if is_active(Mutant::OneCopyEnough) {
@@ -100,13 +100,13 @@ impl CopyCheck {
         Ok(counted >= self.copies && regions.len() >= self.regions)
     }
 
-    fn standing(&mut self, cx: &Context<'_>, depot: DepotId) -> Result<Option<CompliantDepot>, Fault> {
+    fn compliant(&mut self, cx: &Context<'_>, depot: DepotId) -> Result<Option<CompliantDepot>, Fault> {
         if let Some(known) = self.depots.get(&depot) {
             return Ok(known.clone());
         }
-        let standing = self.look_up(cx, depot)?;
-        self.depots.insert(depot, standing.clone());
-        Ok(standing)
+        let compliant = self.look_up(cx, depot)?;
+        self.depots.insert(depot, compliant.clone());
+        Ok(compliant)
     }
 
     fn look_up(&self, cx: &Context<'_>, depot: DepotId) -> Result<Option<CompliantDepot>, Fault> {

@@ -22,14 +22,14 @@ use super::retention::{Forgotten, newest, snapshot_at};
 use super::snapshots::SnapshotPacks;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Thing};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Thing};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::registry::depots::Depots;
 use crate::state::registry::settings::{RetentionSettings, announce};
 use crate::state::registry::sources::Sources;
 
-/// The audit action for a copy that has no damage any more.
+/// The audit action for a copy that is no longer damaged.
 const INTACT_ACTION: &str = "copy.intact";
 
 tables! {
@@ -40,7 +40,7 @@ tables! {
 /// One depot's copy of a source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DamagedCopy {
-    /// What the depot has reported, and what it is asked for.
+    /// The damage that the depot has reported, and any check that was requested from it.
     pub state: CopyState,
     /// The snapshots that need a damaged file. Damage in the newest chain also affects its future increments.
     pub affected: Sequences,
@@ -63,10 +63,10 @@ impl Effect for ReportDamage {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let Self { depot, source, ref report } = *self;
         cx.need::<Sources>(&source, Thing::Source)?;
         cx.need::<Depots>(&depot, Thing::Depot)?;
@@ -90,12 +90,12 @@ impl Effect for ReportDamage {
     }
 }
 
-/// Has depots read their whole copy of a source.
+/// Requests that depots read and verify their whole copy of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestCheck {
     /// The source.
     pub source: SourceId,
-    /// The one depot to ask, instead of all that store the source.
+    /// The only depot to check; `None` for all that store the source.
     pub depot: Option<DepotId>,
 }
 
@@ -105,10 +105,10 @@ impl Effect for RequestCheck {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Sources>(&self.source, Thing::Source)?;
         announce(cx, cx.change.get::<RetentionSettings>(&())?.unwrap_or_default())?;
         let request = cx.change.get::<RetentionSettings>(&())?.map(|it| it.orders_version);
@@ -123,7 +123,7 @@ impl Effect for RequestCheck {
     }
 }
 
-fn store(cx: &mut Context<'_>, source: SourceId, mut copies: BTreeMap<DepotId, DamagedCopy>) -> Effected {
+fn store(cx: &mut Context<'_>, source: SourceId, mut copies: BTreeMap<DepotId, DamagedCopy>) -> ApplyResult {
     copies.retain(|_, copy| copy.state != CopyState::default());
     if copies.is_empty() {
         cx.change.remove::<DamagedCopies>(&source);
@@ -157,7 +157,7 @@ fn chain_end(rows: &impl Lookup, source: SourceId, mut sequence: u64) -> Result<
     Ok(if sequence < newest(rows, source)? { sequence } else { u64::MAX })
 }
 
-/// Notes the commit of a full snapshot, which needs no earlier file.
+/// Records the commit of a full snapshot, which does not depend on any earlier file.
 pub(crate) fn chain_started(cx: &mut Context<'_>, source: SourceId, sequence: u64) -> Result<(), Fault> {
     let Some(mut copies) = cx.change.get::<DamagedCopies>(&source)? else { return Ok(()) };
     for copy in copies.values_mut() {

@@ -25,28 +25,28 @@ tables! {
 /// The newest head of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeadRow {
-    /// Its snapshot.
+    /// The newest snapshot.
     pub snapshot: SnapshotId,
-    /// Its place in the chain, from 1.
+    /// The head's sequence number in the chain, from 1.
     pub sequence: u64,
-    /// Its hash, which the next head names.
+    /// The head's hash, to which the next head refers.
     pub hash: HeadHash,
-    /// Packs that it needs.
+    /// Number of packs that the head needs.
     pub live_packs: u32,
-    /// Their bytes.
+    /// Total size of those packs.
     pub live_bytes: u64,
-    /// Packs among them without enough compliant copies.
+    /// Number of those packs that lack enough compliant copies.
     pub unplaced: u32,
-    /// Snapshots that wait for copies.
+    /// Number of snapshots that wait for copies.
     pub pending: u32,
-    /// The newest head that dropped a pack; 0 before the first.
+    /// The sequence number of the newest head that dropped a pack; 0 if none has.
     pub last_drop: u64,
-    /// Under which rules its packs were judged.
+    /// The versions of the rules under which the packs were checked.
     pub judged: JudgedUnder,
 }
 
 impl HeadRow {
-    /// The row of a new head, with what is known of the packs of the one before.
+    /// The row of a new head, which inherits the pack counters of the previous head.
     pub(in crate::state) fn after(
         before: Option<Self>,
         snapshot: SnapshotId,
@@ -74,38 +74,38 @@ impl HeadRow {
 pub struct SnapshotRow {
     /// Its source.
     pub source: SourceId,
-    /// The epoch of the upload that brought it; 0 if a depot did.
+    /// The epoch of the upload that committed the snapshot; 0 if it was recovered from a depot.
     pub epoch: u64,
-    /// What its head says.
+    /// The metadata from its manifest head.
     pub facts: SnapshotFacts,
-    /// Accrued time of the commit.
+    /// Cluster time of the commit.
     pub committed_ms: u64,
-    /// The leader's wall clock at the commit, for people; of one that a depot brought back, when its cut was made.
+    /// The leader's wall clock at the commit, for display. For a snapshot recovered from a depot, the snapshot time.
     pub committed_wall: WallTime,
-    /// Accrued time from which on it has been protected.
+    /// Cluster time at which the snapshot became protected.
     pub protected_ms: Option<u64>,
-    /// Accrued time of its cut, as far as its agent knows.
+    /// The snapshot time in cluster time, derived from the age that the agent reported.
     pub cut_ms: u64,
 }
 
 impl SnapshotRow {
-    /// When its cut was made, by wall clocks, for people.
+    /// The snapshot time by the wall clock, for display.
     pub fn cut_wall(&self) -> WallTime {
-        // Accrued time of this founding does not reach back to one that a depot brought: its wall time is that of the cut.
+        // A snapshot recovered from a depot may predate cluster time, and its row already has the snapshot time.
         let passed_ms = if self.epoch == 0 { 0 } else { self.committed_ms.saturating_sub(self.cut_ms) };
         let passed = i64::try_from(passed_ms.saturating_mul(1_000)).unwrap_or_default();
         WallTime(self.committed_wall.0.saturating_sub(passed))
     }
 }
 
-/// What a head says of its snapshot.
+/// The metadata in a snapshot's manifest head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotFacts {
-    /// Its place in the source's chain, from 1.
+    /// The sequence number in the source's chain, from 1.
     pub sequence: u64,
     /// Hash of its head.
     pub head: HeadHash,
-    /// Hash of the head before; none at sequence 1.
+    /// Hash of the previous head; `None` for sequence number 1.
     pub previous: Option<HeadHash>,
     /// Root over all classes and blobs.
     pub root: SnapshotRoot,
@@ -117,15 +117,15 @@ pub struct SnapshotFacts {
     pub records: u64,
     /// Number of classes.
     pub classes: u32,
-    /// What policy may know of the classes.
+    /// The class tags that policies may evaluate.
     pub tags: ClassTags,
-    /// Whether everything that was to be captured was.
+    /// Whether the snapshot captured everything that it should.
     pub is_complete: bool,
-    /// Between which true times it was taken, where clocks were measured: not before, not after.
+    /// The earliest and latest true time at which the snapshot was taken, if clock error was measured.
     pub interval: Option<(WallTime, WallTime)>,
 }
 
-/// The rules under which packs were judged.
+/// The versions of the placement rules and the backup policy under which packs were checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JudgedUnder {
     placement: u64,
@@ -133,7 +133,7 @@ pub struct JudgedUnder {
 }
 
 impl JudgedUnder {
-    /// The rules that hold now for a source.
+    /// The current versions for a source.
     pub(in crate::state) fn now(cx: &Context<'_>, source: &SourceRow) -> Result<Self, Fault> {
         Ok(Self { placement: cx.count(Counter::PlacementVersion)?, terms: source.terms_version })
     }

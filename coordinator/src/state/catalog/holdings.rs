@@ -10,7 +10,7 @@ use strongroom_residency::inventory::{Holding, SignedInventory, Stated};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::registry::depots::Depots;
 use crate::state::registry::residency::{is_active, location};
@@ -38,10 +38,10 @@ impl Effect for ReportInventory {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let key @ (source, depot) = (self.source, self.depot);
         if cx.change.get::<Sources>(&source)?.is_none() {
             cx.need::<RetiredSources>(&source, Thing::Source)?;
@@ -49,7 +49,7 @@ impl Effect for ReportInventory {
         let before = cx.change.get::<Holdings>(&key)?;
         let (mut holding, event) = if self.signed.inventory.is_empty() {
             let Some(holding) = before.filter(|it| it.removed.is_none()) else { return Ok(Answer::Applied) };
-            // A pack may have arrived since the depot looked.
+            // A pack may have arrived since the depot took the inventory.
             require(holding.revision == self.signed.revision, Refusal::Changed(Thing::Depot))?;
             (Holding { removed: Some(cx.wall), ..holding }, Event::End(depot, self.signed.clone()))
         } else {
@@ -62,7 +62,7 @@ impl Effect for ReportInventory {
     }
 }
 
-/// The present holding, which begins now if there is none.
+/// Returns the current holding, and starts one if there is none.
 fn open(cx: &mut Context<'_>, source: SourceId, depot: DepotId, before: Option<Holding>) -> Result<Holding, Fault> {
     let revision = before.as_ref().map_or(0, |it| it.revision);
     if let Some(holding) = before.filter(|it| it.removed.is_none()) {
@@ -74,7 +74,7 @@ fn open(cx: &mut Context<'_>, source: SourceId, depot: DepotId, before: Option<H
     Ok(Holding { revision, since: cx.wall, removed: None, stated: None })
 }
 
-/// Notes that a depot has given a receipt.
+/// Records that a depot has given a receipt.
 pub(crate) fn receipted(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
     if !is_active(&cx.change)? {
         return Ok(());
@@ -84,7 +84,7 @@ pub(crate) fn receipted(cx: &mut Context<'_>, source: SourceId, depot: DepotId) 
     cx.put::<Holdings>(&(source, depot), &Holding { revision: holding.revision.saturating_add(1), ..holding })
 }
 
-/// Notes that a depot may have deleted something, so that it needs a new inventory.
+/// Records that a depot may have deleted data, so that a new inventory is needed.
 pub(crate) fn reduced(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
     let Some(holding) = cx.change.get::<Holdings>(&(source, depot))? else { return Ok(()) };
     cx.put::<Holdings>(&(source, depot), &Holding { revision: holding.revision.saturating_add(1), ..holding })

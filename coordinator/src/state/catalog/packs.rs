@@ -19,9 +19,9 @@ use crate::state::catalog::copies::CopyCheck;
 use crate::state::catalog::heads::HeadRow;
 use crate::state::catalog::retention::is_collected;
 
-/// Most packs that one head adds or drops. With packs of 64 MiB that is half a terabyte in one snapshot.
+/// Maximum number of packs that one head adds or drops. With packs of 64 MiB, that is half a terabyte per snapshot.
 pub const PACKS_PER_COMMIT_MAX: usize = 8_192;
-/// Most packs that the newest head of a source may need: the most rows that a head which lists them anew may touch.
+/// Maximum number of live packs per source. It bounds the rows written by a head that restarts the pack list.
 pub const PACKS_LIVE_MAX: usize = 65_536;
 
 tables! {
@@ -36,17 +36,17 @@ tables! {
 pub struct PackRow {
     /// The source that it belongs to.
     pub source: SourceId,
-    /// Its size as a file.
+    /// The size of the pack file.
     pub bytes: u64,
-    /// The root over its ciphertext.
+    /// The Merkle root of its ciphertext.
     pub root: MerkleRoot,
     /// The first head that ever listed it.
     pub first: u64,
-    /// The head from which on it has been listed without a gap.
+    /// The head since which the pack has been listed continuously.
     pub since: u64,
-    /// The head that dropped it; none while the newest head lists it.
+    /// The head that dropped the pack; `None` while the newest head lists it.
     pub dropped: Option<u64>,
-    /// Whether enough lawful copies of it are known.
+    /// Whether the pack has enough compliant copies.
     pub is_placed: bool,
 }
 
@@ -55,26 +55,26 @@ pub struct PackRow {
 pub struct AddedPack {
     /// The pack.
     pub pack: PackId,
-    /// Its size as a file.
+    /// The size of the pack file.
     pub bytes: u64,
-    /// The root over its ciphertext.
+    /// The Merkle root of its ciphertext.
     pub root: MerkleRoot,
 }
 
-/// How a head's list of packs differs from that of the head before.
+/// The difference between a head's pack list and that of the previous head.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackDifference {
-    /// Whether the list begins anew: all packs that are needed are added.
+    /// Whether the list restarts, in which case `added` has all packs that are needed.
     pub restarts: bool,
     /// Packs added, ascending by id.
     pub added: Vec<AddedPack>,
-    /// Packs dropped, ascending by id; none if the list begins anew.
+    /// Packs dropped, ascending by id; empty if the list restarts.
     pub dropped: Vec<PackId>,
 }
 
 impl PackDifference {
-    /// Refuses a difference that is out of bounds or out of order.
-    pub(in crate::state) fn require_plain(&self) -> Result<(), Refusal> {
+    /// Refuses a difference that is too large or unsorted, or that drops packs although it restarts the list.
+    pub(in crate::state) fn require_valid(&self) -> Result<(), Refusal> {
         let most = self.added.len().max(self.dropped.len());
         require(most <= PACKS_PER_COMMIT_MAX, Refusal::TooMany(Thing::Pack))?;
         let is_ordered = self.added.is_sorted_by(|a, b| a.pack < b.pack) && self.dropped.is_sorted_by(|a, b| a < b);
@@ -83,10 +83,10 @@ impl PackDifference {
     }
 }
 
-/// Applies a difference as part of the head `sequence`.
+/// Applies the pack difference of the head with this sequence number.
 pub(crate) fn list(
     cx: &mut Context<'_>,
-    judge: &mut CopyCheck,
+    checker: &mut CopyCheck,
     source: SourceId,
     sequence: u64,
     difference: &PackDifference,
@@ -102,7 +102,7 @@ pub(crate) fn list(
         drop_pack(cx, source, sequence, *pack, head)?;
     }
     for added in &difference.added {
-        add_pack(cx, judge, source, sequence, added, head)?;
+        add_pack(cx, checker, source, sequence, added, head)?;
     }
     let live = usize::try_from(head.live_packs).unwrap_or(usize::MAX);
     Ok(require(live <= PACKS_LIVE_MAX, Refusal::TooMany(Thing::Pack))?)
@@ -127,7 +127,7 @@ fn drop_pack(
 
 fn add_pack(
     cx: &mut Context<'_>,
-    judge: &mut CopyCheck,
+    checker: &mut CopyCheck,
     source: SourceId,
     sequence: u64,
     added: &AddedPack,
@@ -140,12 +140,12 @@ fn add_pack(
             let is_same = row.source == source && row.root == added.root && row.bytes == added.bytes;
             require(!is_collected(&cx.change, &row)?, Refusal::PackListBroken)?;
             let dropped = row.dropped.filter(|_| is_same).ok_or(Refusal::PackListBroken)?;
-            // Dropped and added by one head, it is listed without a gap.
+            // A pack that one head drops and adds again counts as listed continuously.
             (row.first, if dropped == sequence { row.since } else { sequence })
         }
     };
-    // Copies receipted while it was not listed have not been judged.
-    let is_placed = judge.is_placed(cx, added.pack)?;
+    // Receipts that arrived while the pack was not listed have not been checked.
+    let is_placed = checker.is_placed(cx, added.pack)?;
     let (bytes, root) = (added.bytes, added.root);
     head.live_packs = head.live_packs.saturating_add(1);
     head.live_bytes = head.live_bytes.saturating_add(bytes);

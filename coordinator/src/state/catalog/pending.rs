@@ -15,27 +15,29 @@ use crate::state::catalog::copies::CopyCheck;
 use crate::state::catalog::heads::{HeadRow, SnapshotRow, Snapshots};
 use crate::state::catalog::packs::{LivePacks, PACKS_LIVE_MAX, PackRow, Packs};
 
-/// Most snapshots of a source that wait: ten days of one every quarter of an hour. The oldest beyond that stays durable.
+/// Maximum number of pending snapshots per source: ten days at one every 15 minutes. Beyond that, the oldest is no
+/// longer tracked and stays marked as durable.
 pub const PENDING_MAX: usize = 1_024;
 
-/// Most rows that a judgement anew and a relief write: each live pack, and each snapshot that waits with its row.
-pub(crate) const ROWS_JUDGED_MAX: usize = PACKS_LIVE_MAX + 2 * PENDING_MAX;
+/// Maximum number of rows that a recheck and [`PlacedPacks::settle`] write: one per live pack, and two per pending
+/// snapshot.
+pub(crate) const ROWS_RECHECKED_MAX: usize = PACKS_LIVE_MAX + 2 * PENDING_MAX;
 
 tables! {
-    /// Snapshots of a source that wait for copies, by their place in the chain.
+    /// The snapshots of each source that wait for copies, by sequence number.
     PendingSnapshots = PENDING_SNAPSHOTS: (SourceId, u64) => PendingRow;
 }
 
-/// A snapshot that waits.
+/// A snapshot that waits for copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingRow {
     /// The snapshot.
     pub snapshot: SnapshotId,
-    /// Packs that it needs and that lack lawful copies.
+    /// Number of its packs that lack enough compliant copies.
     pub missing: u32,
 }
 
-/// Lets the newest snapshot of a source wait.
+/// Adds a source's newest snapshot to the pending snapshots.
 pub(crate) fn wait(
     cx: &mut Context<'_>,
     source: SourceId,
@@ -53,7 +55,7 @@ pub(crate) fn wait(
     Ok(())
 }
 
-/// The stretches of heads that list packs which have just got their last copy.
+/// For each pack that has just got its last required copy, the range of heads that list it.
 #[derive(Default)]
 pub(crate) struct PlacedPacks {
     starts: Vec<u64>,
@@ -61,14 +63,14 @@ pub(crate) struct PlacedPacks {
 }
 
 impl PlacedPacks {
-    /// Notes a pack that has enough copies now.
+    /// Records that a pack has reached enough copies.
     pub(in crate::state) fn note(&mut self, pack: &PackRow) {
         self.starts.push(pack.since);
         self.ends.push(pack.dropped.unwrap_or(u64::MAX));
     }
 
-    /// Lowers what the pending snapshots of a source miss, and protects those that miss nothing. Touches at most two rows
-    /// for each of [`PENDING_MAX`] snapshots.
+    /// Lowers the missing counts of a source's pending snapshots, and marks those at zero as protected. Writes at most
+    /// two rows for each of [`PENDING_MAX`] snapshots.
     pub(in crate::state) fn settle(
         mut self,
         cx: &mut Context<'_>,
@@ -81,7 +83,7 @@ impl PlacedPacks {
         self.starts.sort_unstable();
         self.ends.sort_unstable();
         for (key, row) in cx.change.list_before::<PendingSnapshots>(source.as_bytes(), None, PENDING_MAX)? {
-            // A judgement anew, earlier in this command, may have moved the row or taken it away.
+            // A recheck earlier in this command may have changed or removed the row.
             let Some(row) = cx.change.get::<PendingSnapshots>(&key)?.filter(|now| now.snapshot == row.snapshot) else {
                 continue;
             };
@@ -95,20 +97,22 @@ impl PlacedPacks {
     }
 }
 
-/// Judges all live packs of a source under the rules that hold now. Snapshots that wait, and none of whose packs was
-/// dropped since, are counted anew; others stay durable, since what they need is not all live.
+/// Rechecks all live packs of a source under the current rules.
+///
+/// A pending snapshot is recounted if no pack was dropped after it. Any other is no longer tracked and stays marked as
+/// durable, because some of its packs may not be live.
 ///
 /// Touches at most [`PACKS_LIVE_MAX`] packs and [`PENDING_MAX`] snapshots.
-pub(crate) fn judge_anew(
+pub(crate) fn recheck_packs(
     cx: &mut Context<'_>,
-    judge: &mut CopyCheck,
+    checker: &mut CopyCheck,
     source: SourceId,
     head: &mut HeadRow,
 ) -> Result<(), Fault> {
     let mut unplaced_since = Vec::new();
     for ((_, pack), ()) in cx.change.list_before::<LivePacks>(source.as_bytes(), None, PACKS_LIVE_MAX)? {
         let row = cx.need::<Packs>(&pack, Thing::Pack)?;
-        let is_placed = judge.is_placed(cx, pack)?;
+        let is_placed = checker.is_placed(cx, pack)?;
         if !is_placed {
             unplaced_since.push(row.since);
         }
@@ -130,7 +134,7 @@ pub(crate) fn judge_anew(
     Ok(())
 }
 
-/// Sets what a pending snapshot misses; one that misses nothing is protected, and waits no more.
+/// Stores a pending snapshot's missing count. At zero, the snapshot is marked as protected and is no longer pending.
 fn set(cx: &mut Context<'_>, key: (SourceId, u64), row: PendingRow, head: &mut HeadRow) -> Result<(), Fault> {
     if row.missing > 0 {
         return cx.put::<PendingSnapshots>(&key, &row);

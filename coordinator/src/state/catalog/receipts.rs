@@ -12,7 +12,7 @@ use strongroom_core::id::{DepotId, MerkleRoot, PackId, SourceId};
 use crate::state::base::bytes::Signature;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::{CopyCheck, CopyRow, PACK_COPIES_MAX, PackCopies};
 use crate::state::catalog::heads::{HeadRow, Heads, JudgedUnder};
@@ -24,7 +24,7 @@ use crate::state::catalog::retention::pruning;
 use crate::state::catalog::uploads::Epochs;
 use crate::state::registry::sources::Sources;
 
-/// Most packs under one receipt.
+/// Maximum number of packs in one receipt.
 pub const PACKS_PER_RECEIPT_MAX: usize = 8_192;
 
 tables! {
@@ -37,26 +37,26 @@ tables! {
 pub struct ReceiptRow {
     /// The source that the packs belong to.
     pub source: SourceId,
-    /// The epoch of the upload that brought them.
+    /// The epoch of the upload that sent the packs.
     pub epoch: u64,
     /// The depot's generation.
     pub generation: u32,
-    /// The number of packs. From feature level 11, that of the copies that still refer to it.
+    /// The number of packs. From feature level 11, the number of copies that still refer to the receipt.
     pub packs: u32,
     /// The depot's signature over root and session.
     pub signature: Signature,
-    /// Accrued time at which it was registered.
+    /// Cluster time of the registration.
     pub registered_ms: u64,
 }
 
-/// Registers a receipt. The same one again changes nothing.
+/// Registers a receipt. Registering it again has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterReceipt {
-    /// The depot that gave it.
+    /// The depot that signed the receipt.
     pub depot: DepotId,
     /// The source that the packs belong to.
     pub source: SourceId,
-    /// The epoch of the upload that brought them; it need not be live any more. 0 where this group has known none.
+    /// The epoch of the upload that sent the packs, which need not be live. 0 if this cluster has seen no upload.
     pub epoch: u64,
     /// The Merkle root over the packs.
     pub root: MerkleRoot,
@@ -72,24 +72,24 @@ impl Effect for RegisterReceipt {
     }
 
     fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + 3 * self.packs.len() + pending::ROWS_JUDGED_MAX
+        ROWS_WRITTEN_MAX + 3 * self.packs.len() + pending::ROWS_RECHECKED_MAX
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         require((1..=PACKS_PER_RECEIPT_MAX).contains(&self.packs.len()), Refusal::TooMany(Thing::Pack))?;
         require(self.packs.is_sorted_by(|a, b| a < b), Refusal::PackListBroken)?;
         let source = cx.need::<Sources>(&self.source, Thing::Source)?;
         let epochs = cx.change.get::<Epochs>(&self.source)?.unwrap_or_default();
-        // Packs of snapshots that came back from depots may be signed for before their agent does.
+        // Receipts for snapshots recovered from depots may arrive before the agent opens an upload.
         require(self.epoch <= epochs.epoch, Refusal::Missing(Thing::Upload))?;
-        let mut judge = CopyCheck::new(cx, self.source, &source.terms)?;
-        let generation = judge.require_lawful(cx, self.depot)?.generation;
+        let mut checker = CopyCheck::new(cx, self.source, &source.terms)?;
+        let generation = checker.require_compliant(cx, self.depot)?.generation;
         if let Some(row) = cx.change.get::<Receipts>(&(self.depot, self.root))? {
-            // The same packs may be signed for again under a later epoch, by an agent that did not hear of the first time.
+            // An agent that missed the first receipt may get the same packs signed again under a later epoch.
             require(row.source == self.source, Refusal::Exists(Thing::Receipt))?;
             if row.generation == generation && self.is_counted(cx)? {
                 return Ok(Answer::Protected(is_protected(cx.change.get::<Heads>(&self.source)?.as_ref())));
@@ -100,10 +100,10 @@ impl Effect for RegisterReceipt {
             let judged = JudgedUnder::now(cx, &source)?;
             if head.judged != judged {
                 head.judged = judged;
-                pending::judge_anew(cx, &mut judge, self.source, head)?;
+                pending::recheck_packs(cx, &mut checker, self.source, head)?;
             }
         }
-        self.count_copies(cx, &mut judge, generation, head.as_mut())?;
+        self.count_copies(cx, &mut checker, generation, head.as_mut())?;
         self.store(cx, generation)?;
         holdings::receipted(cx, self.source, self.depot)?;
         if let Some(head) = &head {
@@ -114,7 +114,7 @@ impl Effect for RegisterReceipt {
 }
 
 impl RegisterReceipt {
-    /// Whether the depot has a copy of each pack. It may have released them since it gave the receipt.
+    /// Whether the depot's copy of every pack is recorded. The depot may have released them since the receipt.
     fn is_counted(&self, cx: &Context<'_>) -> Result<bool, Fault> {
         for pack in &self.packs {
             if cx.change.get::<PackCopies>(&(*pack, self.depot))?.is_none() {
@@ -127,11 +127,11 @@ impl RegisterReceipt {
     fn count_copies(
         &self,
         cx: &mut Context<'_>,
-        judge: &mut CopyCheck,
+        checker: &mut CopyCheck,
         generation: u32,
         mut head: Option<&mut HeadRow>,
     ) -> Result<(), Fault> {
-        let mut relief = PlacedPacks::default();
+        let mut placed = PlacedPacks::default();
         for pack in &self.packs {
             let row = cx.change.get::<Packs>(pack)?;
             require(row.is_none_or(|row| row.source == self.source), Refusal::PackListBroken)?;
@@ -143,18 +143,18 @@ impl RegisterReceipt {
             remove_copy(cx, *pack, self.depot)?;
             cx.put::<PackCopies>(&(*pack, self.depot), &CopyRow { generation, receipt: self.root })?;
             if let Some(row) = row.filter(|row| !row.is_placed)
-                && judge.is_enough(cx, &copies)?
+                && checker.is_enough(cx, &copies)?
             {
                 let row = PackRow { is_placed: true, ..row };
                 cx.put::<Packs>(pack, &row)?;
-                relief.note(&row);
+                placed.note(&row);
                 if let Some(head) = head.as_deref_mut().filter(|_| row.dropped.is_none()) {
                     head.unplaced = head.unplaced.saturating_sub(1);
                 }
             }
         }
         match head {
-            Some(head) => relief.settle(cx, self.source, head),
+            Some(head) => placed.settle(cx, self.source, head),
             None => Ok(()),
         }
     }
@@ -172,7 +172,7 @@ impl RegisterReceipt {
     }
 }
 
-/// Removes a depot's copy of a pack, if it has one. Where history is pruned, a receipt is removed with its last copy.
+/// Removes a depot's copy of a pack, if it has one. If history is pruned, a receipt is removed with its last copy.
 pub(in crate::state) fn remove_copy(cx: &mut Context<'_>, pack: PackId, depot: DepotId) -> Result<(), Fault> {
     let Some(copy) = cx.change.get::<PackCopies>(&(pack, depot))? else { return Ok(()) };
     cx.change.remove::<PackCopies>(&(pack, depot));

@@ -8,7 +8,7 @@ use crate::state::catalog::retention::Tracked;
 use crate::state::registry::contracts::Contracts;
 use crate::state::registry::residency::{lock_of, rules};
 
-/// The rules of a registered source, or those that a removed one had last.
+/// The residency rules of a registered source, or the last rules of a removed one.
 pub(crate) fn policy(rows: &impl Lookup, source: SourceId) -> Result<Policy, Unreadable> {
     let document = match rows.row::<Contracts>(&source)? {
         None => rows.row::<Tracked>(&source)?.and_then(|it| it.final_policy),

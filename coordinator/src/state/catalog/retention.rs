@@ -1,7 +1,7 @@
-//! The tables of retention, and the facts about snapshots that its commands and queries share.
+//! The tables of retention, and the snapshot lookups that its commands and queries share.
 //!
-//! A source has no rows here until its first change, so a log without such commands gives the state that it always gave.
-//! The rules themselves are in [`strongroom_retention`].
+//! A source has no rows here until its first retention change, so a log without such commands produces the same state
+//! as in earlier releases. The rules themselves are in [`strongroom_retention`].
 
 mod change;
 mod depots;
@@ -40,21 +40,21 @@ pub(in crate::state) use crate::state::registry::settings::RetentionSettings;
 pub use crate::state::registry::settings::Settings;
 use crate::state::registry::sources::Sources;
 
-/// The newest snapshots among which a protected one is looked for.
+/// Maximum number of recent snapshots that are searched for a protected one.
 const SEARCHED_MAX: usize = 4_096;
-/// The most ranges that an audit event lists.
+/// Maximum number of ranges that an audit event lists.
 const RANGES_AUDITED: usize = 4;
 
 tables! {
-    /// What is tracked of each source.
+    /// The retention state of each source.
     Tracked = RETENTION_TRACKING: SourceId => Tracking;
     /// Each source's forgotten snapshots.
     Forgotten = DELETIONS: SourceId => Deletions;
     /// Each source's holds.
     Holds = HOLDS: SourceId => Vec<Hold>;
-    /// What each depot last reported of a source, and when.
+    /// Each depot's latest collection report for a source, with its time.
     Reports = COLLECTION_REPORTS: SourceId => Vec<(DepotId, Report, WallTime)>;
-    /// When snapshots were taken, if their own rows can't say.
+    /// The times of snapshots whose own rows can't represent them.
     SnapshotTimes = SNAPSHOT_TIMES: (SourceId, u64) => WallTime;
     /// The tags of each snapshot whose agent has reported them.
     SnapshotTags = SNAPSHOT_TAGS: (SourceId, u64) => Vec<String>;
@@ -62,28 +62,28 @@ tables! {
     Findings = SUSPECTS: SourceId => Suspects;
 }
 
-/// What is tracked of a source.
+/// The retention state of a source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tracking {
     /// Whether its retention is applied.
     pub is_active: bool,
     /// Whether the default quota applies unless its policy sets one.
     pub has_default_quota: bool,
-    /// Watches the clock and the source's size.
+    /// Detects clock jumps and sudden changes of the source's size.
     pub guard: Guard,
     /// The snapshots that are not the result of a run that the coordinator started.
     pub unordered: Sequences,
     /// When the newest run that committed a snapshot started.
     pub settled_ms: Option<u64>,
-    /// Where its chains start.
+    /// The start of each snapshot chain.
     pub chains: Chains,
     /// The size of the packs of the snapshots up to `chains.known` that are not collected.
     pub stored_bytes: u64,
-    /// The policy that it had when it was removed.
+    /// The source's backup policy at the time of its removal.
     pub final_policy: Option<ContractDocument>,
 }
 
-/// Sequence numbers in an audit event.
+/// Formats sequence numbers for an audit event.
 fn listed(sequences: &Sequences) -> String {
     let range = |&(first, last): &(u64, u64)| if first == last { first.to_string() } else { format!("{first}-{last}") };
     let shown: Vec<String> = sequences.ranges().iter().take(RANGES_AUDITED).map(range).collect();
@@ -105,7 +105,7 @@ pub(crate) fn snapshot_at(
     Ok(rows.row::<Snapshots>(&id)?.map(|row| (id, row)))
 }
 
-/// A snapshot as the rules see it.
+/// Builds the retention rules' view of a snapshot.
 pub(crate) fn entry(
     rows: &impl Lookup,
     source: SourceId,
@@ -135,8 +135,10 @@ pub(crate) fn entry(
     }))
 }
 
-/// The snapshots that are never forgotten: both sides of each open finding and, of a registered source, the newest, the
-/// newest good one, and the newest good one without a damaged copy.
+/// The snapshots that are never forgotten.
+///
+/// These are the snapshots on both sides of each open finding. A registered source also keeps its newest snapshot, its
+/// newest complete and protected one, and the newest such one without a damaged copy.
 pub(crate) fn indispensable(
     rows: &impl Lookup,
     source: SourceId,

@@ -16,7 +16,7 @@ mod regained;
 use std::cmp::Reverse;
 
 pub use of_head::Bringing;
-pub(in crate::state) use regained::require_forlorn;
+pub(in crate::state) use regained::require_recoverable;
 pub(crate) use regained::was_recovered;
 pub use regained::{RegainSnapshot, may_be_regained};
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ use strongroom_core::time::WallTime;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::CopyCheck;
 use crate::state::catalog::heads::{
@@ -39,26 +39,26 @@ use crate::state::catalog::{damage, packs, pending};
 use crate::state::registry::sources::{SourceRow, Sources};
 
 tables! {
-    /// How each snapshot's list of packs differs from the one before.
+    /// The difference between each snapshot's pack list and the previous one.
     SnapshotPacks = SNAPSHOT_PACKS: SnapshotId => PackDifference;
 }
 
-/// Makes a snapshot part of its source's chain.
+/// Appends a snapshot to its source's chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitSnapshot {
     /// The source.
     pub source: SourceId,
-    /// The upload that brought it.
+    /// The upload that sent the snapshot.
     pub upload: UploadId,
     /// The epoch of the upload.
     pub epoch: u64,
     /// The snapshot.
     pub snapshot: SnapshotId,
-    /// What its head says.
+    /// The metadata from its manifest head.
     pub facts: SnapshotFacts,
-    /// How its list of packs differs from that of the head before.
+    /// The difference between its pack list and that of the previous head.
     pub packs: PackDifference,
-    /// Milliseconds that had passed since its cut when the commit was proposed, by the agent's monotonic clock.
+    /// The snapshot's age in milliseconds when the commit was proposed, by the agent's monotonic clock.
     pub cut_age_ms: u64,
 }
 
@@ -71,22 +71,22 @@ impl Effect for CommitSnapshot {
         rows_written_max(&self.packs)
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let source = cx.need::<Sources>(&self.source, Thing::Source)?;
         require_live(cx, self.source, self.upload, self.epoch)?;
         let Self { source: id, epoch, snapshot, facts, ref packs, cut_age_ms, .. } = *self;
-        NewSnapshot { source: id, epoch, snapshot, facts, packs, cut_age_ms, wall: cx.wall }.enter(cx, &source)
+        NewSnapshot { source: id, epoch, snapshot, facts, packs, cut_age_ms, wall: cx.wall }.append(cx, &source)
     }
 }
 
-/// Most rows that a snapshot with this difference writes.
+/// Maximum number of rows written when a snapshot with this pack difference is committed.
 fn rows_written_max(packs: &PackDifference) -> usize {
     let listed = if packs.restarts { PACKS_LIVE_MAX } else { 0 };
     let differing = packs.added.len() + packs.dropped.len();
-    ROWS_WRITTEN_MAX + 2 * (listed + differing) + pending::ROWS_JUDGED_MAX
+    ROWS_WRITTEN_MAX + 2 * (listed + differing) + pending::ROWS_RECHECKED_MAX
 }
 
-/// A snapshot on its way into the chain, whoever brings it.
+/// A snapshot to append to the chain, either uploaded by an agent or recovered from a depot.
 struct NewSnapshot<'a> {
     source: SourceId,
     epoch: u64,
@@ -98,19 +98,19 @@ struct NewSnapshot<'a> {
 }
 
 impl NewSnapshot<'_> {
-    /// Makes it the newest of its source, if it follows the one that is.
-    fn enter(&self, cx: &mut Context<'_>, source: &SourceRow) -> Effected {
+    /// Makes the snapshot its source's newest, if it follows the current head.
+    fn append(&self, cx: &mut Context<'_>, source: &SourceRow) -> ApplyResult {
         cx.need_none::<Snapshots>(&self.snapshot, Thing::Snapshot)?;
-        self.packs.require_plain()?;
-        let mut judge = CopyCheck::new(cx, self.source, &source.terms)?;
+        self.packs.require_valid()?;
+        let mut checker = CopyCheck::new(cx, self.source, &source.terms)?;
         let judged = JudgedUnder::now(cx, source)?;
         let newest = cx.change.get::<Heads>(&self.source)?;
         self.require_next(newest.as_ref())?;
         let mut head = HeadRow::after(newest, self.snapshot, &self.facts, judged);
         if newest.is_some_and(|newest| newest.judged != judged) {
-            pending::judge_anew(cx, &mut judge, self.source, &mut head)?;
+            pending::recheck_packs(cx, &mut checker, self.source, &mut head)?;
         }
-        packs::list(cx, &mut judge, self.source, self.facts.sequence, self.packs, &mut head)?;
+        packs::list(cx, &mut checker, self.source, self.facts.sequence, self.packs, &mut head)?;
         let is_protected = head.unplaced == 0;
         if is_protected {
             cx.count_up(Counter::SnapshotsProtected)?;

@@ -16,11 +16,11 @@ use strongroom_platform::mutant::{Mutant, is_active};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::registry::sources::Sources;
 
-/// Newest sessions that are kept for each source.
+/// Number of recent upload sessions that are kept per source.
 pub const UPLOADS_KEPT: u64 = 16;
 
 tables! {
@@ -35,7 +35,7 @@ tables! {
 pub struct EpochRow {
     /// The epoch; 0 before the first session.
     pub epoch: u64,
-    /// The session that may commit under it.
+    /// The session that may commit under this epoch.
     pub live: Option<UploadId>,
 }
 
@@ -44,26 +44,26 @@ pub struct EpochRow {
 pub struct UploadRow {
     /// The session.
     pub upload: UploadId,
-    /// The agent that writes.
+    /// The uploading agent.
     pub agent: AgentId,
-    /// The run that it is a part of.
+    /// The run to which the session belongs.
     pub run: Option<RunId>,
-    /// Accrued time at which it was opened.
+    /// Cluster time at which the session was opened.
     pub opened_ms: u64,
-    /// Whether it may commit.
+    /// Whether the session may commit.
     pub state: UploadState,
 }
 
 /// Whether a session may commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UploadState {
-    /// It may.
+    /// The session may commit.
     Live,
-    /// It is done.
+    /// The session was closed.
     Closed,
-    /// It may not, since this epoch began.
+    /// The session was fenced by a newer epoch.
     Fenced {
-        /// The epoch.
+        /// The epoch that fenced the session.
         by: u64,
     },
 }
@@ -79,7 +79,7 @@ pub struct CloseUpload {
     pub epoch: u64,
 }
 
-/// Fences whatever session of a source is live.
+/// Fences a source's live session, if it has one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceUpload {
     /// The source.
@@ -93,7 +93,7 @@ impl Effect for CloseUpload {
         None
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         require_live(cx, self.source, self.upload, self.epoch)?;
         end(cx, self.source, self.epoch, UploadState::Closed)?;
         cx.put::<Epochs>(&self.source, &EpochRow { epoch: self.epoch, live: None })?;
@@ -107,10 +107,10 @@ impl Effect for FenceUpload {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Sources>(&self.source, Thing::Source)?;
         let newest = cx.change.get::<Epochs>(&self.source)?.unwrap_or_default();
         require(newest.epoch == self.epoch, Refusal::Fenced(newest.epoch))?;
@@ -118,7 +118,7 @@ impl Effect for FenceUpload {
     }
 }
 
-/// Begins a new epoch without a session, and gives it. Touches at most four rows.
+/// Starts a new epoch without a session, and returns the epoch. Writes at most four rows.
 pub(crate) fn fence(cx: &mut Context<'_>, source: SourceId) -> Result<u64, Fault> {
     let old = cx.change.get::<Epochs>(&source)?.unwrap_or_default();
     let epoch = old.epoch.saturating_add(1);
@@ -132,7 +132,7 @@ pub(crate) fn fence(cx: &mut Context<'_>, source: SourceId) -> Result<u64, Fault
     Ok(epoch)
 }
 
-/// Refuses any session but the live one of a source under its own epoch.
+/// Refuses unless the session is the source's live session and the epoch matches.
 pub(crate) fn require_live(cx: &Context<'_>, source: SourceId, upload: UploadId, epoch: u64) -> Result<(), Fault> {
     if is_active(Mutant::FenceIgnored) {
         return Ok(());

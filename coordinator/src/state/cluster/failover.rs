@@ -5,7 +5,7 @@ use strongroom_failover::placement::Settings;
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected};
+use crate::state::base::outcome::{Answer, ApplyResult};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 
@@ -29,7 +29,7 @@ impl Effect for SetFailover {
         Some(Audited { action: "failover.set", object })
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.put::<FailoverSettings>(&(), &self.settings)?;
         Ok(Answer::Applied)
     }

@@ -1,11 +1,11 @@
-//! The feature level that the cluster has enabled. It only rises.
+//! The feature level that the cluster has enabled. It never decreases.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::features::FeatureLevel;
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected};
+use crate::state::base::outcome::{Answer, ApplyResult};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::identity::absence;
 pub(in crate::state) use crate::state::registry::settings::Features;
@@ -23,10 +23,10 @@ impl Effect for EnableFeatures {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         if self.level > cx.change.get::<Features>(&())?.unwrap_or_default() {
             cx.put::<Features>(&(), &self.level)?;
             if self.level >= FeatureLevel::LONG_ABSENCE {

@@ -17,18 +17,18 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterEpoch, MemberId, Position};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
 use crate::state::base::tables;
 use crate::state::base::tables::tables;
 use crate::state::registry::members;
 use crate::state::registry::members::{MEMBERS_MAX, MemberDetails, PutMember};
 
 tables! {
-    /// Foundings after the first, by the epoch that began with each.
+    /// Forced bootstraps, by the cluster epoch that each started.
     Refoundings = REFOUNDINGS: ClusterEpoch => RefoundingRow;
 }
 
-/// What the group was founded anew from.
+/// The origin of the state in a forced bootstrap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RefoundedFrom {
@@ -38,44 +38,44 @@ pub enum RefoundedFrom {
     Backup(MemberId),
 }
 
-/// One founding.
+/// The record of a forced bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefoundingRow {
-    /// The member that began the epoch.
+    /// The member that started the epoch.
     pub member: MemberId,
-    /// What its state was taken from.
+    /// The origin of the state.
     pub from: RefoundedFrom,
     /// The last entry of the old epoch that is part of the state.
     pub last: Position,
-    /// The last entry that was known to be agreed on. What lies between the two was kept, and may be news to those who
-    /// were told nothing of it.
+    /// The last entry that was known to be committed. The entries from there to `last` were kept, although their
+    /// clients may never have received a response.
     pub committed: Position,
-    /// Members that could have elected a leader by themselves, and were given up by an order that said so.
+    /// Members that could have elected a leader on their own, and that the operator explicitly gave up.
     pub forsaken: BTreeSet<MemberId>,
-    /// Accrued time of the founding.
+    /// Cluster time of the forced bootstrap.
     pub at_ms: u64,
 }
 
-/// Founds the group anew.
+/// Forces a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refound {
-    /// The epoch that begins.
+    /// The new epoch.
     pub epoch: ClusterEpoch,
-    /// The member that begins it, alone.
+    /// The only member of the new epoch.
     pub member: MemberId,
-    /// Where it is and listens, if its region is known.
+    /// The member's region and addresses, if its region is known.
     pub details: Option<MemberDetails>,
-    /// What its state was taken from.
+    /// The origin of the state.
     pub from: RefoundedFrom,
     /// The last entry of the old epoch.
     pub last: Position,
-    /// The last entry that was known to be agreed on.
+    /// The last entry that was known to be committed.
     pub committed: Position,
-    /// Members that could have elected a leader by themselves, and are given up by an order that says so.
+    /// Members that could have elected a leader on their own, and that the operator explicitly gives up.
     pub forsaken: BTreeSet<MemberId>,
 }
 
-/// Somebody takes a copy of the whole state, to keep it elsewhere.
+/// Records in the audit log that a backup of the whole state is taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TakeBackup;
 
@@ -85,16 +85,16 @@ impl Effect for TakeBackup {
     }
 
     fn retry(&self) -> Retry {
-        // It changes nothing; who asked twice stands there twice.
-        Retry::ByNature
+        // The command changes no state; a retry only adds a second audit event.
+        Retry::Idempotent
     }
 
-    fn apply(&self, _cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, _cx: &mut Context<'_>) -> ApplyResult {
         Ok(Answer::Applied)
     }
 }
 
-/// Whether a row, by its key, is one of those few that are asked for before a group is founded anew.
+/// Whether a key belongs to one of the few tables that recovery reads before it forces a new cluster.
 pub fn is_asked_for(key: &[u8]) -> bool {
     let asked = [tables::COUNTERS, tables::REGIONS, tables::MEMBERS, tables::DENIED, tables::HEADS, tables::OPERATORS];
     key.first().is_some_and(|tag| asked.contains(tag))
@@ -103,7 +103,7 @@ pub fn is_asked_for(key: &[u8]) -> bool {
 impl Effect for Refound {
     fn audited(&self) -> Option<Audited> {
         let epoch = format!("epoch-{}", self.epoch);
-        // An order that gave up a majority stands out in the log; who they were stands in the row.
+        // Giving up a majority must stand out in the audit log. The row lists the members.
         let object = match self.forsaken.len() {
             0 => epoch,
             forsaken => format!("{epoch}-forsaking-{forsaken}-members"),
@@ -112,19 +112,19 @@ impl Effect for Refound {
     }
 
     fn rows_written_max(&self) -> usize {
-        // Each member that is taken out, and what refers to its region.
+        // Two rows for each retired member: its own, and its region's reference count.
         ROWS_WRITTEN_MAX + 2 * usize::try_from(MEMBERS_MAX).unwrap_or(usize::MAX / 4)
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need_none::<Refoundings>(&self.epoch, Thing::Member)?;
         require(self.committed.index <= self.last.index, Refusal::Malformed)?;
         require(self.forsaken.len() as u64 <= MEMBERS_MAX, Refusal::Malformed)?;
-        members::retire_strangers(cx)?;
+        members::retire_unjoined(cx)?;
         if let Some(details) = self.details.clone() {
             PutMember { member: self.member, details }.register(cx)?;
         }

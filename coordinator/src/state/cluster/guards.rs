@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected};
+use crate::state::base::outcome::{Answer, ApplyResult};
 use crate::state::base::tables::tables;
 
 tables! {
-    /// Whether guards are on. An upgraded installation has no row.
+    /// Whether guards are on. An upgraded cluster has no row.
     Guards = GUARDS: () => bool;
 }
 
@@ -18,7 +18,7 @@ tables! {
 pub struct SetGuards {
     /// The new setting.
     pub is_on: bool,
-    /// Whether it is the default of a new installation, which has no effect once there is a source or a setting.
+    /// Whether this is the default for a new cluster, which is ignored if a source or a setting already exists.
     pub is_initial: bool,
 }
 
@@ -28,7 +28,7 @@ impl Effect for SetGuards {
         (!self.is_initial || !self.is_on).then(|| Audited { action: "guards.set", object: object.to_owned() })
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         if !self.is_initial || (cx.count(Counter::Sources)? == 0 && cx.change.get::<Guards>(&())?.is_none()) {
             cx.put::<Guards>(&(), &self.is_on)?;
         }

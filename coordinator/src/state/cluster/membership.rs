@@ -14,40 +14,40 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;
 
 use crate::id::MemberId;
-use crate::state::audit::{Circumstances, append};
+use crate::state::audit::{EventMetadata, append};
 use crate::state::base::actor::{Decision, Stamp};
 use crate::state::base::configuration::Configuration;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Outcome, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Outcome, Refusal, Thing, require};
 
-/// One step that the members take together.
+/// One membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberStep {
-    /// A learner gets a vote; another voter may leave in the same step.
+    /// Promotes a learner to voter, and optionally removes another voter in the same step.
     Promote {
-        /// Who gets the vote.
+        /// The learner to promote.
         learner: MemberId,
-        /// Who leaves.
+        /// The voter to remove.
         removes: Option<MemberId>,
     },
-    /// A member leaves.
+    /// Removes a member.
     Remove(MemberId),
 }
 
-/// Says who asked for a change of the members. It stands in the entry of that change.
+/// Records who requested a membership change. It is carried in the log entry of that change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AskChange {
     /// The change.
     pub step: MemberStep,
 }
 
-/// Says who asked the leader to hand over.
+/// Records who requested a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HandOver {
-    /// Who leads.
+    /// The current leader.
     pub from: MemberId,
-    /// Who is to lead; it votes.
+    /// The intended leader, which must be a voter.
     pub to: MemberId,
 }
 
@@ -62,10 +62,10 @@ impl Effect for AskChange {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, _: &mut Context<'_>) -> Effected {
+    fn apply(&self, _: &mut Context<'_>) -> ApplyResult {
         Ok(Answer::Applied)
     }
 }
@@ -76,19 +76,19 @@ impl Effect for HandOver {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         require(cx.configuration.voters.contains(&self.to), Refusal::Missing(Thing::Member))?;
         Ok(Answer::Applied)
     }
 }
 
-/// Tells that the configuration changes, which it does whoever asked for it.
-pub(crate) fn tell(cx: &mut Context<'_>, stamp: Stamp, new: &Configuration) -> Result<(), Fault> {
+/// Appends the audit event for a configuration change, which takes effect regardless of who requested it.
+pub(crate) fn audit_configuration(cx: &mut Context<'_>, stamp: Stamp, new: &Configuration) -> Result<(), Fault> {
     let object = format!("{} > {}", cx.configuration.summary(), new.summary());
     let request = RequestDigest([0; RequestDigest::LEN]);
-    let around = Circumstances { stamp, request, decision: Decision::default() };
+    let around = EventMetadata { stamp, request, decision: Decision::default() };
     append(cx, &around, "member.configured", &object, &Outcome::Done(Answer::Applied))
 }

@@ -15,43 +15,43 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::Name;
 use crate::state::registry::places::Regions;
 
-/// Most regions that an order of preference names: each one is looked at on every tick of a leader.
+/// Maximum number of preferred regions. The leader checks each of them on every tick.
 pub const PREFERRED_MAX: usize = 16;
 
 tables! {
-    /// The one row of rules.
+    /// The single row with the cluster's rules.
     GroupRules = GROUP_RULES: () => RulesRow;
 }
 
-/// The rules of the group.
+/// The cluster's rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RulesRow {
-    /// When a write counts as agreed on.
+    /// The rule for when a write is committed.
     pub commit: CommitRuleRow,
-    /// Counts the changes of the preference.
+    /// The version of `preferred`, incremented with each change.
     pub preferred_version: u64,
-    /// Where the leader is to be: the most preferred region first; empty if it is all the same.
+    /// The preferred leader regions, most preferred first; empty for no preference.
     pub preferred: Vec<Name>,
 }
 
-/// The commit rule as it stands.
+/// The current commit rule and its version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CommitRuleRow {
-    /// Counts its changes.
+    /// The version, incremented with each change.
     pub version: u64,
-    /// What it says.
+    /// The rule.
     pub rule: CommitRule,
 }
 
 impl CommitRuleRow {
-    /// What an order makes of it; nothing if the order is rejected, since its caller did not see the last change. What is
-    /// so already stays as it is, whoever made it so.
+    /// The row after a command; `None` if the command is rejected because its caller saw an outdated version. A command
+    /// that sets the current rule always succeeds and changes nothing.
     #[must_use]
     pub fn after(self, order: SetCommitRule) -> Option<Self> {
         if self.rule == order.rule {
@@ -61,13 +61,13 @@ impl CommitRuleRow {
     }
 }
 
-/// When a write counts as agreed on.
+/// The rule for when a write is committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum CommitRule {
-    /// A majority has it, and with it members of two regions, as long as the voters lie in two or more.
+    /// A majority has the write, including members of two regions if the voters span two or more.
     #[default]
     AcrossRegions,
-    /// A majority has it, wherever its members lie.
+    /// A majority has the write, regardless of regions.
     AnyMajority,
 }
 
@@ -80,27 +80,27 @@ impl CommitRule {
         }
     }
 
-    /// The rule of a name.
+    /// Parses a rule's name.
     pub fn of(name: &str) -> Option<Self> {
         [Self::AcrossRegions, Self::AnyMajority].into_iter().find(|rule| rule.as_str() == name)
     }
 }
 
-/// Says when a write counts as agreed on.
+/// Sets the commit rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetCommitRule {
     /// The version of the rule that the caller saw.
     pub seen: u64,
-    /// The rule from here on.
+    /// The new rule.
     pub rule: CommitRule,
 }
 
-/// Says in which regions the leader is to be.
+/// Sets the preferred leader regions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreferRegions {
     /// The version of the preference that the caller saw.
     pub seen: u64,
-    /// The most preferred region first; empty if it is all the same.
+    /// The regions, most preferred first; empty for no preference.
     pub regions: Vec<Name>,
 }
 
@@ -110,10 +110,10 @@ impl Effect for SetCommitRule {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = rules_before(cx)?;
         let commit = row.commit.after(*self).ok_or(Refusal::Changed(Thing::Rules))?;
         if commit != row.commit {
@@ -129,10 +129,10 @@ impl Effect for PreferRegions {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let distinct: BTreeSet<&Name> = self.regions.iter().collect();
         let is_order = distinct.len() == self.regions.len() && distinct.len() <= PREFERRED_MAX;
         require(is_order, Refusal::TooMany(Thing::Region))?;
@@ -154,7 +154,7 @@ fn rules_before(cx: &Context<'_>) -> Result<RulesRow, Fault> {
     Ok(cx.change.get::<GroupRules>(&())?.unwrap_or_default())
 }
 
-/// The rules of the group.
+/// The cluster's rules.
 pub fn rules(rows: &Rows) -> Result<RulesRow, Unreadable> {
     Ok(rows.get::<GroupRules>(&())?.unwrap_or_default())
 }

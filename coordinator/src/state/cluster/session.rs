@@ -19,17 +19,17 @@ use crate::state::base::actor::Sequence;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Outcome, Refusal, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Outcome, Refusal, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 
-/// Most outcomes that a session remembers: as far as a client may run ahead of what it acknowledged.
+/// Maximum number of outcomes stored per session, which limits a client's unacknowledged requests.
 pub const OUTCOMES_MAX: u64 = 1_024;
-/// Most sessions open at once: some per process of a large installation.
+/// Maximum number of open sessions: several per process in a large cluster.
 pub const SESSIONS_MAX: u64 = 65_536;
-/// Whole days of accrued time for which an idle session is kept.
+/// Number of whole days of cluster time for which an idle session is kept.
 pub const IDLE_DAYS_MAX: u64 = 7;
-/// Sessions that one entry forgets at most, each with its outcomes.
+/// Maximum number of expired sessions that one log entry removes, each with its outcomes.
 const SWEPT_PER_ENTRY_MAX: usize = 2;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -39,20 +39,20 @@ tables! {
     ClientSessions = CLIENT_SESSIONS: ClientSession => SessionRow;
     /// Open sessions by the day on which they were last used.
     ClientSessionDays = CLIENT_SESSION_DAYS: (u64, ClientSession) => ();
-    /// Remembered outcomes.
+    /// Stored outcomes, by session and sequence number.
     ClientOutcomes = CLIENT_OUTCOMES: (ClientSession, u64) => Outcome;
 }
 
 /// A session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionRow {
-    /// The day of accrued time on which it was last used.
+    /// The day of cluster time on which the session was last used.
     pub last_day: u64,
-    /// Outcomes below are forgotten.
+    /// Outcomes with a lower sequence number have been discarded.
     pub acknowledged_below: Sequence,
 }
 
-/// Opens a session under an id that the client drew at random. Opening it again changes nothing.
+/// Opens a session with an id that the client chose at random. Opening it again has no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenSession {
     /// The id.
@@ -65,15 +65,15 @@ impl Effect for OpenSession {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let today = cx.now_ms / DAY_MS;
         match cx.change.get::<ClientSessions>(&self.session)? {
             Some(row) if !is_idle(row.last_day, today) => return Ok(Answer::Applied),
-            // Expired and not yet swept: its outcomes must not come back to life.
-            Some(row) => forget(cx, self.session, row.last_day)?,
+            // The session has expired but was not swept yet. Its outcomes must not be served again.
+            Some(row) => remove_session(cx, self.session, row.last_day)?,
             None => {}
         }
         require(cx.count(Counter::ClientSessions)? < SESSIONS_MAX, Refusal::SessionsFull)?;
@@ -85,7 +85,8 @@ impl Effect for OpenSession {
     }
 }
 
-/// The newest request of a session whose outcome is remembered at an accrued time; nothing if the session is not open.
+/// The sequence number of a session's newest stored outcome at cluster time `now_ms`; `None` if the session is not
+/// open.
 pub fn newest_outcome(rows: &Rows, session: ClientSession, now_ms: u64) -> Result<Option<Sequence>, Unreadable> {
     let row = rows.get::<ClientSessions>(&session)?.filter(|row| !is_idle(row.last_day, now_ms / DAY_MS));
     let Some(row) = row else { return Ok(None) };
@@ -95,17 +96,17 @@ pub fn newest_outcome(rows: &Rows, session: ClientSession, now_ms: u64) -> Resul
     Ok(Some(newest.unwrap_or(row.acknowledged_below)))
 }
 
-/// What is known of a request before it is applied.
+/// The result of checking a request against its session, before it is applied.
 pub(crate) enum Admission {
-    /// It is new; once applied, its outcome is to be remembered in this row.
+    /// The request is new. Its outcome must be stored in this session after it is applied.
     New(SessionRow),
-    /// It took effect before.
-    Before(Outcome),
-    /// Its session can't take it; nothing is remembered.
+    /// The request is a duplicate, with this stored outcome.
+    Duplicate(Outcome),
+    /// The session rejects the request, and no outcome is stored.
     Refused(Refusal),
 }
 
-/// Whether a request of a session is new.
+/// Checks whether a request is new in its session.
 pub(crate) fn admit(
     cx: &Context<'_>,
     session: ClientSession,
@@ -123,7 +124,7 @@ pub(crate) fn admit(
         return Ok(Admission::Refused(Refusal::AlreadyAcknowledged));
     }
     if let Some(outcome) = cx.change.get::<ClientOutcomes>(&(session, sequence.0))? {
-        return Ok(Admission::Before(outcome));
+        return Ok(Admission::Duplicate(outcome));
     }
     let first = row.acknowledged_below.max(acknowledged_below);
     if sequence.0.saturating_sub(first.0) >= OUTCOMES_MAX {
@@ -132,8 +133,8 @@ pub(crate) fn admit(
     Ok(Admission::New(row))
 }
 
-/// Remembers the outcome of a new request, and forgets those that the client acknowledged.
-pub(crate) fn remember(
+/// Stores the outcome of a new request, and discards the outcomes that the client has acknowledged.
+pub(crate) fn store_outcome(
     cx: &mut Context<'_>,
     (session, sequence): (ClientSession, Sequence),
     acknowledged_below: Sequence,
@@ -142,7 +143,7 @@ pub(crate) fn remember(
 ) -> Result<(), Fault> {
     let today = cx.now_ms / DAY_MS;
     cx.put::<ClientOutcomes>(&(session, sequence.0), outcome)?;
-    // No outcome lies further above the old bound than a session may remember.
+    // No stored outcome is more than `OUTCOMES_MAX` above the old bound.
     let until = acknowledged_below.0.min(row.acknowledged_below.0.saturating_add(OUTCOMES_MAX));
     for forgotten in row.acknowledged_below.0..until {
         cx.change.remove::<ClientOutcomes>(&(session, forgotten));
@@ -158,7 +159,7 @@ pub(crate) fn remember(
     Ok(())
 }
 
-/// Forgets a few sessions that were idle for too long. Once none is left, nothing is looked at until the next day.
+/// Removes a few expired sessions. Once none is left, the table is not read until the next day.
 pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     let today = cx.now_ms / DAY_MS;
     if cx.count(Counter::SessionsSweptDay)? >= today {
@@ -167,10 +168,10 @@ pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     let oldest = cx.change.list_before::<ClientSessionDays>(&[], None, SWEPT_PER_ENTRY_MAX)?;
     let is_done = oldest.len() < SWEPT_PER_ENTRY_MAX || oldest.iter().any(|((day, _), ())| !is_idle(*day, today));
     for ((day, session), ()) in oldest {
-        // This entry may have opened or used the session anew.
+        // The current entry may have reopened or used the session.
         let row = cx.change.get::<ClientSessions>(&session)?;
         if is_idle(day, today) && row.is_some_and(|row| row.last_day == day) {
-            forget(cx, session, day)?;
+            remove_session(cx, session, day)?;
         }
     }
     if is_done {
@@ -183,7 +184,7 @@ const fn is_idle(last_day: u64, today: u64) -> bool {
     today.saturating_sub(last_day) > IDLE_DAYS_MAX
 }
 
-fn forget(cx: &mut Context<'_>, session: ClientSession, day: u64) -> Result<(), Fault> {
+fn remove_session(cx: &mut Context<'_>, session: ClientSession, day: u64) -> Result<(), Fault> {
     let most = usize::try_from(OUTCOMES_MAX).unwrap_or(usize::MAX);
     for (key, _) in cx.change.list_before::<ClientOutcomes>(session.as_bytes(), None, most)? {
         cx.change.remove::<ClientOutcomes>(&key);

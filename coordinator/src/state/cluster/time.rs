@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected};
+use crate::state::base::outcome::{Answer, ApplyResult};
 
-/// Lets accrued time pass.
+/// Advances cluster time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PassTime;
 
@@ -19,10 +19,10 @@ impl Effect for PassTime {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, _: &mut Context<'_>) -> Effected {
+    fn apply(&self, _: &mut Context<'_>) -> ApplyResult {
         Ok(Answer::Applied)
     }
 }

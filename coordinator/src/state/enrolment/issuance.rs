@@ -11,47 +11,47 @@ use crate::state::base::actor::{Actor, Stamp};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::text::Subject;
-use crate::state::enrolment::tokens::{KeyDigest, answer_once_more};
+use crate::state::enrolment::tokens::{KeyDigest, count_token_certificate};
 use crate::state::identity::certificates::{CertificateRow, Certificates};
 use crate::state::identity::denials::{Denial, refuse_denied};
 use crate::state::identity::holders::Holders;
 use crate::state::identity::{absence, holders};
 use crate::state::registry::{members, subjects};
 
-/// Notes a certificate before it is handed out, the first of its identity or one that follows another.
+/// Records a new or renewed certificate before it is handed out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IssueCertificate {
     /// Its serial number.
     pub serial: CertificateSerial,
-    /// Whose it is.
+    /// The identity that it certifies.
     pub subject: Subject,
-    /// When it ends, by the wall clock.
+    /// Its expiry time, by the wall clock.
     pub not_after: WallTime,
-    /// On what it rests.
+    /// The basis on which it is issued.
     pub ground: Ground,
 }
 
-/// On what a certificate rests.
+/// The basis on which a certificate is issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ground {
-    /// The certificate that it follows; that one must be of the same identity and not denied.
+    /// Renewal of this certificate, which must have the same identity and must not be denied.
     Certificate(CertificateSerial),
-    /// A token that was spent for this name and key.
+    /// A token that was spent for this identity and key.
     Token {
         /// The token.
         token: TokenId,
         /// The key that the certificate is for.
         key: KeyDigest,
     },
-    /// That a group begins or is founded anew. Nobody asks for that but the group itself.
+    /// A bootstrap or forced bootstrap. Only the cluster itself may request this.
     Founding,
 }
 
 impl Ground {
-    /// The certificate that is followed, if one is.
+    /// The certificate that is renewed, if any.
     pub const fn renews(&self) -> Option<CertificateSerial> {
         match self {
             Self::Certificate(old) => Some(*old),
@@ -68,7 +68,7 @@ impl Effect for IssueCertificate {
         ))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need_none::<Certificates>(&self.serial, Thing::Certificate)?;
         refuse_denied(cx, &Denial::Identity(self.subject.clone()))?;
         refuse_denied(cx, &Denial::Serial(self.serial))?;
@@ -87,11 +87,11 @@ impl Effect for IssueCertificate {
                 refuse_denied(cx, &Denial::Serial(old))?;
                 renewed_index = Some(row.log_index);
             }
-            Ground::Token { token, key } => answer_once_more(cx, token, &key, &self.subject)?,
+            Ground::Token { token, key } => count_token_certificate(cx, token, &key, &self.subject)?,
             Ground::Founding => require(*cx.actor == Actor::System, Refusal::Forbidden)?,
         }
-        holders::hold(cx, &self.subject, self.serial, renewed_index)?;
-        holders::forget(cx)?;
+        holders::record_issued(cx, &self.subject, self.serial, renewed_index)?;
+        holders::prune_records(cx)?;
         cx.count_up(Counter::Certificates)?;
         let (subject, not_after, log_index) = (self.subject.clone(), self.not_after, cx.at.index.0);
         let row = CertificateRow { subject, not_after, log_index, issued_ms: cx.now_ms, renews: self.ground.renews() };
@@ -100,14 +100,14 @@ impl Effect for IssueCertificate {
     }
 }
 
-/// Why these rows would refuse a certificate for a name. Callers check this before they propose a command.
+/// The refusal that a certificate for this identity would get, if any. Callers check this before they propose.
 pub fn refused(rows: &Rows, subject: &Subject, now_ms: u64) -> Result<Option<Refusal>, Unreadable> {
     refused_at(rows, subject, Stamp { accrued_ms: now_ms, wall: WallTime(i64::MIN) })
 }
 
-/// The same, with the wall clock, by which expired certificates do not count against the daily limit.
+/// Like [`refused`], but uses the wall clock to exclude expired certificates from the daily limit.
 pub fn refused_at(rows: &Rows, subject: &Subject, now: Stamp) -> Result<Option<Refusal>, Unreadable> {
-    if let Some(refusal) = subjects::absence(rows, subject)? {
+    if let Some(refusal) = subjects::registration_refusal(rows, subject)? {
         return Ok(Some(refusal));
     }
     let has_room = rows.get::<Holders>(subject)?.unwrap_or_default().make_room(rows, now)?;

@@ -23,7 +23,7 @@ mod spent;
 
 pub use open::{TOKENS_OPEN_MAX, TokenEnds};
 use serde::{Deserialize, Serialize};
-pub(in crate::state) use spent::answer_once_more;
+pub(in crate::state) use spent::count_token_certificate;
 pub use spent::{
     ANSWERED_MS, BearerDigest, CERTIFICATES_OF_A_TOKEN_MAX, SPENT_TIMES_MAX, Spent, unanswerable, worthless,
 };
@@ -34,25 +34,25 @@ use crate::id::MemberId;
 use crate::state::base::actor::Actor;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, Subject};
 use crate::state::identity::denials::{Denial, refuse_denied};
-use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, come_back};
+use crate::state::identity::holders::{REVOCATION_ROWS_MAX, readmit};
 use crate::state::identity::subject::{Named, named};
 use crate::state::registry::agents::NewAgent;
 use crate::state::registry::depots::NewDepot;
 use crate::state::registry::members::{MemberDetails, join};
-use crate::state::registry::operators::{OperatorRole, Operators, can_operate, has_role, has_stayed};
+use crate::state::registry::operators::{OperatorRole, Operators, can_operate, has_role, is_registered_since};
 use crate::state::registry::places::{Regions, Sites};
 use crate::state::registry::subjects;
 
-/// Longest life of a token in accrued time: an hour, since it is minted when the host stands ready.
+/// Maximum lifetime of a token in cluster time. An hour suffices, because it is minted when the host is ready.
 pub const TOKEN_LIFE_MS_MAX: u64 = 60 * 60 * 1_000;
 
 tables! {
-    /// Join tokens, the spent and revoked ones too.
+    /// Join tokens, including spent and revoked ones.
     Tokens = TOKENS: TokenId => TokenRow;
 }
 
@@ -60,85 +60,85 @@ tables! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretHash(pub [u8; 32]);
 
-/// SHA-256 of the public key that somebody joins with.
+/// SHA-256 of the public key that is enrolled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyDigest(pub [u8; 32]);
 
-/// What a token lets in.
+/// The role that a token admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinRole {
     /// An agent.
     Agent,
     /// A depot.
     Depot,
-    /// A member of the group.
+    /// A member of the cluster.
     Member,
     /// An operator.
     Operator,
 }
 
-/// For whom a token is.
+/// The restrictions on who may spend a token, and until when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenTerms {
-    /// What it lets in.
+    /// The role that the token admits.
     pub role: JoinRole,
-    /// The region that it is for.
+    /// The region for which the token is valid.
     pub region: Name,
-    /// The site that it is for; agents and depots need one.
+    /// The site for which the token is valid. Required for agents and depots.
     pub site: Option<Name>,
-    /// The name that whoever joins must bear, if that is known; operators' always is.
+    /// The name under which the bearer must enrol, if known. Required for operators.
     pub name_hint: Option<Name>,
-    /// The agent or depot that comes back with another key; nothing for one that is new.
+    /// The agent or depot that enrols again with a new key; `None` for a new identity.
     pub renews: Option<Subject>,
-    /// Accrued time from which on it is worth nothing.
+    /// Cluster time at which the token expires.
     pub expires_ms: u64,
 }
 
 /// A token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenRow {
-    /// For whom it is.
+    /// The token's restrictions.
     pub terms: TokenTerms,
     /// The hash of its secret.
     pub secret_hash: SecretHash,
-    /// Who minted it.
+    /// The actor that minted the token.
     pub minted_by: Actor,
-    /// The place in the log at which it was minted.
+    /// The log index at which the token was minted.
     pub minted_index: u64,
-    /// Whether it can be spent.
+    /// Whether the token can be spent.
     pub state: TokenState,
 }
 
 /// Whether a token can be spent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TokenState {
-    /// It can, until it expires.
+    /// The token can be spent until it expires.
     Open,
-    /// It was.
+    /// The token was spent.
     Spent(Spent),
-    /// Somebody took it back.
+    /// The token was revoked.
     Revoked,
 }
 
-/// Mints a token. The secret was drawn by the caller and stays with whoever is to join.
+/// Mints a token. The caller generates the secret, and passes it only to the party that is to enrol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MintToken {
     /// The token.
     pub token: TokenId,
     /// The hash of its secret.
     pub secret_hash: SecretHash,
-    /// For whom it is.
+    /// The token's restrictions.
     pub terms: TokenTerms,
 }
 
-/// Takes an open token back.
+/// Revokes an open token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevokeToken {
     /// The token.
     pub token: TokenId,
 }
 
-/// Spends a token and registers who joins, in one.
+/// Spends a token and registers its bearer, atomically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpendToken {
     /// The token.
@@ -147,25 +147,25 @@ pub struct SpendToken {
     pub secret_hash: SecretHash,
     /// The key that the certificate is for.
     pub key: KeyDigest,
-    /// Who joins.
+    /// The party that enrols.
     pub enrolment: Enrolment,
 }
 
-/// Who joins.
+/// The party that enrols with a token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Enrolment {
     /// An agent.
     Agent(NewAgent),
     /// A depot.
     Depot(NewDepot),
-    /// A member; it becomes part of the group by a change of the configuration.
+    /// A member. It joins the Raft group through a configuration change.
     Member {
         /// The member.
         member: MemberId,
-        /// Where it is and listens.
+        /// The member's name, region and addresses.
         details: MemberDetails,
     },
-    /// An operator, as it was registered.
+    /// An operator, who must already be registered.
     Operator {
         /// The name.
         name: Name,
@@ -193,7 +193,7 @@ impl Enrolment {
         }
     }
 
-    /// The identity that is certified; members' are made of their ids.
+    /// The identity to certify; `None` for a member, whose identity is derived from its id.
     const fn subject(&self) -> Option<&Subject> {
         match self {
             Self::Agent(agent) => Some(&agent.subject),
@@ -203,7 +203,7 @@ impl Enrolment {
         }
     }
 
-    /// As whom it joins, in bytes that no two of one role share.
+    /// The identity as bytes that are unique within its role.
     fn identity(&self) -> Vec<u8> {
         match self {
             Self::Agent(agent) => agent.subject.as_str().into(),
@@ -213,8 +213,8 @@ impl Enrolment {
         }
     }
 
-    /// Registers who is new, or lets back in who is known.
-    fn enter(&self, cx: &mut Context<'_>, terms: &TokenTerms) -> Result<(), Fault> {
+    /// Registers a new identity, or readmits a known one.
+    fn admit(&self, cx: &mut Context<'_>, terms: &TokenTerms) -> Result<(), Fault> {
         let site = || terms.site.clone().ok_or(Refusal::Missing(Thing::Site));
         match (self, &terms.renews) {
             (Self::Agent(agent), None) => agent.register(cx, site()?),
@@ -222,12 +222,12 @@ impl Enrolment {
             (Self::Agent(agent), Some(known)) => {
                 let row = cx.active_agent(agent.agent)?;
                 require(agent.subject == *known && row.subject == *known, Refusal::TokenMismatch)?;
-                come_back(cx, known)
+                readmit(cx, known)
             }
             (Self::Depot(depot), Some(known)) => {
                 let row = cx.need::<crate::state::registry::depots::Depots>(&depot.depot, Thing::Depot)?;
                 require(depot.subject == *known && row.subject == *known, Refusal::TokenMismatch)?;
-                come_back(cx, known)
+                readmit(cx, known)
             }
             (Self::Member { member, details }, _) => {
                 require(details.region == terms.region, Refusal::TokenMismatch)?;
@@ -236,25 +236,25 @@ impl Enrolment {
             (Self::Operator { name, subject }, _) => {
                 let row = cx.need::<Operators>(name, Thing::Operator)?;
                 require(row.subject == *subject, Refusal::TokenMismatch)?;
-                come_back(cx, subject)
+                readmit(cx, subject)
             }
         }
     }
 }
 
 impl SpendToken {
-    /// What a retry is known by.
+    /// The digest by which a retry is recognised.
     pub fn bearer(&self) -> BearerDigest {
         BearerDigest::new(&self.key, self.enrolment.role(), &self.enrolment.identity())
     }
 
-    /// Lets in whom an open token lets in.
+    /// Spends an open token, and admits its bearer.
     fn spend(&self, cx: &mut Context<'_>, row: &TokenRow) -> Result<Spent, Fault> {
         require(row.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
-        // A token is worth no more than whoever minted it.
+        // A token is valid only while its minter is still authorised.
         let may_mint =
             can_operate(cx, &row.minted_by)? || has_role(cx, &row.minted_by, &[OperatorRole::SecurityOfficer])?;
-        let has_minter = may_mint && has_stayed(cx, &row.minted_by, row.minted_index)?;
+        let has_minter = may_mint && is_registered_since(cx, &row.minted_by, row.minted_index)?;
         require(has_minter, Refusal::TokenClosed)?;
         if let Actor::Identity(minter) = &row.minted_by {
             refuse_denied(cx, &Denial::Identity(minter.clone()))?;
@@ -262,8 +262,8 @@ impl SpendToken {
         require(row.terms.role == self.enrolment.role(), Refusal::TokenMismatch)?;
         let has_name = row.terms.name_hint.as_ref().is_none_or(|hint| hint == self.enrolment.name());
         require(has_name, Refusal::TokenMismatch)?;
-        require(row.names_the_same(&cx.change)?, Refusal::TokenClosed)?;
-        self.enrolment.enter(cx, &row.terms)?;
+        require(row.is_operator_unchanged(&cx.change)?, Refusal::TokenClosed)?;
+        self.enrolment.admit(cx, &row.terms)?;
         open::closed(cx, row.terms.expires_ms, self.token)?;
         let (log_index, at_ms) = (cx.at.index.0, cx.now_ms);
         Ok(Spent { log_index, at_ms, by: self.bearer(), times: 1, certificates: 0 })
@@ -271,17 +271,17 @@ impl SpendToken {
 }
 
 impl TokenRow {
-    /// Whether the operator that the token is for is the one, and in the roles, that it was minted for. Others bear ids
-    /// that are never used again.
-    fn names_the_same(&self, rows: &impl Lookup) -> Result<bool, Unreadable> {
+    /// Whether the token's operator was neither added again nor given other roles since the token was minted. Always
+    /// true for hosts, whose ids are never reused.
+    fn is_operator_unchanged(&self, rows: &impl Lookup) -> Result<bool, Unreadable> {
         let (JoinRole::Operator, Some(name)) = (self.terms.role, &self.terms.name_hint) else { return Ok(true) };
         let row = rows.row::<Operators>(name)?;
-        // One who is gone is told as missing.
+        // A removed operator is reported as missing by a later check.
         Ok(row.is_none_or(|row| row.changed_index <= self.minted_index))
     }
 }
 
-/// Whether what a token is to let in can come.
+/// Checks that a token with these terms could be spent.
 fn check_terms(cx: &Context<'_>, terms: &TokenTerms) -> Result<(), Fault> {
     cx.need::<Regions>(&terms.region, Thing::Region)?;
     match (&terms.site, terms.role) {
@@ -309,7 +309,7 @@ impl Effect for MintToken {
         Some(Audited::new("token.mint", &self.token))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need_none::<Tokens>(&self.token, Thing::Token)?;
         check_terms(cx, &self.terms)?;
         require(self.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
@@ -327,7 +327,7 @@ impl Effect for RevokeToken {
         Some(Audited::new("token.revoke", &self.token))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Tokens>(&self.token, Thing::Token)?;
         require(row.state == TokenState::Open, Refusal::TokenClosed)?;
         require(row.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
@@ -343,21 +343,21 @@ impl Effect for SpendToken {
     }
 
     fn retry(&self) -> Retry {
-        // The token remembers who spent it, and says the same again.
-        Retry::ByNature
+        // The token records who spent it, so a retry gets the same result.
+        Retry::Idempotent
     }
 
     fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + ROWS_TURNED_OVER_MAX
+        ROWS_WRITTEN_MAX + REVOCATION_ROWS_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Tokens>(&self.token, Thing::Token)?;
         require(row.secret_hash == self.secret_hash, Refusal::TokenMismatch)?;
         let spent = match row.state {
             TokenState::Open => self.spend(cx, &row)?,
             TokenState::Spent(_) if is_active(Mutant::TokenSpentAgain) => self.spend(cx, &row)?,
-            TokenState::Spent(spent) => spent.again(cx, self.bearer(), self.enrolment.subject())?,
+            TokenState::Spent(spent) => spent.retried(cx, self.bearer(), self.enrolment.subject())?,
             TokenState::Revoked => return Err(Refusal::TokenClosed.into()),
         };
         let state = TokenState::Spent(spent);
@@ -366,7 +366,7 @@ impl Effect for SpendToken {
     }
 }
 
-/// What bears a name, as far as the name says it; nothing for what can't join.
+/// The role in an identity's SPIFFE id; `None` for an identity that can't enrol.
 pub(in crate::state) fn role(subject: &Subject) -> Option<JoinRole> {
     named(subject).map(|named| match named {
         Named::Agent(_) => JoinRole::Agent,

@@ -14,11 +14,11 @@ use crate::state::catalog::retention::{Forgotten, Tracked, entry, snapshot_at, t
 use crate::state::command::Command;
 
 tables! {
-    /// What the audit log last recorded of each source's snapshots.
+    /// The last audited summary of each source's snapshots.
     AuditedCatalogs = AUDITED_CATALOGS: SourceId => AuditedCatalog;
 }
 
-/// What the audit log last recorded of a source's snapshots.
+/// The last audited summary of a source's snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditedCatalog {
     state: CatalogState,
@@ -56,7 +56,7 @@ fn updated(cx: &Context<'_>, source: SourceId, before: AuditedCatalog) -> Result
     };
     let tombstones = rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
     let collected = tombstones.collected.count();
-    // A collection removes the rows that have the sizes, so the sum starts again.
+    // A collection removes the rows that hold the sizes, so the sum is recomputed after one.
     let counted = if collected == before.collected { before.state } else { CatalogState::default() };
     let uncounted = Sequences::range(counted.newest.saturating_add(1), head.sequence).without(&tombstones.collected);
     let mut manifest_bytes = counted.manifest_bytes;

@@ -26,7 +26,7 @@ pub(super) fn record(cx: &mut Context<'_>, before: &ContractDocument, change: &S
     attachments::store(cx, before.as_bytes())
 }
 
-/// The JSON values of a policy by their paths. They come from the stored bytes, which every release reads alike.
+/// The JSON values of a policy by path. They are parsed from the stored bytes, so every release gets the same result.
 fn settings(document: &ContractDocument) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     let mut pending = vec![(String::new(), serde_json::from_slice::<Value>(document.as_bytes()).unwrap_or_default())];

@@ -1,7 +1,8 @@
-//! Decides which certificate of an identity may be renewed after a long absence: the most recent one, unless it was denied.
+//! Decides which certificate of an identity may be renewed after a long absence: the most recent one, unless it was
+//! denied.
 //!
-//! Below the feature level `LONG_ABSENCE`, a denied serial number is forgotten after about ten days. The state therefore
-//! records from when on its denials are complete, and refuses a certificate whose denial it may have forgotten.
+//! Below the feature level `LONG_ABSENCE`, a denied serial number is dropped after about ten days. The state therefore
+//! records the time since which its denials are complete, and refuses a certificate whose denial it may have dropped.
 
 use strongroom_core::id::CertificateSerial;
 
@@ -64,8 +65,10 @@ pub(crate) fn latest(
     Ok((is_certain && !is_denied).then_some(held.serial))
 }
 
-/// The certificates with which a member that was away may connect: its most recent one, and those that it has just renewed,
-/// because it needs its connections to learn the outcome of that renewal.
+/// The certificates with which a member may connect after an absence.
+///
+/// These are its most recent certificate and those that it has just renewed, because it needs its connections to learn
+/// the outcome of the renewal.
 pub fn member_certificates(rows: &Rows, subject: &Subject, now: Stamp) -> Result<Vec<CertificateSerial>, Unreadable> {
     let Some(latest) = latest(rows, subject, now.accrued_ms)? else { return Ok(Vec::new()) };
     // Cluster time stands still while the cluster is off, so the wall clock must agree.

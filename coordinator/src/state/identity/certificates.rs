@@ -15,14 +15,14 @@ tables! {
 /// A certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateRow {
-    /// Whose it is.
+    /// The identity that it certifies.
     pub subject: Subject,
-    /// When it ends, by the wall clock.
+    /// Its expiry time, by the wall clock.
     pub not_after: WallTime,
-    /// The place in the log at which it was issued.
+    /// The log index at which it was issued.
     pub log_index: u64,
-    /// Accrued time at which it was issued.
+    /// Cluster time at which it was issued.
     pub issued_ms: u64,
-    /// The certificate that it follows.
+    /// The certificate that it renews.
     pub renews: Option<CertificateSerial>,
 }

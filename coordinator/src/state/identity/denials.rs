@@ -26,21 +26,21 @@ use strongroom_platform::tls::{Role, SpiffeId};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, require};
 use crate::state::base::rows::Key;
 use crate::state::base::tables::tables;
 use crate::state::base::text::Subject;
 use crate::state::identity::certificates::Certificates;
 
-/// Most entries that anybody can ask for: what a process holds of the list, less the room for members that are removed.
+/// Maximum number of entries that can be requested: the list's capacity, less the reserve for removed members.
 pub const DENIALS_MAX: u64 = LISTED_MAX - REMOVALS_RESERVED;
-/// Most entries of the list: what a process holds of it.
+/// The capacity of the list, which equals the number of entries that a process can hold.
 pub const LISTED_MAX: u64 = DENIED_MAX as u64;
-/// Entries that are kept for removed members.
+/// Number of entries reserved for removed members.
 const REMOVALS_RESERVED: u64 = 1_024;
-/// Entries that one entry of the log takes off the list at most.
+/// Maximum number of expired denials that one log entry removes.
 const SWEPT_PER_ENTRY_MAX: usize = 2;
-/// What a clock may be off by, and the rounding up to whole days.
+/// Allowance for clock error and for rounding to whole days.
 const SLACK: Duration = Duration::from_hours(48);
 
 /// The days by which [`DenialHorizon`] extends every entry: an issuer's lifetime, and the longest absence that can be
@@ -52,22 +52,22 @@ const UNKNOWN_CERTIFICATE_TTL: Duration = Duration::from_hours(90 * 24);
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 tables! {
-    /// Denials in the order in which they were made: version to what is denied.
+    /// Denials by the version that added them, and so in chronological order.
     Denials = DENIALS: u64 => Denial;
-    /// What is denied, and since which version.
+    /// The version since which each certificate or identity is denied.
     Denied = DENIED: Denial => u64;
-    /// Entries of the list by the day of accrued time on which they leave it, and their version.
+    /// Index of the list's entries by expiry day, in cluster time, and version.
     DenialEnds = DENIAL_ENDS: (u64, u64) => ();
     /// The cluster time after which no denial was dropped early. Exists from the feature level `LONG_ABSENCE` on.
     DenialHorizon = DENIAL_HORIZON: () => u64;
 }
 
-/// What is denied.
+/// The target of a denial.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Denial {
     /// One certificate.
     Serial(CertificateSerial),
-    /// An identity, whatever certificate it shows.
+    /// An identity, with all its certificates.
     Identity(Subject),
 }
 
@@ -94,7 +94,7 @@ impl Key for Denial {
     }
 }
 
-/// Days and versions, in this order.
+/// An expiry day and a version.
 impl Key for (u64, u64) {
     fn encode(&self, out: &mut Vec<u8>) {
         self.0.encode(out);
@@ -107,10 +107,10 @@ impl Key for (u64, u64) {
     }
 }
 
-/// Denies a certificate or an identity from now on. Denied twice is denied since the first time.
+/// Denies a certificate or an identity. Denying it again keeps the original version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deny {
-    /// What is denied.
+    /// The certificate or identity to deny.
     pub denial: Denial,
 }
 
@@ -123,62 +123,61 @@ impl Effect for Deny {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         deny(cx, &self.denial).map(Answer::DenyVersion)
     }
 }
 
-/// Puts something on the deny-list, and gives the version since which it is there. Denied twice is denied since the
-/// first time.
+/// Adds an entry to the deny-list, and returns the version that added it. An existing entry keeps its version.
 pub(crate) fn deny(cx: &mut Context<'_>, denial: &Denial) -> Result<u64, Fault> {
     if let Some(version) = cx.change.get::<Denied>(denial)? {
         return Ok(version);
     }
-    let life = life(cx, denial)?;
+    let validity = validity(cx, denial)?;
     require(cx.count(Counter::Denials)? < DENIALS_MAX, Refusal::DenyListFull)?;
-    enlist(cx, denial, life)
+    add_entry(cx, denial, validity)
 }
 
-/// Denies a member that is removed, as part of its removal, which nothing refuses: what can't be listed is left to the
-/// member's tombstone.
-pub(crate) fn shut_out(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
+/// Denies a member as part of its removal, which must not be refused. If the entry can't be added, the member's
+/// tombstone alone blocks it.
+pub(crate) fn deny_removed_member(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let denial = Denial::Identity(subject.clone());
     let is_denied = cx.change.get::<Denied>(&denial)?.is_some();
     if is_denied || cx.count(Counter::Denials)? >= LISTED_MAX {
         return Ok(());
     }
-    match life(cx, &denial) {
-        Ok(life) => enlist(cx, &denial, life).map(drop),
-        // No certificate bears such a name.
+    match validity(cx, &denial) {
+        Ok(validity) => add_entry(cx, &denial, validity).map(drop),
+        // No certificate can have this subject.
         Err(Fault::Refused(_)) => Ok(()),
         Err(unreadable) => Err(unreadable),
     }
 }
 
-fn enlist(cx: &mut Context<'_>, denial: &Denial, life: Option<Duration>) -> Result<u64, Fault> {
+fn add_entry(cx: &mut Context<'_>, denial: &Denial, validity: Option<Duration>) -> Result<u64, Fault> {
     cx.count_up(Counter::Denials)?;
     let version = cx.count_up(Counter::DenyVersion)?;
     cx.put::<Denials>(&version, denial)?;
     cx.put::<Denied>(denial, &version)?;
-    if let Some(life) = life {
-        let life_ms = u64::try_from((life + RENEWAL_GRACE + SLACK).as_millis()).unwrap_or(u64::MAX);
+    if let Some(validity) = validity {
+        let life_ms = u64::try_from((validity + RENEWAL_GRACE + SLACK).as_millis()).unwrap_or(u64::MAX);
         cx.put::<DenialEnds>(&(cx.now_ms.saturating_add(life_ms) / DAY_MS, version), &())?;
     }
     Ok(version)
 }
 
-/// For how long a certificate may yet be good that is shut out; nothing if there may always be another one.
-fn life(cx: &Context<'_>, denial: &Denial) -> Result<Option<Duration>, Fault> {
+/// How long a denied certificate may remain valid; `None` if the denial must never expire.
+fn validity(cx: &Context<'_>, denial: &Denial) -> Result<Option<Duration>, Fault> {
     let role_of = |subject: &Subject| subject.as_str().parse::<SpiffeId>().map(|id| id.role);
     Ok(match denial {
         Denial::Identity(subject) => match role_of(subject).map_err(|_| Refusal::NotAnIdentity)? {
             Role::Issuer => None,
             role => Some(role.certificate_ttl()),
         },
-        // One that the group does not know may be an issuer's.
+        // A serial number that the cluster does not know may belong to an issuer.
         Denial::Serial(serial) => {
             let role = cx.change.get::<Certificates>(serial)?.and_then(|row| role_of(&row.subject).ok());
             Some(role.map_or(UNKNOWN_CERTIFICATE_TTL, Role::certificate_ttl))
@@ -186,7 +185,7 @@ fn life(cx: &Context<'_>, denial: &Denial) -> Result<Option<Duration>, Fault> {
     })
 }
 
-/// Takes a few entries off the list whose time is over. Once none is left, nothing is looked at until the next day.
+/// Removes a few expired entries from the list. Once none is left, the table is not read until the next day.
 pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     let today = cx.now_ms / DAY_MS;
     if cx.count(Counter::DenialsSweptDay)? >= today {
@@ -198,7 +197,7 @@ pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     let is_done = oldest.len() < SWEPT_PER_ENTRY_MAX || oldest.iter().any(|((day, _), ())| !is_due(day));
     for ((day, version), ()) in oldest.into_iter().filter(|((day, _), ())| is_due(day)) {
         if let Some(denial @ Denial::Serial(_)) = cx.change.get::<Denials>(&version)? {
-            // No number is given twice, so that nothing is let in by forgetting it.
+            // Serial numbers are never reused, so dropping this row can't admit any certificate.
             cx.change.remove::<Denied>(&denial);
         }
         cx.change.remove::<Denials>(&version);
@@ -212,7 +211,7 @@ pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Refuses what is denied.
+/// Refuses a denied certificate or identity.
 pub(crate) fn refuse_denied(cx: &Context<'_>, denial: &Denial) -> Result<(), Fault> {
     Ok(require(cx.change.get::<Denied>(denial)?.is_none(), Refusal::Denied)?)
 }

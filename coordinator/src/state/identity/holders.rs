@@ -24,54 +24,57 @@ use crate::state::identity::denials::{Denial, DenialHorizon, Denied, deny, refus
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Most certificates that one name gets within a day of accrued time, the life of the longest. Half of that is one for
-/// each quarter of a life of twelve hours; the other half is for those that were lost on their way, or asked for by
-/// processes that started anew.
+/// Maximum number of certificates per identity within a day of cluster time, the longest lifetime.
+///
+/// Half of them allow a renewal every quarter of a twelve-hour lifetime. The other half are for certificates that were
+/// lost in transit, or requested by restarted processes.
 pub const CERTIFICATES_PER_DAY_MAX: usize = 8;
 
-/// How long a certificate is remembered: a day of life, seven of grace, and as long again.
+/// How long a certificate's record is kept: one day of validity, seven days of grace, and seven more.
 pub const CERTIFICATE_KEPT_MS: u64 = 15 * DAY_MS;
 
-/// Rows that turning a name over writes at most: each certificate that is denied has three of the deny-list.
-pub(crate) const ROWS_TURNED_OVER_MAX: usize = 3 * CERTIFICATES_PER_DAY_MAX;
+/// Maximum number of rows written when all certificates of an identity are revoked: three deny-list rows for each.
+pub(crate) const REVOCATION_ROWS_MAX: usize = 3 * CERTIFICATES_PER_DAY_MAX;
 
-/// Most certificates that are forgotten when one is issued: more than one, so that their number falls once it was high.
-const FORGOTTEN_PER_ENTRY_MAX: usize = 2;
+/// Maximum number of old records pruned per issued certificate. It exceeds one, so a backlog shrinks.
+const PRUNED_PER_ENTRY_MAX: usize = 2;
 
 tables! {
-    /// Who holds certificates.
+    /// The recent certificates of each identity.
     Holders = HOLDERS: Subject => HolderRow;
-    /// Certificates that are remembered, in the order in which they were issued: place in the log to serial number.
+    /// The serial numbers of recorded certificates, by the log index at which they were issued.
     CertificateOrder = CERTIFICATE_ORDER: u64 => CertificateSerial;
 }
 
-/// Somebody who holds certificates.
+/// The recent certificates of an identity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HolderRow {
-    /// Only certificates that were issued after this place in the log may be renewed.
+    /// Only certificates that were issued after this log index may be renewed.
     pub since: u64,
-    /// Those of the last day, the oldest first.
+    /// The certificates issued in the last day, oldest first.
     pub newest: Vec<Held>,
 }
 
-/// A certificate of the last day.
+/// A certificate issued in the last day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Held {
-    /// Its number.
+    /// Its serial number.
     pub serial: CertificateSerial,
-    /// Accrued time at which it was issued.
+    /// Cluster time at which it was issued.
     pub issued_ms: u64,
 }
 
 impl HolderRow {
-    /// How many count at an accrued time; the others are left out from here on.
+    /// Drops the certificates that are a day old at cluster time `now_ms`, and returns the number that remain.
     pub(in crate::state) fn count(&mut self, now_ms: u64) -> usize {
         self.newest.retain(|held| now_ms.saturating_sub(held.issued_ms) < DAY_MS);
         self.newest.len()
     }
 
-    /// Whether the limit allows another certificate. Cluster time stands still while the cluster is off, so one that runs
-    /// for an hour a day would reach the limit. From the feature level `LONG_ABSENCE` on, an expired certificate makes way.
+    /// Whether the daily limit allows another certificate.
+    ///
+    /// Cluster time stands still while the cluster is off, so a cluster that runs for an hour a day would reach the
+    /// limit. From the feature level `LONG_ABSENCE` on, an expired certificate is therefore evicted to make room.
     pub(in crate::state) fn make_room(&mut self, rows: &impl Lookup, now: Stamp) -> Result<bool, Unreadable> {
         if self.count(now.accrued_ms) < CERTIFICATES_PER_DAY_MAX {
             return Ok(true);
@@ -85,8 +88,8 @@ impl HolderRow {
     }
 }
 
-/// Counts a certificate that is being issued, and refuses one too many.
-pub(crate) fn hold(
+/// Counts a certificate that is being issued, and refuses it if it exceeds the daily limit.
+pub(crate) fn record_issued(
     cx: &mut Context<'_>,
     subject: &Subject,
     serial: CertificateSerial,
@@ -104,20 +107,22 @@ pub(crate) fn hold(
     cx.put::<CertificateOrder>(&place, &serial)
 }
 
-/// The place in the log at which the certificates of a name were last denied all at once; 0 if they never were.
-pub(crate) fn turned_over_at(rows: &impl Lookup, subject: &Subject) -> Result<u64, Unreadable> {
+/// The log index at which all certificates of an identity were last revoked; 0 if they never were.
+pub(crate) fn all_revoked_at(rows: &impl Lookup, subject: &Subject) -> Result<u64, Unreadable> {
     Ok(rows.row::<Holders>(subject)?.unwrap_or_default().since)
 }
 
-/// Lets somebody come back with a new key, unless the name is denied.
-pub(crate) fn come_back(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
+/// Readmits an identity with a new key and revokes its old certificates, unless the identity is denied.
+pub(crate) fn readmit(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     refuse_denied(cx, &Denial::Identity(subject.clone()))?;
-    turn_over(cx, subject)
+    revoke_all(cx, subject)
 }
 
-/// Denies all certificates of a name that may be good yet, and lets none of them be renewed, nor another one rest on a
-/// token that was spent before. The name itself stays. A name that is denied takes no more room on the deny-list.
-pub(crate) fn turn_over(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
+/// Denies all certificates of an identity that may still be valid, but not the identity itself.
+///
+/// Afterwards no earlier certificate can be renewed, and no token spent earlier yields another. If the identity is
+/// already denied, nothing is added to the deny-list.
+pub(crate) fn revoke_all(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let mut row = cx.change.get::<Holders>(subject)?.unwrap_or_default();
     row.count(cx.now_ms);
     if cx.change.get::<Denied>(&Denial::Identity(subject.clone()))?.is_none() {
@@ -129,9 +134,9 @@ pub(crate) fn turn_over(cx: &mut Context<'_>, subject: &Subject) -> Result<(), F
     cx.put::<Holders>(subject, &HolderRow { since, newest: Vec::new() })
 }
 
-/// Forgets a few certificates that have long been over.
-pub(crate) fn forget(cx: &mut Context<'_>) -> Result<(), Fault> {
-    for (place, serial) in cx.change.list_before::<CertificateOrder>(&[], None, FORGOTTEN_PER_ENTRY_MAX)? {
+/// Prunes the records of a few certificates that expired long ago.
+pub(crate) fn prune_records(cx: &mut Context<'_>) -> Result<(), Fault> {
+    for (place, serial) in cx.change.list_before::<CertificateOrder>(&[], None, PRUNED_PER_ENTRY_MAX)? {
         let row = cx.change.get::<Certificates>(&serial)?;
         if row.is_some_and(|row| cx.now_ms.saturating_sub(row.issued_ms) < CERTIFICATE_KEPT_MS) {
             return Ok(());

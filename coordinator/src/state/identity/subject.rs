@@ -5,7 +5,7 @@ use strongroom_core::id::{AgentId, DepotId};
 use crate::id::MemberId;
 use crate::state::base::text::Subject;
 
-/// Whom a name names.
+/// The party that a SPIFFE id identifies.
 pub(crate) enum Named {
     Agent(AgentId),
     Depot(DepotId),
@@ -13,7 +13,7 @@ pub(crate) enum Named {
     Operator,
 }
 
-/// Reads `spiffe://DOMAIN/REGION/ROLE/ID`, the id being 32 hexadecimal digits.
+/// Parses `spiffe://DOMAIN/REGION/ROLE/ID`, where the id is 32 hexadecimal digits.
 pub(crate) fn named(subject: &Subject) -> Option<Named> {
     let mut parts = subject.as_str().strip_prefix("spiffe://")?.split('/');
     let (_, _, role, id) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
@@ -31,7 +31,7 @@ pub(crate) fn named(subject: &Subject) -> Option<Named> {
     }
 }
 
-/// The member that a name names, whether or not there is one.
+/// The member id in a subject, whether or not that member exists.
 pub(crate) fn member(subject: &Subject) -> Option<MemberId> {
     match named(subject)? {
         Named::Member(member) => Some(member),
@@ -39,7 +39,7 @@ pub(crate) fn member(subject: &Subject) -> Option<MemberId> {
     }
 }
 
-/// The region that a name bears.
+/// The region in a subject.
 pub(crate) fn region(subject: &Subject) -> Option<&str> {
     subject.as_str().strip_prefix("spiffe://")?.split('/').nth(1)
 }

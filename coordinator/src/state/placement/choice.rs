@@ -18,10 +18,10 @@ use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::registry::sources::SourceRow;
 use crate::state::{Rows, Unreadable, query, residency};
 
-/// Packs that are looked at to see which depots hold the source's: those of a source lie together.
-pub(super) const PACKS_LOOKED_AT: usize = 64;
-/// Newest snapshots among which each depot's most recent one is looked for.
-const SNAPSHOTS_LOOKED_AT: u64 = 8;
+/// Number of packs sampled to find the depots that hold a source. A source's packs are stored together.
+pub(super) const LIVE_PACKS_SAMPLED: usize = 64;
+/// Number of recent snapshots that are searched for the newest one that each depot holds.
+const SNAPSHOTS_SEARCHED: u64 = 8;
 
 pub(super) type Candidate = rules::Candidate<(DepotId, Arc<DepotRow>), Arc<Name>>;
 
@@ -29,7 +29,7 @@ pub(super) type Candidate = rules::Candidate<(DepotId, Arc<DepotRow>), Arc<Name>
 pub struct ActiveDepots(Vec<(Candidate, Location)>);
 
 impl ActiveDepots {
-    /// Reads them.
+    /// Reads the active depots.
     pub fn read(rows: &Rows) -> Result<Self, Unreadable> {
         let mut all = Vec::new();
         for candidate in candidates(rows)? {
@@ -43,7 +43,7 @@ fn depot_of(candidate: &Candidate) -> (DepotId, DepotRow) {
     (candidate.depot.0, DepotRow::clone(&candidate.depot.1))
 }
 
-/// The depots among which those of a source are chosen.
+/// The candidate depots for a source.
 pub struct Placement {
     candidates: Vec<Candidate>,
     required: Spread,
@@ -53,7 +53,7 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Reads what the choice depends on.
+    /// Reads the inputs of a source's placement.
     pub fn read(
         rows: &Rows,
         source: SourceId,
@@ -63,7 +63,7 @@ impl Placement {
         Self::among(&ActiveDepots::read(rows)?, rows, source, row, conditions)
     }
 
-    /// The same with depots that were read before.
+    /// Like [`Self::read`], with active depots that were already read.
     pub fn among(
         depots: &ActiveDepots,
         rows: &Rows,
@@ -74,7 +74,7 @@ impl Placement {
         let held = held(rows, source)?;
         let (newest, live_bytes) = query::head(rows, &source)?.map_or((0, 0), |head| (head.sequence, head.live_bytes));
         let mut newest_held = BTreeMap::new();
-        for sequence in newest.saturating_sub(SNAPSHOTS_LOOKED_AT).saturating_add(1)..=newest {
+        for sequence in newest.saturating_sub(SNAPSHOTS_SEARCHED).saturating_add(1)..=newest {
             newest_held.extend(confirmed(rows, source, sequence)?.into_iter().map(|depot| (depot, sequence)));
         }
         let residency = residency::of(rows, source)?;
@@ -101,7 +101,7 @@ impl Placement {
         self.choose(Purpose::Upload).into_iter().map(depot_of).collect()
     }
 
-    /// The depots that are to copy what they lack.
+    /// The depots that must replicate any snapshots that they lack.
     pub fn replicas(&self) -> Vec<(DepotId, DepotRow)> {
         let chosen = rules::replicas(&self.candidates, self.required, self.settings, |it| self.reached.contains(&it.0));
         chosen.into_iter().map(depot_of).collect()
@@ -124,12 +124,13 @@ impl Placement {
     }
 }
 
-/// The depots of a source if all of them work: as many as its policy requires, over as many regions, if it allows so many.
+/// The depots that a source would use if all were healthy: as many, in as many regions, as its policy requires, or
+/// fewer if not enough are compliant.
 pub fn depots_for(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Vec<(DepotId, DepotRow)>, Unreadable> {
     Ok(Placement::read(rows, source, row, &DepotConditions::default())?.uploads())
 }
 
-/// The depots that hold packs of a source, whether new ones go there or not, those that count as lost excepted.
+/// The depots that hold packs of a source, whether or not they receive new ones. Lost depots are excluded.
 pub fn holders_of(rows: &Rows, source: SourceId) -> Result<Vec<(DepotId, DepotRow)>, Unreadable> {
     let mut holders = Vec::new();
     for (depot, generation) in held(rows, source)?.into_keys() {
@@ -168,10 +169,10 @@ pub(super) fn candidates(rows: &Rows) -> Result<Vec<Candidate>, Unreadable> {
     }
 }
 
-/// How many of the source's packs each depot holds, in which generation, among some of them.
+/// The number of sampled live packs of a source that each depot holds, by depot and generation.
 pub(super) fn held(rows: &Rows, source: SourceId) -> Result<BTreeMap<(DepotId, u32), usize>, Unreadable> {
     let mut held = BTreeMap::new();
-    for (pack, _) in query::live_packs(rows, source, None, PACKS_LOOKED_AT)?.rows {
+    for (pack, _) in query::live_packs(rows, source, None, LIVE_PACKS_SAMPLED)?.rows {
         for (depot, copy) in query::copies(rows, pack)? {
             *held.entry((depot, copy.generation)).or_insert(0) += 1;
         }

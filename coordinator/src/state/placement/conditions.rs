@@ -1,4 +1,4 @@
-//! What the leader's memory adds to the replicated state: which depots respond, and how much space they have.
+//! The leader's in-memory view of depots, which is not replicated: which respond, and how much space they have.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,11 @@ use strongroom_failover::detector::Assessment;
 /// The depots' conditions at one moment. By default nothing is known, and every depot is assumed to work.
 #[derive(Clone, Debug, Default)]
 pub struct DepotConditions {
-    /// The depots that have been heard.
+    /// The health of each depot that the leader has heard from.
     pub heard: BTreeMap<DepotId, Assessment>,
-    /// All others.
+    /// The health assumed for all other depots.
     pub unheard: Assessment,
-    /// The space that each has reported.
+    /// The free space that each depot has reported.
     pub free_bytes: BTreeMap<DepotId, u64>,
 }
 

@@ -14,7 +14,7 @@ use crate::state::catalog::retention::{newest, snapshot_at};
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::{Rows, Unreadable, query, retention};
 
-/// The snapshots that are examined for one page.
+/// Maximum number of snapshots examined for one page.
 const PAGE_SNAPSHOTS: usize = 512;
 
 /// The effect of damaged copies on a source's retained snapshots.
@@ -22,9 +22,9 @@ const PAGE_SNAPSHOTS: usize = 512;
 pub struct Impact {
     /// The snapshots without an intact copy, ascending.
     pub unrestorable: Vec<u64>,
-    /// The number of those that have a damaged copy, and some but too few intact ones.
+    /// The number of snapshots that have a damaged copy, and at least one but too few intact copies.
     pub degraded: u64,
-    /// The depots with damaged copies of either kind.
+    /// The depots with a damaged copy of an unrestorable or degraded snapshot.
     pub depots: BTreeSet<DepotId>,
     /// The depots that have not finished a requested check.
     pub checking: Vec<DepotId>,
@@ -82,7 +82,7 @@ pub fn needing_full_backups(rows: &Rows) -> Result<BTreeSet<SourceId>, Unreadabl
     }
 }
 
-/// What is recorded about a depot's copy of a source; `None` if the depot has nothing to check.
+/// The recorded state of a depot's copy of a source; `None` if the depot has nothing to check.
 pub fn copy_state(rows: &Rows, source: SourceId, depot: DepotId) -> Result<Option<CopyState>, Unreadable> {
     let recorded = rows.get::<DamagedCopies>(&source)?.and_then(|mut copies| copies.remove(&depot));
     let stores_it = has_confirmed(rows, source, depot, CONFIRMS_MANIFESTS)?;

@@ -11,15 +11,16 @@ use strongroom_failover::placement::{Purpose, Settings, Spread, choose};
 use super::choice::candidates;
 use crate::state::{Rows, Unreadable};
 
-/// Depots that keep the state.
-const KEEPERS: usize = 3;
+/// Number of depots that store backups of the state.
+const STATE_BACKUP_COPIES: usize = 3;
 
-/// The depots that are to keep the state, in as many regions as there are. The same state gives the same answer.
+/// The depots assigned to store backups of the state, spread over as many regions as possible. The choice is
+/// deterministic.
 pub fn keepers(rows: &Rows) -> Result<Vec<DepotId>, Unreadable> {
     let mut candidates = candidates(rows)?;
     for it in &mut candidates {
         it.tie_breaker = labelled_hash(Profile::Blake3, "keep", it.depot.0.as_bytes());
     }
-    let required = Spread { copies: KEEPERS, regions: KEEPERS };
+    let required = Spread { copies: STATE_BACKUP_COPIES, regions: STATE_BACKUP_COPIES };
     Ok(choose(&candidates, required, Settings::default(), Purpose::Capability).iter().map(|it| it.depot.0).collect())
 }

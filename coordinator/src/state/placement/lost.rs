@@ -9,8 +9,8 @@ use crate::state::catalog::damage::{damaged_in, uncollected};
 use crate::state::catalog::retention::snapshot_at;
 use crate::state::{Rows, Unreadable, query, retention};
 
-/// The retained snapshots that are checked before all are counted. A lost depot takes a consecutive range with it, so an
-/// evenly spaced sample finds most losses, and keeps `status` independent of the length of the history.
+/// Number of retained snapshots sampled before all are counted. Losing a depot loses a consecutive range, so an evenly
+/// spaced sample finds most losses, and keeps the cost of `status` independent of the history's length.
 const SNAPSHOTS_SAMPLED: u64 = 8;
 
 /// Whether a depot has confirmed a snapshot, but no copy of it is known now, not even a damaged one.

@@ -21,10 +21,10 @@ use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::registry::residency::allows;
 use crate::state::{Rows, Unreadable, query, residency, retention};
 
-/// Packs of a snapshot that are sampled for a depot that confirms no manifests.
+/// Number of a snapshot's packs that are sampled for a depot that confirms no manifests.
 const PACKS_SAMPLED: usize = 16;
 
-/// Newest snapshots for which a depot is asked to repeat a lost confirmation.
+/// Number of recent snapshots for which a depot is asked to resend a lost confirmation.
 const CONFIRMATIONS_CHECKED: u64 = 64;
 
 /// The depots that hold the manifest and every pack of a snapshot. Lost depots and damaged copies are left out.
@@ -32,7 +32,8 @@ pub fn snapshot_holders(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Resu
     let mut holders = intact(rows, row.source, row.facts.sequence)?;
     let damaged = damaged_in(rows, row.source, row.facts.sequence)?;
     for depot in pack_holders(rows, id, row.source)? {
-        // A failed verification voids a depot's confirmations. That must not make it count as one that sends none.
+        // A failed verification voids a depot's confirmations. It must not then be mistaken for a depot that sends
+        // none.
         if !damaged.contains(&depot) && !has_confirmed(rows, row.source, depot, CONFIRMS_MANIFESTS)? {
             holders.insert(depot);
         }
@@ -45,7 +46,7 @@ pub fn is_protected(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Result<b
     is_protected_now(rows, id, row, &DepotConditions::default())
 }
 
-/// The same, counting only reachable depots.
+/// Like [`is_protected`], but counts only reachable depots.
 pub fn is_protected_now(
     rows: &Rows,
     id: &SnapshotId,
@@ -62,20 +63,20 @@ pub fn is_protected_now(
         holders.retain(|depot| conditions.of(depot).is_reachable());
         satisfies(rows, &source.terms, &residency, &holders)
     };
-    // Confirmations usually decide it, and cost no look at the snapshot's packs. They alone decide for a snapshot that
-    // left the pending list unmarked, because nothing counts the receipts of its packs any more.
+    // Confirmations usually suffice, and need no read of the snapshot's packs. Only they count for a snapshot that left
+    // the pending list unmarked, because its pack receipts are no longer tracked.
     Ok(suffice(intact(rows, row.source, row.facts.sequence)?)?
         || (is_marked && suffice(snapshot_holders(rows, id, row)?)?))
 }
 
-/// Where a snapshot is stored on which an agent's next ones are based.
+/// The availability of the base snapshot on which an agent's next snapshots build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BaseState {
-    /// In a depot that is not down.
+    /// A depot that is not down holds the snapshot.
     Available,
-    /// Only in depots that are down.
+    /// Only depots that are down hold the snapshot.
     Unreachable,
-    /// In no depot that counts.
+    /// No depot has a valid copy of the snapshot.
     Lost,
 }
 
@@ -98,13 +99,13 @@ pub fn base_state(
     Ok((is_damaged || settings(rows)?.is_automatic).then_some(state))
 }
 
-/// The depots that confirm manifests of a source: all that an upload or a copy of it has reached.
+/// The depots that confirm manifests of a source: all that an upload or replication of it has reached.
 pub fn confirming(rows: &Rows, source: SourceId) -> Result<BTreeSet<DepotId>, Unreadable> {
     confirmed(rows, source, CONFIRMS_MANIFESTS)
 }
 
-/// The sequence numbers, up to `newest`, of recent manifests that a depot has confirmed. Those of a depot that the source
-/// has left for long are older, so the first manifest is checked too.
+/// The sequence numbers, up to `newest`, of recent manifests that a depot has confirmed. The first manifest is checked
+/// too, because a depot that the source stopped using long ago has only older ones.
 pub fn confirmed_by(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -> Result<Vec<u64>, Unreadable> {
     let recent = newest.saturating_sub(CONFIRMATIONS_CHECKED).max(1).saturating_add(1)..=newest;
     let (mut found, prunable) = (Vec::new(), retention::tombstones(rows, source)?.prunable());

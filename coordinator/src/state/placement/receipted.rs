@@ -7,17 +7,17 @@ use std::collections::BTreeSet;
 
 use strongroom_core::id::{DepotId, PackId, SourceId};
 
-use super::choice::{PACKS_LOOKED_AT, held};
+use super::choice::{LIVE_PACKS_SAMPLED, held};
 use crate::state::catalog::pending::PendingSnapshots;
 use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::{Rows, Unreadable, query, retention};
 
-/// Snapshots that wait and are looked at at once; the next ones are when these are signed for.
-const PENDING_LOOKED_AT: usize = 16;
-/// Snapshots before the live packs that are checked for stale receipts.
+/// Number of pending snapshots checked per call. Later ones are checked once these have receipts.
+const PENDING_SAMPLED: usize = 16;
+/// Number of snapshots before the last pack drop that are checked for stale receipts.
 const SNAPSHOTS_SAMPLED: usize = 64;
 
-/// The depots whose word stands that they hold a pack.
+/// The depots that have a valid receipt for a pack.
 pub fn signers_of(rows: &Rows, pack: PackId) -> Result<Vec<DepotId>, Unreadable> {
     let mut signers = Vec::new();
     for (depot, copy) in query::copies(rows, pack)? {
@@ -27,12 +27,12 @@ pub fn signers_of(rows: &Rows, pack: PackId) -> Result<Vec<DepotId>, Unreadable>
     Ok(signers)
 }
 
-/// Whether a depot that was lost once has not signed again for all that it holds of a source, as far as some packs tell.
+/// Whether a depot that was once marked as lost still lacks new receipts for a source, judging by a sample of packs.
 pub fn lacks_receipts(rows: &Rows, source: SourceId, depot: DepotId, row: &DepotRow) -> Result<bool, Unreadable> {
     if row.generation == 0 {
         return Ok(false);
     }
-    let looked_at = query::live_packs(rows, source, None, PACKS_LOOKED_AT)?.rows.len();
+    let looked_at = query::live_packs(rows, source, None, LIVE_PACKS_SAMPLED)?.rows.len();
     Ok(held(rows, source)?.get(&(depot, row.generation)).copied().unwrap_or_default() < looked_at
         || has_stale_receipts(rows, source, depot)?)
 }
@@ -54,26 +54,28 @@ fn has_stale_receipts(rows: &Rows, source: SourceId, depot: DepotId) -> Result<b
     Ok(false)
 }
 
-/// The places of some snapshots that brought packs which lack copies, and for which a depot has not signed; the oldest first.
-/// Nothing lacks copies in a source that is well, so this costs nothing there; elsewhere it looks at a few packs, those that
-/// newer snapshots need behind `from`. Asked often enough, each from another place, it tells all.
+/// The sequence numbers, ascending, of snapshots that added packs which lack copies and have no receipt from this
+/// depot.
+///
+/// For a healthy source no pack lacks copies, so no packs are read. Otherwise a few live packs after `from` are
+/// sampled, and repeated calls with different values of `from` find all such snapshots.
 pub fn unsigned(rows: &Rows, source: SourceId, depot: DepotId, from: PackId) -> Result<Vec<u64>, Unreadable> {
     let has_signed =
         |pack| -> Result<bool, Unreadable> { Ok(query::copies(rows, pack)?.iter().any(|(by, _)| *by == depot)) };
     let mut unsigned = BTreeSet::new();
-    // What older snapshots brought and nothing needs any more keeps them waiting, too.
-    for ((_, sequence), waiting) in rows.list::<PendingSnapshots>(source.as_bytes(), None, PENDING_LOOKED_AT)? {
-        let brought = query::snapshot_packs(rows, &waiting.snapshot)?.unwrap_or_default().added;
-        if let Some(first) = brought.first()
+    // Packs that older snapshots added keep them pending, even if those packs are no longer live.
+    for ((_, sequence), waiting) in rows.list::<PendingSnapshots>(source.as_bytes(), None, PENDING_SAMPLED)? {
+        let added_packs = query::snapshot_packs(rows, &waiting.snapshot)?.unwrap_or_default().added;
+        if let Some(first) = added_packs.first()
             && !has_signed(first.pack)?
         {
             unsigned.insert(sequence);
         }
     }
     if query::head(rows, &source)?.is_some_and(|head| head.unplaced > 0) {
-        let mut packs = query::live_packs(rows, source, Some(from), PACKS_LOOKED_AT)?.rows;
-        if packs.len() < PACKS_LOOKED_AT {
-            packs.extend(query::live_packs(rows, source, None, PACKS_LOOKED_AT)?.rows);
+        let mut packs = query::live_packs(rows, source, Some(from), LIVE_PACKS_SAMPLED)?.rows;
+        if packs.len() < LIVE_PACKS_SAMPLED {
+            packs.extend(query::live_packs(rows, source, None, LIVE_PACKS_SAMPLED)?.rows);
         }
         for (pack, facts) in packs {
             if !facts.is_placed && !has_signed(pack)? {

@@ -12,7 +12,7 @@ use crate::state::base::tables::tables;
 use crate::state::base::text::Subject;
 
 tables! {
-    /// The settings, once anything has changed.
+    /// The settings. The row is absent until they are first changed.
     AccessSettings = ACCESS_SETTINGS: () => Settings;
     /// The scope of each operator whose roles are limited.
     Scopes = OPERATOR_SCOPES: Subject => Scope;
@@ -28,21 +28,22 @@ tables! {
     Logins = OPERATOR_LOGINS: Subject => BTreeSet<String>;
 }
 
-/// An operator's source of one-time passwords.
+/// An operator's authenticator for one-time passwords.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authenticator {
     /// The shared secret.
     pub secret: Secret,
     /// The time step of the last accepted code.
     pub step: u64,
-    /// The cluster time at which that was accepted.
+    /// The cluster time at which that code was accepted.
     pub verified_ms: u64,
-    /// The same on the wall clock.
+    /// The wall-clock time at which that code was accepted.
     pub verified: WallTime,
 }
 
 impl Authenticator {
-    /// Whether its last code still counts. Either clock ends that, because cluster time stands still in a stopped room.
+    /// Whether the last verification is still valid. It expires by either clock, because cluster time stands still in a
+    /// stopped room.
     pub const fn is_verified(&self, cluster_ms: u64, wall: WallTime) -> bool {
         cluster_ms.saturating_sub(self.verified_ms) < VERIFIED_MS
             && wall.0.abs_diff(self.verified.0) / 1_000 < VERIFIED_MS

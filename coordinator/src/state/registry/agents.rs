@@ -9,16 +9,16 @@ use strongroom_core::id::AgentId;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, ProgramVersion, Subject};
 use crate::state::identity::denials::{Denial, refuse_denied};
-use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, turn_over};
+use crate::state::identity::holders::{REVOCATION_ROWS_MAX, revoke_all};
 
 tables! {
-    /// Agents, the retired ones too.
+    /// Agents, including retired ones.
     Agents = AGENTS: AgentId => AgentRow;
-    /// Which agent bears a name; those that were retired bear none.
+    /// Agent ids by name. Retired agents have no entry.
     AgentNames = AGENT_NAMES: Name => AgentId;
 }
 
@@ -27,35 +27,35 @@ tables! {
 pub struct AgentRow {
     /// Its name.
     pub name: Name,
-    /// Where it runs.
+    /// The site where it runs.
     pub site: Name,
     /// Its identity.
     pub subject: Subject,
-    /// Whether it is part of the installation.
+    /// Whether the agent is active or retired.
     pub state: AgentState,
-    /// Sources that it protects.
+    /// Number of sources that it backs up.
     pub sources: u32,
-    /// What it last said of itself.
+    /// Its latest status report.
     pub report: Option<AgentReport>,
 }
 
-/// Whether an agent is part of the installation.
+/// Whether an agent is part of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AgentState {
-    /// It is.
+    /// The agent is part of the cluster.
     Active,
-    /// It was.
+    /// The agent was retired.
     Retired,
 }
 
-/// What an agent says of itself.
+/// An agent's status report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentReport {
-    /// The version of its program.
+    /// The agent's software version.
     pub version: ProgramVersion,
-    /// The number of its boot.
+    /// The agent's boot number.
     pub boot: u64,
-    /// Accrued time of the report.
+    /// Cluster time of the report.
     pub at_ms: u64,
 }
 
@@ -70,18 +70,18 @@ pub struct NewAgent {
     pub subject: Subject,
 }
 
-/// An agent says what it is.
+/// Records an agent's status report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportAgent {
     /// The agent.
     pub agent: AgentId,
-    /// The version of its program.
+    /// The agent's software version.
     pub version: ProgramVersion,
-    /// The number of its boot.
+    /// The agent's boot number.
     pub boot: u64,
 }
 
-/// Takes out an agent that protects no source any more.
+/// Retires an agent that has no sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireAgent {
     /// The agent.
@@ -115,10 +115,10 @@ impl Effect for ReportAgent {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.active_agent(self.agent)?;
         let newest = row.report.as_ref().map_or(0, |report| report.boot);
         require(self.boot >= newest, Refusal::StaleBoot(newest))?;
@@ -134,37 +134,37 @@ impl Effect for RetireAgent {
     }
 
     fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + ROWS_TURNED_OVER_MAX
+        ROWS_WRITTEN_MAX + REVOCATION_ROWS_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.active_agent(self.agent)?;
         require(row.sources == 0, Refusal::Referenced(Thing::Agent))?;
         cx.release_site(&row.site)?;
         cx.count_down(Counter::Agents)?;
         cx.change.remove::<AgentNames>(&row.name);
-        turn_over(cx, &row.subject)?;
+        revoke_all(cx, &row.subject)?;
         cx.put::<Agents>(&self.agent, &AgentRow { state: AgentState::Retired, ..row })?;
         Ok(Answer::Applied)
     }
 }
 
 impl Context<'_> {
-    /// An agent that is part of the installation.
+    /// Reads an agent's row, and refuses if the agent is missing or retired.
     pub(in crate::state) fn active_agent(&self, agent: AgentId) -> Result<AgentRow, Fault> {
         let row = self.need::<Agents>(&agent, Thing::Agent)?;
         require(row.state == AgentState::Active, Refusal::Retired(Thing::Agent))?;
         Ok(row)
     }
 
-    /// Notes that an agent protects one source more.
+    /// Increments an agent's source count.
     pub(in crate::state) fn refer_to_agent(&mut self, agent: AgentId) -> Result<(), Fault> {
         let row = self.active_agent(agent)?;
         let sources = row.sources.saturating_add(1);
         self.put::<Agents>(&agent, &AgentRow { sources, ..row })
     }
 
-    /// Notes that an agent protects one source less.
+    /// Decrements an agent's source count.
     pub(in crate::state) fn release_agent(&mut self, agent: AgentId) -> Result<(), Fault> {
         let row = self.need::<Agents>(&agent, Thing::Agent)?;
         let sources = row.sources.saturating_sub(1);

@@ -23,14 +23,14 @@ use crate::state::base::outcome::{Fault, Refusal};
 use crate::state::base::tables::tables;
 use crate::state::base::text::JurisdictionName;
 
-/// Longest document: several times what the most windows, blackouts and jurisdictions that a contract may have need.
+/// Maximum size of a document: several times that of a policy with the most windows, blackouts and jurisdictions.
 pub const CONTRACT_BYTES_MAX: usize = 16 * 1024;
 
-/// Rows that a change of contract writes for the jurisdictions: the old ones and the new ones.
+/// Maximum number of jurisdiction rows that a policy change writes, for the old and the new policy together.
 pub(crate) const JURISDICTION_ROWS_MAX: usize = 2 * JURISDICTIONS_MAX;
 
 tables! {
-    /// The contract of each source.
+    /// The backup policy of each source.
     Contracts = CONTRACTS: SourceId => ContractDocument;
     /// The journal of each source whose policy was ever continuous.
     Journals = JOURNALS: SourceId => History;
@@ -56,24 +56,24 @@ pub(in crate::state) fn is_imported(cx: &Context<'_>, source: SourceId) -> Resul
     Ok(cx.change.get::<Contracts>(&source)?.is_some_and(|it| it.contract.is_imported()))
 }
 
-/// Bytes that are no contract, or a contract that is too long to be kept.
+/// Error for a backup policy document that is malformed or too large.
 #[derive(Debug, thiserror::Error)]
 pub enum ContractUnfit {
-    /// Too many bytes.
+    /// The document is too large.
     #[error("the backup policy is {bytes} bytes; the limit is {CONTRACT_BYTES_MAX}")]
     TooLong {
-        /// Bytes that it takes.
+        /// The size of the document.
         bytes: usize,
     },
-    /// Not of the shape of a contract.
+    /// The document does not have the structure of a backup policy.
     #[error("the backup policy can't be read")]
     Json {
-        /// Where it departs from it.
+        /// The JSON error.
         source: serde_json::Error,
     },
 }
 
-/// A contract and the bytes that it is kept as. Whether its numbers can be kept is not checked by decoding.
+/// A backup policy with its stored bytes. Decoding does not check that its values are in range.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Vec<u8>", into = "Vec<u8>")]
 pub struct ContractDocument {
@@ -82,21 +82,21 @@ pub struct ContractDocument {
 }
 
 impl ContractDocument {
-    /// The document of a contract.
+    /// Encodes a backup policy.
     pub fn new(contract: Contract) -> Result<Self, ContractUnfit> {
         let bytes = serde_json::to_vec(&contract).map_err(|source| ContractUnfit::Json { source })?;
         require_short(&bytes)?;
         Ok(Self { bytes: bytes.into(), contract })
     }
 
-    /// The document that these bytes are.
+    /// Decodes a document.
     pub fn decode(bytes: &[u8]) -> Result<Self, ContractUnfit> {
         require_short(bytes)?;
         let contract = serde_json::from_slice(bytes).map_err(|source| ContractUnfit::Json { source })?;
         Ok(Self { bytes: bytes.into(), contract })
     }
 
-    /// The contract.
+    /// The backup policy.
     pub const fn contract(&self) -> &Contract {
         &self.contract
     }
@@ -125,21 +125,21 @@ impl From<ContractDocument> for Vec<u8> {
     }
 }
 
-/// What was promised for a source, so far as the state judges by it.
+/// The parts of a source's backup policy that the state machine enforces.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContractTerms {
-    /// Longest time in seconds by which a snapshot may lag behind the source.
+    /// The RPO: the maximum time in seconds by which the newest snapshot may lag behind the source.
     pub rpo_s: u64,
-    /// Copies without which a snapshot is not protected.
+    /// Number of copies that a snapshot needs to be protected.
     pub copies: u8,
-    /// Regions over which the copies must be spread.
+    /// Number of regions over which the copies must be spread.
     pub regions: u8,
-    /// Where copies may lie: nowhere else.
+    /// The only jurisdictions in which copies may be stored.
     pub jurisdictions: BTreeSet<JurisdictionName>,
 }
 
 impl ContractTerms {
-    /// The terms of a contract, unless it is out of bounds.
+    /// Extracts the terms of a backup policy. Refuses a policy that is out of bounds.
     pub(in crate::state) fn of(document: &ContractDocument) -> Result<Self, Refusal> {
         let Contract { rpo_s, copies, regions, jurisdictions, .. } = &document.contract;
         document.contract.check_bounds().map_err(|_| Refusal::BadContract)?;
@@ -148,12 +148,12 @@ impl ContractTerms {
         Ok(Self { rpo_s: *rpo_s, copies: *copies, regions: *regions, jurisdictions })
     }
 
-    /// Notes the jurisdictions that the terms name, all of which must be there.
+    /// Adds a reference to each jurisdiction in the terms. All of them must exist.
     pub(in crate::state) fn refer(&self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.jurisdictions.iter().try_for_each(|name| cx.refer_to_jurisdiction(name))
     }
 
-    /// The terms hold no more.
+    /// Releases the references to the terms' jurisdictions.
     pub(in crate::state) fn release(&self, cx: &mut Context<'_>) -> Result<(), Fault> {
         self.jurisdictions.iter().try_for_each(|name| cx.release_jurisdiction(name))
     }
@@ -167,7 +167,7 @@ mod tests {
         "copies": 2, "regions": 2, "cadence": {"calendar": {"at": ["01:30"], "zone": "Europe/Nowhere"}}}"#;
 
     #[test]
-    fn a_document_is_read_as_it_was_written() {
+    fn a_document_round_trips() {
         let document = ContractDocument::decode(PLAIN.as_bytes()).unwrap();
         let bytes = postcard::to_stdvec(&document).unwrap();
         assert_eq!(postcard::from_bytes::<ContractDocument>(&bytes).unwrap(), document);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_contract_is_not_decoded() {
+    fn an_invalid_policy_is_not_decoded() {
         let unknown = PLAIN.replacen("rto_s", "rto", 1);
         let country = PLAIN.replacen("\"DE\"", "\"XX\"", 1);
         let long = format!("{PLAIN}{}", " ".repeat(CONTRACT_BYTES_MAX));
@@ -190,14 +190,14 @@ mod tests {
     }
 
     #[test]
-    fn terms_rest_on_no_zone_data() {
+    fn terms_do_not_depend_on_time_zone_data() {
         let document = ContractDocument::decode(PLAIN.as_bytes()).unwrap();
         let terms = ContractTerms::of(&document).unwrap();
         assert_eq!((terms.rpo_s, terms.copies, terms.regions, terms.jurisdictions.len()), (14_400, 2, 2, 2));
     }
 
     #[test]
-    fn what_members_read_differently_is_no_contract() {
+    fn a_time_that_needs_zone_data_is_not_decoded() {
         let once = |time: &str| {
             let blackout = format!(
                 "\"copies\": 2, \"blackouts\": [{{\"once\": {{\"from\": \"{time}\", \"until\": \"2028-01-02T00:00:00Z\"}}}}]"

@@ -17,16 +17,16 @@ use crate::state::base::bytes::PublicKey;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Address, Name, Subject};
 use crate::state::identity::denials::{Denial, refuse_denied};
-use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, turn_over};
+use crate::state::identity::holders::{REVOCATION_ROWS_MAX, revoke_all};
 
 tables! {
     /// Depots.
     Depots = DEPOTS: DepotId => DepotRow;
-    /// Which depot bears a name.
+    /// Depot ids by name.
     DepotNames = DEPOT_NAMES: Name => DepotId;
 }
 
@@ -35,37 +35,37 @@ tables! {
 pub struct DepotRow {
     /// Its name.
     pub name: Name,
-    /// Where it lies.
+    /// The site where it is located.
     pub site: Name,
     /// Its identity.
     pub subject: Subject,
     /// Whether it is trusted with copies.
     pub state: DepotState,
-    /// How often it was lost. Receipts of an earlier generation do not count.
+    /// Number of times that the depot was marked as lost. Receipts of an earlier generation do not count.
     pub generation: u32,
-    /// What it can be found by and holds.
+    /// Its capacity, key and address.
     pub facts: DepotFacts,
 }
 
-/// What a depot says of itself.
+/// The metadata that a depot reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DepotFacts {
-    /// Bytes that it may hold.
+    /// The depot's capacity.
     pub capacity_bytes: u64,
     /// The key that its receipts are signed with.
     pub key: PublicKey,
-    /// Where agents reach it.
+    /// The address at which agents reach the depot.
     pub address: Address,
 }
 
 /// Whether a depot is trusted with copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DepotState {
-    /// It takes packs.
+    /// The depot accepts packs.
     Active,
-    /// What it holds counts; it gets nothing new and is being emptied.
+    /// The depot's copies count, but it receives no new packs and is being emptied.
     Draining,
-    /// What it holds does not count.
+    /// The depot's copies do not count.
     Lost,
 }
 
@@ -78,7 +78,7 @@ pub struct NewDepot {
     pub name: Name,
     /// Its identity.
     pub subject: Subject,
-    /// What it says of itself.
+    /// Its capacity, key and address.
     pub facts: DepotFacts,
 }
 
@@ -89,20 +89,20 @@ pub struct SetDepotState {
     pub depot: DepotId,
     /// The state that the caller saw.
     pub from: DepotState,
-    /// The state that it is to have.
+    /// The new state.
     pub to: DepotState,
 }
 
-/// Changes what a depot says of itself.
+/// Changes a depot's capacity, key or address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeDepot {
     /// The depot.
     pub depot: DepotId,
-    /// What it says now.
+    /// The new values.
     pub facts: DepotFacts,
 }
 
-/// Forgets a lost depot, frees its name and revokes its certificates.
+/// Removes a lost depot, frees its name and revokes its certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveDepot {
     /// The depot.
@@ -115,17 +115,17 @@ impl Effect for RemoveDepot {
     }
 
     fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + ROWS_TURNED_OVER_MAX
+        ROWS_WRITTEN_MAX + REVOCATION_ROWS_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Depots>(&self.depot, Thing::Depot)?;
         require(row.state == DepotState::Lost, Refusal::Referenced(Thing::Depot))?;
         cx.release_site(&row.site)?;
         cx.count_down(Counter::DepotsLost)?;
         cx.change.remove::<DepotNames>(&row.name);
         cx.change.remove::<Depots>(&self.depot);
-        turn_over(cx, &row.subject)?;
+        revoke_all(cx, &row.subject)?;
         Ok(Answer::Applied)
     }
 }
@@ -161,7 +161,7 @@ impl Effect for SetDepotState {
         Some(Audited::new(action, &self.depot))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Depots>(&self.depot, Thing::Depot)?;
         require(row.state == self.from, Refusal::Changed(Thing::Depot))?;
         let is_back_to_drain = self.from == DepotState::Lost && self.to == DepotState::Draining;
@@ -186,7 +186,7 @@ impl Effect for ChangeDepot {
         Some(Audited::new("depot.change", &self.depot))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Depots>(&self.depot, Thing::Depot)?;
         cx.put::<Depots>(&self.depot, &DepotRow { facts: self.facts.clone(), ..row })?;
         Ok(Answer::Applied)

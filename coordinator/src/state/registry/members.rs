@@ -19,111 +19,114 @@ use crate::state::base::configuration::Configuration;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Address, Name, Subject};
-use crate::state::identity::denials::shut_out;
+use crate::state::identity::denials::deny_removed_member;
 use crate::state::identity::subject as spiffe;
 
-/// Most members that are not removed: groups are small, and each one costs the leader a copy of the log.
+/// Maximum number of members that are not removed. Clusters are small, and the leader replicates the log to each
+/// member.
 pub const MEMBERS_MAX: u64 = 64;
 
-/// Rows of members that are read at once, where all of them are.
-const STRANGERS_AT_ONCE: usize = 256;
+/// Number of rows read per page when all members are scanned.
+const MEMBERS_PER_PAGE: usize = 256;
 
 tables! {
-    /// Members, the removed ones too.
+    /// Members, including removed ones.
     Members = MEMBERS: MemberId => MemberRow;
 }
 
 /// A member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRow {
-    /// What is known of it; nothing if it was removed before it was registered.
+    /// The member's name, region and addresses; `None` if it was never registered.
     pub details: Option<MemberDetails>,
-    /// The number of its newest boot.
+    /// The number of its latest boot.
     pub boot: u64,
-    /// What it does.
+    /// The member's role in the cluster.
     pub state: MemberState,
-    /// The name in its certificates; nothing before the first.
+    /// The subject of its certificates; `None` before the first is issued.
     pub subject: Option<Subject>,
 }
 
-/// Where a member is and listens.
+/// A member's name, region and addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberDetails {
     /// Its name.
     pub name: Name,
-    /// The region that it lies in.
+    /// The member's region.
     pub region: Name,
-    /// Where its peers reach it.
+    /// The address at which its peers reach it.
     pub peer_address: Address,
-    /// Where clients reach it.
+    /// The address at which clients reach it.
     pub api_address: Address,
 }
 
-/// What a member does.
+/// A member's role in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberState {
-    /// It is known, and not part of the group yet.
+    /// The member is registered, but not yet in the Raft configuration.
     Registered,
-    /// It receives the log.
+    /// The member receives the log.
     Learner,
-    /// It receives the log and votes.
+    /// The member receives the log and votes.
     Voter,
-    /// It was part of the group and never will be again.
+    /// The member was removed permanently.
     Removed,
 }
 
-/// Registers a member, or changes where it listens.
+/// Registers a member, or changes its addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PutMember {
     /// The member.
     pub member: MemberId,
-    /// Where it is and listens.
+    /// The member's name, region and addresses.
     pub details: MemberDetails,
 }
 
-/// Takes out a registered member that is not part of the group. Its id is never used again.
+/// Retires a registered member that is not in the Raft configuration. Its id is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireMember {
     /// The member.
     pub member: MemberId,
 }
 
-/// A member says that it booted, before it takes part in anything.
+/// Records that a member has booted. The member sends this before it participates in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberBooted {
     /// The member.
     pub member: MemberId,
-    /// The boot's number, counted in the data folder.
+    /// The boot number, which is counted in the data directory.
     pub boot: u64,
 }
 
 impl MemberRow {
-    /// Whether a name is this member's: one of its region, and that of its first certificate.
+    /// Whether a subject belongs to this member: it must match the member's region and its first certificate.
     pub(in crate::state) fn is_named(&self, subject: &Subject) -> bool {
         let is_here = |it: &MemberDetails| spiffe::region(subject) == Some(it.region.as_str());
         self.details.as_ref().is_none_or(is_here) && self.subject.as_ref().is_none_or(|known| known == subject)
     }
 
-    /// A member that is known somewhere never moves: its name bears its region.
-    fn may_lie_in(&self, region: &Name) -> bool {
+    /// Whether the member may be registered in this region. A known region never changes, because the subject includes
+    /// it.
+    fn allows_region(&self, region: &Name) -> bool {
         let is_named_so = |subject| spiffe::region(subject) == Some(region.as_str());
         self.details.as_ref().is_none_or(|it| it.region == *region) && self.subject.as_ref().is_none_or(is_named_so)
     }
 }
 
-/// Whether these rows know that a name is no member's: it was removed, or bears another name. A name without a row may be
-/// that of a member whose registration these rows lack.
+/// Whether these rows prove that a subject is not a member: the member was removed, or has a different subject.
+///
+/// A subject without a row may belong to a member whose registration is not in these rows yet.
 pub fn is_shut_out(rows: &Rows, subject: &Subject) -> Result<bool, Unreadable> {
     let Some(member) = spiffe::member(subject) else { return Ok(true) };
     let row = rows.get::<Members>(&member)?;
     Ok(row.is_some_and(|row| row.state == MemberState::Removed || !row.is_named(subject)))
 }
 
-/// Remembers the name of a member that gets its first certificate; of anybody else, nothing.
+/// Records a member's subject when it gets its first certificate. Does nothing for other identities.
 pub(crate) fn name(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let Some(member) = spiffe::member(subject) else { return Ok(()) };
     let row = cx.need::<Members>(&member, Thing::Member)?;
@@ -134,13 +137,13 @@ pub(crate) fn name(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault>
 }
 
 impl PutMember {
-    /// Registers the member, or changes where it listens.
+    /// Registers the member, or changes its addresses.
     pub(in crate::state) fn register(&self, cx: &mut Context<'_>) -> Result<(), Fault> {
         let old = cx.change.get::<Members>(&self.member)?;
         if let Some(MemberRow { state: MemberState::Removed, .. }) = old {
             return Err(Refusal::Retired(Thing::Member).into());
         }
-        require(old.as_ref().is_none_or(|row| row.may_lie_in(&self.details.region)), Refusal::RegionFixed)?;
+        require(old.as_ref().is_none_or(|row| row.allows_region(&self.details.region)), Refusal::RegionFixed)?;
         if old.is_none() {
             require(cx.count(Counter::Members)? < MEMBERS_MAX, Refusal::TooMany(Thing::Member))?;
             cx.count_up(Counter::Members)?;
@@ -155,8 +158,8 @@ impl PutMember {
     }
 }
 
-/// Registers a member that joins by a token. Its id must be new, so that nobody is put in the place of a member that
-/// lives: neither of one that is registered nor of one that the configuration names.
+/// Registers a member that joins with a token. Its id must be in neither the registry nor the Raft configuration, so
+/// that it can't replace a live member.
 pub(crate) fn join(cx: &mut Context<'_>, member: MemberId, details: &MemberDetails) -> Result<(), Fault> {
     let is_known = cx.configuration.has(member) || cx.change.get::<Members>(&member)?.is_some();
     require(!is_known, Refusal::Exists(Thing::Member))?;
@@ -174,11 +177,11 @@ impl Effect for PutMember {
     }
 
     fn retry(&self) -> Retry {
-        // It says the same again, and the change of the members that it comes with happens once.
-        Retry::ByNature
+        // A retry writes the same row, and the accompanying membership change is applied only once.
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         self.register(cx)?;
         Ok(Answer::Applied)
     }
@@ -189,7 +192,7 @@ impl Effect for RetireMember {
         Some(Audited::new("member.retire", &self.member))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Members>(&self.member, Thing::Member)?;
         require(row.state != MemberState::Removed, Refusal::Retired(Thing::Member))?;
         require(!cx.configuration.has(self.member), Refusal::Referenced(Thing::Member))?;
@@ -203,10 +206,10 @@ impl Effect for MemberBooted {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Members>(&self.member, Thing::Member)?;
         require(row.state != MemberState::Removed, Refusal::Retired(Thing::Member))?;
         require(self.boot > row.boot, Refusal::StaleBoot(row.boot))?;
@@ -215,8 +218,8 @@ impl Effect for MemberBooted {
     }
 }
 
-/// Brings the registry in line with a new configuration. Who is no longer part of the group is removed for good.
-pub(crate) fn follow(cx: &mut Context<'_>, new: &Configuration) -> Result<(), Fault> {
+/// Updates the registry for a new configuration. Members that have left the configuration are removed permanently.
+pub(crate) fn sync_with_configuration(cx: &mut Context<'_>, new: &Configuration) -> Result<(), Fault> {
     let mut members = cx.configuration.members();
     members.extend(new.members());
     for member in members {
@@ -237,12 +240,12 @@ pub(crate) fn follow(cx: &mut Context<'_>, new: &Configuration) -> Result<(), Fa
     Ok(())
 }
 
-/// Takes out all members that are registered and no part of the group, so that none of them becomes one by an order that
-/// was given before. Their ids are never used again.
-pub(crate) fn retire_strangers(cx: &mut Context<'_>) -> Result<(), Fault> {
+/// Retires all registered members that are not in the Raft configuration, so that no earlier request can add them to
+/// it. Their ids are never reused.
+pub(crate) fn retire_unjoined(cx: &mut Context<'_>) -> Result<(), Fault> {
     let mut after = None;
     loop {
-        let page = cx.change.list_before::<Members>(&[], after.as_ref(), STRANGERS_AT_ONCE)?;
+        let page = cx.change.list_before::<Members>(&[], after.as_ref(), MEMBERS_PER_PAGE)?;
         let Some((last, _)) = page.last() else { return Ok(()) };
         after = Some(*last);
         for (member, row) in page {
@@ -263,13 +266,13 @@ fn state_in(configuration: &Configuration, member: MemberId) -> MemberState {
     }
 }
 
-fn remove(cx: &mut Context<'_>, member: MemberId, row: MemberRow) -> Effected {
+fn remove(cx: &mut Context<'_>, member: MemberId, row: MemberRow) -> ApplyResult {
     if let Some(details) = &row.details {
         cx.release_region(&details.region)?;
     }
     cx.count_down(Counter::Members)?;
     if let Some(subject) = &row.subject {
-        shut_out(cx, subject)?;
+        deny_removed_member(cx, subject)?;
     }
     cx.put::<Members>(&member, &MemberRow { state: MemberState::Removed, ..row })?;
     Ok(Answer::Applied)

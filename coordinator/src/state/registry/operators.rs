@@ -15,18 +15,18 @@ use crate::state::base::actor::Actor;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, Subject};
-use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, turn_over};
+use crate::state::identity::holders::{REVOCATION_ROWS_MAX, revoke_all};
 
-/// Most operators, auditors included.
+/// Maximum number of operators, including auditors.
 pub const OPERATORS_MAX: u64 = 1_024;
 
 tables! {
     /// Operators by name.
     Operators = OPERATORS: Name => OperatorRow;
-    /// Whose identity it is.
+    /// Operator names by identity.
     OperatorIdentities = OPERATOR_IDENTITIES: Subject => Name;
 }
 
@@ -37,11 +37,11 @@ pub struct OperatorRow {
     pub subject: Subject,
     /// The roles, at least one.
     pub roles: BTreeSet<OperatorRole>,
-    /// Accrued time at which the operator was added.
+    /// Cluster time at which the operator was added.
     pub added_ms: u64,
-    /// The place in the log at which the operator was added.
+    /// The log index at which the operator was added.
     pub added_index: u64,
-    /// The place in the log at which the operator was added or got other roles, whichever came last.
+    /// The log index at which the operator was added or its roles last changed.
     pub changed_index: u64,
 }
 
@@ -77,13 +77,13 @@ impl Effect for AddOperator {
         Some(Audited::new("operator.add", &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need_none::<Operators>(&self.name, Thing::Operator)?;
         require(cx.change.get::<OperatorIdentities>(&self.subject)?.is_none(), Refusal::IdentityTaken)?;
         require(!self.roles.is_empty(), Refusal::NoRole)?;
         require(cx.count(Counter::Operators)? < OPERATORS_MAX, Refusal::TooMany(Thing::Operator))?;
         cx.count_up(Counter::Operators)?;
-        change_charge(cx, false, self.roles.contains(&OperatorRole::Operator))?;
+        update_operator_count(cx, false, self.roles.contains(&OperatorRole::Operator))?;
         cx.put::<OperatorIdentities>(&self.subject, &self.name)?;
         let (subject, roles, index) = (self.subject.clone(), self.roles.clone(), cx.at.index.0);
         let row = OperatorRow { subject, roles, added_ms: cx.now_ms, added_index: index, changed_index: index };
@@ -97,11 +97,11 @@ impl Effect for SetOperatorRoles {
         Some(Audited::new("operator.change", &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Operators>(&self.name, Thing::Operator)?;
         require(!self.roles.is_empty(), Refusal::NoRole)?;
         let was_in_charge = row.roles.contains(&OperatorRole::Operator);
-        change_charge(cx, was_in_charge, self.roles.contains(&OperatorRole::Operator))?;
+        update_operator_count(cx, was_in_charge, self.roles.contains(&OperatorRole::Operator))?;
         let changed_index = if row.roles == self.roles { row.changed_index } else { cx.at.index.0 };
         if self.roles.contains(&OperatorRole::Operator) && cx.change.get::<Scopes>(&row.subject)?.is_some() {
             return Err(Refusal::BadScope.into());
@@ -117,27 +117,28 @@ impl Effect for RemoveOperator {
     }
 
     fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + ROWS_TURNED_OVER_MAX
+        ROWS_WRITTEN_MAX + REVOCATION_ROWS_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Operators>(&self.name, Thing::Operator)?;
-        change_charge(cx, row.roles.contains(&OperatorRole::Operator), false)?;
+        update_operator_count(cx, row.roles.contains(&OperatorRole::Operator), false)?;
         cx.count_down(Counter::Operators)?;
         cx.change.remove::<OperatorIdentities>(&row.subject);
         cx.change.remove::<Operators>(&self.name);
         cx.change.remove::<Scopes>(&row.subject);
         cx.change.remove::<Authenticators>(&row.subject);
         cx.change.remove::<Logins>(&row.subject);
-        turn_over(cx, &row.subject)?;
+        revoke_all(cx, &row.subject)?;
         Ok(Answer::Applied)
     }
 }
 
-/// Whether an actor may still act: an operator's role may have been removed between the leader's decision and this entry.
+/// Whether an actor may still act: an operator's role may have been removed between the leader's decision and this
+/// entry.
 ///
-/// Policy is not evaluated again, since members may run different releases. An operator must be registered and able to
-/// operate, unless nobody is yet. Other actors always pass.
+/// Policy is not evaluated again, since members may run different releases. An operator must be registered with the
+/// role `operator`, unless nobody has that role yet. Other actors always pass.
 pub(crate) fn can_operate(cx: &Context<'_>, actor: &Actor) -> Result<bool, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if !is_operator(subject) {
@@ -151,7 +152,7 @@ pub(crate) fn can_operate(cx: &Context<'_>, actor: &Actor) -> Result<bool, Fault
     Ok(row.is_some_and(|row| row.roles.contains(&OperatorRole::Operator)))
 }
 
-/// The registration of the operator who is an actor.
+/// The name and row of an actor, if it is a registered operator.
 pub(crate) fn registered(cx: &Context<'_>, actor: &Actor) -> Result<Option<(Name, OperatorRow)>, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(None) };
     let Some(name) = cx.change.get::<OperatorIdentities>(subject)? else { return Ok(None) };
@@ -163,9 +164,9 @@ pub(crate) fn has_role(cx: &Context<'_>, actor: &Actor, roles: &[OperatorRole]) 
     Ok(registered(cx, actor)?.is_some_and(|(_, row)| roles.iter().any(|role| row.roles.contains(role))))
 }
 
-/// Whether somebody who acted at a place in the log is there since, if it is an operator. Nobody is missed where nobody who
-/// can operate is registered yet.
-pub(crate) fn has_stayed(cx: &Context<'_>, actor: &Actor, since: u64) -> Result<bool, Fault> {
+/// Whether an operator has been registered continuously since the log index `since`. Always true for other actors, and
+/// while nobody has the role `operator`.
+pub(crate) fn is_registered_since(cx: &Context<'_>, actor: &Actor, since: u64) -> Result<bool, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if !is_operator(subject) || cx.count(Counter::OperatorsInCharge)? == 0 {
         return Ok(true);
@@ -179,8 +180,8 @@ pub(crate) fn is_operator(subject: &Subject) -> bool {
     subject.as_str().rsplit('/').nth(1) == Some("operator")
 }
 
-/// Keeps count of those who can operate.
-fn change_charge(cx: &mut Context<'_>, was: bool, is: bool) -> Result<(), Fault> {
+/// Updates the number of operators with the role `operator`, and refuses to remove the last one.
+fn update_operator_count(cx: &mut Context<'_>, was: bool, is: bool) -> Result<(), Fault> {
     match (was, is) {
         (false, true) => {
             cx.count_up(Counter::OperatorsInCharge)?;

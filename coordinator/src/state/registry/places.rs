@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{CountryCode, JurisdictionName, Name};
 
-/// Most countries under one name; there are fewer than 256 codes.
+/// Maximum number of countries in a jurisdiction. Fewer than 256 country codes exist.
 pub const CODES_MAX: usize = 256;
 
 tables! {
@@ -31,25 +31,25 @@ tables! {
 pub struct JurisdictionRow {
     /// The countries that it covers: one, or a group.
     pub codes: BTreeSet<CountryCode>,
-    /// Regions and sources that refer to it.
+    /// Number of regions and sources that refer to it.
     pub references: u32,
 }
 
 /// A failure domain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegionRow {
-    /// Under which law it lies.
+    /// The region's jurisdiction.
     pub jurisdiction: JurisdictionName,
-    /// Sites and members that refer to it.
+    /// Number of sites and members that refer to it.
     pub references: u32,
 }
 
 /// A location.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteRow {
-    /// The region that it lies in.
+    /// The site's region.
     pub region: Name,
-    /// Depots and agents that refer to it.
+    /// Number of depots and agents that refer to it.
     pub references: u32,
 }
 
@@ -62,7 +62,7 @@ pub struct PutJurisdiction {
     pub codes: BTreeSet<CountryCode>,
 }
 
-/// Takes away a jurisdiction that nothing refers to.
+/// Removes a jurisdiction that nothing refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveJurisdiction {
     /// Its name.
@@ -74,11 +74,11 @@ pub struct RemoveJurisdiction {
 pub struct PutRegion {
     /// Its name.
     pub name: Name,
-    /// Under which law it lies.
+    /// The region's jurisdiction.
     pub jurisdiction: JurisdictionName,
 }
 
-/// Takes away a region that nothing refers to.
+/// Removes a region that nothing refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveRegion {
     /// Its name.
@@ -90,11 +90,11 @@ pub struct RemoveRegion {
 pub struct PutSite {
     /// Its name.
     pub name: Name,
-    /// The region that it lies in.
+    /// The site's region.
     pub region: Name,
 }
 
-/// Takes away a site that nothing refers to.
+/// Removes a site that nothing refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveSite {
     /// Its name.
@@ -106,7 +106,7 @@ impl Effect for PutJurisdiction {
         Some(Audited::new("jurisdiction.put", &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         require((1..=CODES_MAX).contains(&self.codes.len()), Refusal::TooMany(Thing::Jurisdiction))?;
         let is_itself = self.name.country().is_none_or(|country| self.codes.iter().eq([&country]));
         require(is_itself, Refusal::CountryMismatch)?;
@@ -125,7 +125,7 @@ impl Effect for RemoveJurisdiction {
         Some(Audited::new("jurisdiction.remove", &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Jurisdictions>(&self.name, Thing::Jurisdiction)?;
         require(row.references == 0, Refusal::Referenced(Thing::Jurisdiction))?;
         cx.change.remove::<Jurisdictions>(&self.name);
@@ -138,7 +138,7 @@ impl Effect for PutRegion {
         Some(Audited::new("region.put", &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let old = cx.change.get::<Regions>(&self.name)?;
         if let Some(old) = &old {
             if old.jurisdiction == self.jurisdiction {
@@ -158,7 +158,7 @@ impl Effect for RemoveRegion {
         Some(Audited::new("region.remove", &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Regions>(&self.name, Thing::Region)?;
         require(row.references == 0, Refusal::Referenced(Thing::Region))?;
         cx.release_jurisdiction(&row.jurisdiction)?;
@@ -172,7 +172,7 @@ impl Effect for PutSite {
         Some(Audited::new("site.put", &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let old = cx.change.get::<Sites>(&self.name)?;
         if let Some(old) = &old {
             if old.region == self.region {
@@ -192,7 +192,7 @@ impl Effect for RemoveSite {
         Some(Audited::new("site.remove", &self.name))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Sites>(&self.name, Thing::Site)?;
         require(row.references == 0, Refusal::Referenced(Thing::Site))?;
         cx.release_region(&row.region)?;
@@ -205,14 +205,14 @@ macro_rules! references {
     ($($refer:ident, $release:ident, $name:ident, $table:ident, $thing:ident;)*) => {
         impl Context<'_> {
             $(
-                /// Notes one more reference to a place, which must be there.
+                /// Increments the reference count of a place, which must exist.
                 pub(in crate::state) fn $refer(&mut self, name: &$name) -> Result<(), Fault> {
                     let mut row = self.need::<$table>(name, Thing::$thing)?;
                     row.references = row.references.saturating_add(1);
                     self.put::<$table>(name, &row)
                 }
 
-                /// Notes one reference less.
+                /// Decrements the reference count of a place.
                 pub(in crate::state) fn $release(&mut self, name: &$name) -> Result<(), Fault> {
                     let mut row = self.need::<$table>(name, Thing::$thing)?;
                     row.references = row.references.saturating_sub(1);

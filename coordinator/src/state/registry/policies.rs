@@ -10,21 +10,21 @@ use strongroom_residency::messages::{Change, HostReport};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::registry::residency::{is_active, lock_of, rules};
 use crate::state::registry::settings::wake_depots;
 use crate::state::registry::sources::{SourceRow, Sources};
 
-/// The most defaults of a cluster.
+/// Maximum number of residency defaults in a cluster.
 const DEFAULTS_MAX: usize = 256;
 
 tables! {
-    /// The defaults per environment or tag, sorted by that.
+    /// The defaults per environment or tag, sorted by scope.
     Defaults = RESIDENCY_DEFAULTS: () => Vec<ResidencyDefault>;
     /// The lock of each locked source.
     Locks = POLICY_LOCKS: SourceId => SignedLock;
-    /// What agents and depots last reported of a source's policy.
+    /// The latest reports of agents and depots on each source's policy.
     PolicyReports = POLICY_REPORTS: SourceId => Vec<(Suspect, HostReport)>;
 }
 
@@ -50,7 +50,7 @@ impl Effect for ChangeResidency {
         Some(Audited { action, object: bounded(object) })
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let mut defaults = cx.change.get::<Defaults>(&())?.unwrap_or_default();
         match &self.0 {
             Change::Activate => wake_depots(cx)?,
@@ -70,13 +70,13 @@ impl Effect for ChangeResidency {
                 let stored = cx.change.get::<Locks>(source)?.filter(|stored| !replaces_key || stored.key == lock.key);
                 lock.verify_after(*source, stored.as_ref()).map_err(|_| Refusal::BadLock)?;
                 cx.put::<Locks>(source, lock)?;
-                // A host that rejects this lock too reports that again.
+                // Clear old rejections. A host that also rejects this lock will report that again.
                 let mut reports = cx.change.get::<PolicyReports>(source)?.unwrap_or_default();
                 for (_, report) in &mut reports {
                     report.rejected = None;
                 }
                 cx.put::<PolicyReports>(source, &reports)?;
-                // The copies that count may have changed.
+                // The lock may change which copies are compliant.
                 cx.put::<Sources>(source, &SourceRow { terms_version: row.terms_version.saturating_add(1), ..row })?;
                 wake_depots(cx)?;
             }
@@ -103,10 +103,10 @@ impl Effect for ReportPolicy {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let Self { source, host, report } = *self;
         cx.need::<Sources>(&source, Thing::Source)?;
         let mut reports = cx.change.get::<PolicyReports>(&source)?.unwrap_or_default();

@@ -9,7 +9,7 @@ use crate::state::base::outcome::Fault;
 use crate::state::base::tables::tables;
 
 tables! {
-    /// The retention settings of all sources, once anything has changed.
+    /// The retention settings of all sources. The row is absent until the first change.
     RetentionSettings = RETENTION_SETTINGS: () => Settings;
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn announce(cx: &mut Context<'_>, settings: Settings) -> Result<(), F
     cx.put::<RetentionSettings>(&(), &Settings { orders_version, ..settings })
 }
 
-/// Has the depots ask for their orders and policies.
+/// Makes the depots fetch their orders and policies again.
 pub(crate) fn wake_depots(cx: &mut Context<'_>) -> Result<(), Fault> {
     let settings = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default();
     announce(cx, settings)

@@ -15,66 +15,66 @@ use crate::state::base::bytes::PublicKey;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::SourceName;
 
-/// Most sources of one installation.
+/// Maximum number of sources in a cluster.
 pub const SOURCES_MAX: u64 = 65_536;
 
 tables! {
     /// Sources.
     Sources = SOURCES: SourceId => SourceRow;
-    /// Which source a name is taken by.
+    /// Source ids by name.
     SourceNames = SOURCE_NAMES: SourceName => SourceId;
     /// Sources that were retired.
     RetiredSources = RETIRED_SOURCES: SourceId => RetiredRow;
 }
 
-/// What is known of a source.
+/// A source's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceFacts {
-    /// An operator's word for it.
+    /// The name that an operator gave the source.
     pub name: SourceName,
-    /// What kind of system it is.
+    /// The kind of system.
     pub engine: Engine,
-    /// Whose keys seal it.
+    /// The home domain, whose keys encrypt the source.
     pub domain: DomainId,
-    /// The agent that protects it.
+    /// The agent that backs up the source.
     pub agent: AgentId,
-    /// The database host that it shares with others.
+    /// The database host that the source shares with other sources.
     pub host_group: HostGroup,
-    /// The key that its heads are signed with.
+    /// The key that verifies the source's manifest heads.
     pub signer: PublicKey,
-    /// What policy may know of its content.
+    /// The class tags that policies may evaluate.
     pub tags: ClassTags,
 }
 
 /// A source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceRow {
-    /// What is known of it.
+    /// The source's metadata.
     pub facts: SourceFacts,
-    /// What was promised for it, out of its contract.
+    /// The terms of its backup policy.
     pub terms: ContractTerms,
-    /// How often the terms changed; packs judged under an older number are judged anew.
+    /// Incremented whenever the terms change. Packs that were checked under an older version are checked again.
     pub terms_version: u32,
-    /// Whether no run may start.
+    /// Whether scheduled runs are suspended.
     pub is_paused: bool,
-    /// Accrued time at which it was registered.
+    /// Cluster time at which the source was registered.
     pub created_ms: u64,
-    /// Whether no run may start, not even by hand, and nothing is owed.
+    /// Whether all runs are blocked, including manual ones. A disabled source is never overdue.
     pub is_disabled: bool,
 }
 
-/// A source that is protected no more.
+/// A retired source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetiredRow {
-    /// What was known of it. Another source may bear its name by now.
+    /// The source's last metadata. Another source may have taken its name since.
     pub facts: SourceFacts,
-    /// Accrued time at which it was registered.
+    /// Cluster time at which the source was registered.
     pub created_ms: u64,
-    /// Accrued time at which it was retired.
+    /// Cluster time at which the source was retired.
     pub retired_ms: u64,
 }
 
@@ -83,45 +83,45 @@ pub struct RetiredRow {
 pub struct RegisterSource {
     /// The source.
     pub source: SourceId,
-    /// What is known of it.
+    /// The source's metadata.
     pub facts: SourceFacts,
-    /// What is promised for it.
+    /// The source's backup policy.
     pub contract: ContractDocument,
 }
 
-/// Promises something else for a source. Snapshots that are protected stay so; later ones are held to the new terms.
+/// Changes a source's backup policy. Snapshots marked as protected keep that mark; later ones must meet the new terms.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetContract {
     /// The source.
     pub source: SourceId,
-    /// What is promised now.
+    /// The new backup policy.
     pub contract: ContractDocument,
 }
 
-/// Stops runs from starting, or lets them start again.
+/// Pauses or resumes a source's scheduled runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PauseSource {
     /// The source.
     pub source: SourceId,
-    /// Whether no run may start.
+    /// Whether scheduled runs are suspended.
     pub is_paused: bool,
 }
 
-/// Says that somebody reads a source's packs in a depot. They are sealed: what can be made of them depends on the keys.
+/// Records a read of a source's packs from a depot. The packs are encrypted, so the reader also needs a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadSource {
     /// The source.
     pub source: SourceId,
-    /// Where they are read.
+    /// The depot that is read.
     pub depot: DepotId,
 }
 
-/// Takes a source out of service, or back into it. What is under way goes on.
+/// Disables or enables a source. A run in progress continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DisableSource {
     /// The source.
     pub source: SourceId,
-    /// Whether no run may start, not even by hand.
+    /// Whether all runs are blocked, including manual ones.
     pub is_disabled: bool,
 }
 
@@ -134,7 +134,7 @@ impl Effect for RegisterSource {
         ROWS_WRITTEN_MAX + JURISDICTION_ROWS_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need_none::<Sources>(&self.source, Thing::Source)?;
         require(cx.change.get::<RetiredSources>(&self.source)?.is_none(), Refusal::Retired(Thing::Source))?;
         cx.need_none::<SourceNames>(&self.facts.name, Thing::Source)?;
@@ -166,7 +166,7 @@ impl Effect for SetContract {
         ROWS_WRITTEN_MAX + JURISDICTION_ROWS_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Sources>(&self.source, Thing::Source)?;
         let terms = ContractTerms::of(&self.contract)?;
         terms.refer(cx)?;
@@ -192,7 +192,7 @@ impl Effect for PauseSource {
         Some(Audited::new(if self.is_paused { "source.pause" } else { "source.resume" }, &self.source))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Sources>(&self.source, Thing::Source)?;
         require(self.is_paused || !super::contracts::is_imported(cx, self.source)?, Refusal::Paused)?;
         match (row.is_paused, self.is_paused) {
@@ -211,10 +211,10 @@ impl Effect for ReadSource {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Sources>(&self.source, Thing::Source)?;
         Ok(Answer::Applied)
     }
@@ -225,7 +225,7 @@ impl Effect for DisableSource {
         Some(Audited::new(if self.is_disabled { "source.disable" } else { "source.enable" }, &self.source))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Sources>(&self.source, Thing::Source)?;
         cx.put::<Sources>(&self.source, &SourceRow { is_disabled: self.is_disabled, ..row })?;
         Ok(Answer::Applied)

@@ -13,8 +13,8 @@ use crate::state::registry::depots::Depots;
 use crate::state::registry::members::{MemberState, Members};
 use crate::state::registry::operators::OperatorIdentities;
 
-/// Why nobody of this name belongs to the installation: it is nobody's, or that of somebody who left.
-pub(crate) fn absence(rows: &impl Lookup, subject: &Subject) -> Result<Option<Refusal>, Unreadable> {
+/// The refusal for a subject that is unknown, retired or removed; `None` if it is registered.
+pub(crate) fn registration_refusal(rows: &impl Lookup, subject: &Subject) -> Result<Option<Refusal>, Unreadable> {
     let missing = |thing| Some(Refusal::Missing(thing));
     let found = match named(subject) {
         None => Some(Refusal::Malformed),
@@ -42,9 +42,9 @@ pub(crate) fn absence(rows: &impl Lookup, subject: &Subject) -> Result<Option<Re
     Ok(found)
 }
 
-/// Refuses a name that is nobody's, or that of somebody who left.
+/// Refuses a subject that is unknown, retired or removed.
 pub(crate) fn require_registered(cx: &Context<'_>, subject: &Subject) -> Result<(), Fault> {
-    absence(&cx.change, subject)?.map_or(Ok(()), |refusal| Err(refusal.into()))
+    registration_refusal(&cx.change, subject)?.map_or(Ok(()), |refusal| Err(refusal.into()))
 }
 
 /// The name under which an identity is registered.
@@ -58,7 +58,7 @@ pub fn registered_name(rows: &Rows, subject: &Subject) -> Result<Option<Name>, U
     })
 }
 
-/// Whether a name is that of a member: of one that is registered or part of the group, and not removed.
+/// Whether a subject belongs to a member that is registered or in the Raft configuration, and not removed.
 pub fn is_member(rows: &Rows, subject: &Subject) -> Result<bool, Unreadable> {
-    Ok(member(subject).is_some() && absence(rows, subject)?.is_none())
+    Ok(member(subject).is_some() && registration_refusal(rows, subject)?.is_none())
 }

@@ -6,22 +6,22 @@ use strongroom_core::id::{AgentId, RunId, SourceId, UploadId};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
 use crate::state::catalog::uploads::{EpochRow, Epochs, UploadRow, UploadState, Uploads, fence};
 use crate::state::registry::sources::Sources;
 use crate::state::schedule::runs::Runs;
 use crate::state::schedule::source_move::refuse_moving;
 
-/// Opens a session, and fences the one before.
+/// Opens an upload session, and fences the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenUpload {
     /// The session.
     pub upload: UploadId,
     /// The source.
     pub source: SourceId,
-    /// The agent that writes; it must be the source's.
+    /// The uploading agent, which must be the source's agent.
     pub agent: AgentId,
-    /// The run that it is a part of, which must be under way.
+    /// The run to which the session belongs, which must be in progress.
     pub run: Option<RunId>,
 }
 
@@ -30,7 +30,7 @@ impl Effect for OpenUpload {
         None
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let source = cx.need::<Sources>(&self.source, Thing::Source)?;
         require(source.facts.agent == self.agent, Refusal::Changed(Thing::Source))?;
         cx.active_agent(self.agent)?;

@@ -32,9 +32,9 @@ use crate::state::registry::sources::Sources;
 
 pub mod commands;
 
-/// Newest runs that are kept for each source.
+/// Number of recent runs that are kept per source.
 pub const RUNS_KEPT: u64 = 64;
-/// Runs of a host group at once, unless somebody said otherwise: a backup must not weigh on a host twice.
+/// Default limit of concurrent runs per host group, so that two backups do not load the same host.
 pub const HOST_GROUP_CAP_DEFAULT: u16 = 1;
 
 tables! {
@@ -42,29 +42,29 @@ tables! {
     Runs = RUNS: RunId => RunRow;
     /// Runs of a source, the newest first.
     SourceRuns = SOURCE_RUNS: (SourceId, Reverse<u64>) => RunId;
-    /// Where each source stands in its periods.
+    /// The schedule state of each source.
     Schedules = SCHEDULES: SourceId => ScheduleRow;
-    /// How many runs each host group has and may have.
+    /// The current and maximum number of concurrent runs of each host group.
     HostGroups = HOST_GROUPS: HostGroup => HostGroupRow;
 }
 
-/// What a run is an attempt at.
+/// The source, period, attempt and cause of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunPlan {
     /// The source.
     pub source: SourceId,
     /// The period of its schedule.
     pub period: u64,
-    /// Which attempt of the period, from 1.
+    /// The attempt number within the period, from 1.
     pub attempt: u32,
-    /// Why.
+    /// The reason for the run.
     pub cause: RunCause,
 }
 
 impl RunPlan {
-    /// Whether a run that waits with another plan is started by this one. Who asks by hand does not know in which period
-    /// the turn will come.
-    fn is_turn_of(&self, waiting: &Self) -> bool {
+    /// Whether this plan starts a run that was queued with the plan `waiting`. Manual runs match by source and cause,
+    /// because the requester can't know in which period they will start.
+    fn starts_queued(&self, waiting: &Self) -> bool {
         let is_same_by_hand = self.cause.is_by_hand() && (self.source, self.cause) == (waiting.source, waiting.cause);
         self == waiting || is_same_by_hand
     }
@@ -73,18 +73,18 @@ impl RunPlan {
 /// Why a run is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunCause {
-    /// Its period has come.
+    /// The run's period has begun.
     Schedule,
     /// An earlier attempt of the period failed.
     Retry,
-    /// Somebody asked for it.
+    /// An operator requested the run.
     Manual,
-    /// Somebody asked for it, whatever blackouts and caps say.
+    /// An operator requested the run, overriding blackouts and caps.
     Forced,
 }
 
 impl RunCause {
-    /// Whether somebody asked for the run; it then lies outside of the periods.
+    /// Whether an operator requested the run. Such a run belongs to no period.
     pub const fn is_by_hand(self) -> bool {
         matches!(self, Self::Manual | Self::Forced)
     }
@@ -95,19 +95,19 @@ impl RunCause {
 pub struct RunRow {
     /// The source.
     pub source: SourceId,
-    /// What it is an attempt at.
+    /// The run's plan.
     pub plan: RunPlan,
-    /// Its place among the runs of the source.
+    /// The run's ordinal among the runs of its source.
     pub ordinal: u64,
     /// The host group that it counts against.
     pub host_group: HostGroup,
-    /// How far it is.
+    /// The run's state.
     pub state: RunState,
-    /// Accrued time at which it was planned.
+    /// Cluster time at which the run was queued.
     pub queued_ms: u64,
-    /// Accrued time at which it was started.
+    /// Cluster time at which the run started.
     pub started_ms: Option<u64>,
-    /// Accrued time at which it ended.
+    /// Cluster time at which the run ended.
     pub finished_ms: Option<u64>,
     /// Bytes read so far.
     pub bytes: u64,
@@ -116,54 +116,54 @@ pub struct RunRow {
 }
 
 impl RunRow {
-    /// Whether the run is under way.
+    /// Whether the run is in progress.
     pub const fn is_running(&self) -> bool {
         matches!(self.state, RunState::Started)
     }
 }
 
-/// How far a run is.
+/// The state of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunState {
-    /// It waits.
+    /// The run is queued.
     Queued,
-    /// It is under way.
+    /// The run is in progress.
     Started,
-    /// It ended.
+    /// The run has ended.
     Finished(RunOutcome),
 }
 
-/// Where a source stands in its periods.
+/// The schedule state of a source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleRow {
-    /// What a planner sees and a start must find unchanged.
+    /// The state that the planner reads, which must be unchanged when a run starts.
     pub seen: ScheduleSeen,
-    /// The run that waits.
+    /// The queued run.
     pub queued: Option<RunId>,
-    /// The newest period that has its success.
+    /// The newest period that has a successful run.
     pub succeeded_period: Option<u64>,
-    /// Accrued time of the newest success.
+    /// Cluster time of the newest success.
     pub succeeded_ms: Option<u64>,
-    /// Failures since then.
+    /// Number of failures since that success.
     pub failures: u32,
-    /// Runs that the source ever had.
+    /// Total number of runs of the source.
     pub runs: u64,
-    /// The newest run that ended durable, until its snapshot is protected.
+    /// The newest run that ended as durable, until its snapshot is protected.
     pub durable: Option<DurableRun>,
 }
 
-/// A run whose snapshot waited for copies when it ended.
+/// A run whose snapshot was still waiting for copies when the run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DurableRun {
     /// The snapshot.
     pub snapshot: SnapshotId,
-    /// The period that has its success once the snapshot is protected; none for a run by hand.
+    /// The period that counts as successful once the snapshot is protected; `None` for a manual run.
     pub period: Option<u64>,
 }
 
 impl ScheduleRow {
-    /// The schedule with what became of the durable run, given its snapshot as it is now. Says whether that is a success.
-    fn credited(&mut self, snapshot: Option<&SnapshotRow>) -> bool {
+    /// Counts the durable run as a success if its snapshot has become protected. Returns whether it did.
+    fn credit_durable_run(&mut self, snapshot: Option<&SnapshotRow>) -> bool {
         let Some(protected_ms) = snapshot.and_then(|row| row.protected_ms) else { return false };
         let Some(durable) = self.durable.take() else { return false };
         self.succeeded_ms = self.succeeded_ms.max(Some(protected_ms));
@@ -173,43 +173,43 @@ impl ScheduleRow {
     }
 }
 
-/// Where a source stands in its periods, a durable run counted if its snapshot has become protected since.
+/// The schedule state of a source. A durable run counts as a success if its snapshot has become protected.
 pub fn schedule_now(rows: &Rows, source: &SourceId) -> Result<ScheduleRow, Unreadable> {
     let mut schedule = rows.get::<Schedules>(source)?.unwrap_or_default();
     if let Some(durable) = schedule.durable {
-        schedule.credited(rows.get::<Snapshots>(&durable.snapshot)?.as_ref());
+        schedule.credit_durable_run(rows.get::<Snapshots>(&durable.snapshot)?.as_ref());
     }
     Ok(schedule)
 }
 
-/// The same within a command, which also counts the success.
+/// Like [`schedule_now`], but within a command, and also increments the counter of successful runs.
 fn schedule_of(cx: &mut Context<'_>, source: &SourceId) -> Result<ScheduleRow, Fault> {
     let mut schedule = cx.change.get::<Schedules>(source)?.unwrap_or_default();
     if let Some(durable) = schedule.durable
-        && schedule.credited(cx.change.get::<Snapshots>(&durable.snapshot)?.as_ref())
+        && schedule.credit_durable_run(cx.change.get::<Snapshots>(&durable.snapshot)?.as_ref())
     {
         cx.count_up(Counter::RunsSucceeded)?;
     }
     Ok(schedule)
 }
 
-/// The part of a schedule that a plan rests on.
+/// The part of the schedule state on which a plan is based.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScheduleSeen {
     /// The newest period for which a run was started.
     pub period: Option<u64>,
-    /// The newest attempt of it.
+    /// The newest attempt number in that period.
     pub attempt: u32,
-    /// The run that is under way.
+    /// The run in progress.
     pub running: Option<RunId>,
 }
 
 /// The runs of a host group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostGroupRow {
-    /// Runs that may be under way at once.
+    /// Maximum number of concurrent runs.
     pub cap: u16,
-    /// Runs that are.
+    /// Number of runs in progress.
     pub running: u16,
 }
 
@@ -219,7 +219,7 @@ impl Default for HostGroupRow {
     }
 }
 
-/// Whether a run of this plan may be queued or started now.
+/// Refuses unless a run with this plan may be queued or started now. Returns the source's host group.
 fn require_due(cx: &Context<'_>, plan: &RunPlan, schedule: &ScheduleRow) -> Result<HostGroup, Fault> {
     let source = cx.need::<Sources>(&plan.source, Thing::Source)?;
     require(!source.is_disabled, Refusal::Disabled)?;
@@ -233,8 +233,8 @@ fn require_due(cx: &Context<'_>, plan: &RunPlan, schedule: &ScheduleRow) -> Resu
     Ok(source.facts.host_group)
 }
 
-/// Adds a run as the newest of its source, and forgets the one that is one too many. A run that waits or is under way is
-/// not forgotten, however many are asked for after it: what comes beyond is refused.
+/// Adds a run as its source's newest, and evicts the oldest beyond [`RUNS_KEPT`]. A run that is queued or in progress
+/// is never evicted: the new run is refused instead.
 fn admit(
     cx: &mut Context<'_>,
     run: RunId,

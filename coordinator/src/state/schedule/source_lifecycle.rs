@@ -16,7 +16,7 @@ use strongroom_core::id::SourceId;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::catalog::retention::tracking;
 use crate::state::catalog::uploads;
 use crate::state::drills::Drills;
@@ -24,7 +24,7 @@ use crate::state::registry::contracts::{Contracts, JURISDICTION_ROWS_MAX};
 use crate::state::registry::sources::{RetiredRow, RetiredSources, SourceFacts, SourceNames, SourceRow, Sources};
 use crate::state::schedule::runs::{RunOutcome, RunRow, RunState, Runs, Schedules};
 
-/// Retires a source, unless a run of it is under way. A run that waits is called off, and a live upload is fenced.
+/// Retires a source, unless it has a run in progress. A queued run is cancelled, and a live upload is fenced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireSource {
     /// The source.
@@ -40,10 +40,10 @@ impl Effect for RetireSource {
         ROWS_WRITTEN_MAX + JURISDICTION_ROWS_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         require(cx.change.get::<RetiredSources>(&self.source)?.is_none(), Refusal::Retired(Thing::Source))?;
         let row = cx.need::<Sources>(&self.source, Thing::Source)?;
-        call_off(cx, self.source)?;
+        cancel_queued_run(cx, self.source)?;
         uploads::fence(cx, self.source)?;
         tracking::removing(cx, self.source)?;
         row.terms.release(cx)?;
@@ -62,8 +62,8 @@ impl Effect for RetireSource {
     }
 }
 
-/// Refuses if a run of the source is under way, and ends one that waits.
-fn call_off(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
+/// Cancels the source's queued run. Refuses if a run is in progress.
+fn cancel_queued_run(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
     let Some(mut schedule) = cx.change.get::<Schedules>(&source)? else { return Ok(()) };
     require(schedule.seen.running.is_none(), Refusal::Busy)?;
     if let Some(run) = schedule.queued.take() {
@@ -77,12 +77,12 @@ fn call_off(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Changes what is known of a source. Another agent fences the uploads of the one before.
+/// Changes a source's metadata. Assigning another agent fences the previous agent's upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeSource {
     /// The source.
     pub source: SourceId,
-    /// What is known now.
+    /// The new metadata.
     pub facts: SourceFacts,
 }
 
@@ -91,7 +91,7 @@ impl Effect for ChangeSource {
         Some(Audited::new("source.change", &self.source))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.need::<Sources>(&self.source, Thing::Source)?;
         require(row.facts.domain == self.facts.domain, Refusal::DomainFixed)?;
         if row.facts.name != self.facts.name {

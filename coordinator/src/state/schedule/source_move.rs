@@ -1,12 +1,12 @@
-//! Hands a source to another agent, in steps that survive a crash of the operator's client.
+//! Moves a source to another agent, in steps that survive a crash of the operator's client.
 //!
 //! ```text
 //!   Fence ─► fenced ─Restored─► restored ─Adopt─► adopted ─Finish─► done
 //!              └────── Cancel ─────┴─► back with the former agent
 //! ```
 //!
-//! From the fence on the former agent can neither upload nor commit, so the history can't fork. Until the adoption the new
-//! agent can't either. It signs with a new key; the former keys are kept, because they verify the earlier snapshots.
+//! After the fence, the former agent can neither upload nor commit, so the history can't fork. The new agent can't do
+//! so until the adoption. It signs with a new key; the former keys are kept, because they verify the earlier snapshots.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{AgentId, HostGroup, SnapshotId, SourceId};
@@ -15,7 +15,7 @@ use strongroom_core::time::WallTime;
 use crate::state::base::bytes::PublicKey;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::SourceName;
 use crate::state::catalog::uploads;
@@ -23,7 +23,7 @@ use crate::state::registry::sources::{SourceRow, Sources};
 use crate::state::schedule::runs::commands::FinishRun;
 use crate::state::schedule::runs::{RunOutcome, Schedules};
 
-/// The most moves of one source. Each adds a key that every reader and depot receives.
+/// Maximum number of moves per source. Each adds a key that every reader and depot receives.
 pub const MOVES_MAX: usize = 256;
 
 tables! {
@@ -36,7 +36,7 @@ tables! {
 pub struct MoveRow {
     /// The signing keys of its former agents, the oldest first.
     pub former_signers: Vec<PublicKey>,
-    /// The latest of those agents.
+    /// The most recent former agent.
     pub former_agent: Option<AgentId>,
     /// The move that has not finished.
     pub current: Option<CurrentMove>,
@@ -53,7 +53,7 @@ pub struct CurrentMove {
     pub fenced_ms: u64,
     /// The leader's wall clock at the fence.
     pub fenced_wall: WallTime,
-    /// Whether the source was disabled before. It is disabled until its adoption.
+    /// Whether the source was already disabled. It is always disabled from the fence until the adoption.
     pub was_disabled: bool,
     /// The verified restore.
     pub recovery: Option<Recovery>,
@@ -136,7 +136,7 @@ impl Effect for MoveSource {
         2 * ROWS_WRITTEN_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let mut source = cx.need::<Sources>(&self.source, Thing::Source)?;
         let mut row = cx.change.get::<Moves>(&self.source)?.unwrap_or_default();
         let current = row.current.filter(|_| source.facts.agent == self.to);
@@ -185,7 +185,7 @@ impl Effect for MoveSource {
 }
 
 impl MoveSource {
-    /// Assigns the source to an agent, and ends what the previous one has under way.
+    /// Assigns the source to an agent, fences the previous agent's upload, and abandons its runs.
     fn assign(&self, cx: &mut Context<'_>, source: &mut SourceRow, agent: AgentId) -> Result<(), Fault> {
         cx.refer_to_agent(agent)?;
         cx.release_agent(std::mem::replace(&mut source.facts.agent, agent))?;

@@ -9,39 +9,39 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::state::base::rows::Unreadable;
 
-/// Most rows that are remembered.
+/// Maximum number of cached rows.
 const ROWS_MAX: usize = 8 * 1024;
-/// The longest value that is remembered.
+/// Maximum size of a cached value.
 const VALUE_BYTES_MAX: usize = 512;
 
-/// Rows as the base has them.
+/// Cached rows of the base.
 #[derive(Default)]
 pub(super) struct ReadCache {
     rows: Mutex<HashMap<Vec<u8>, Option<Vec<u8>>>>,
 }
 
 impl ReadCache {
-    /// Looks at a row, which is read unless it is remembered.
-    pub(super) fn look<T>(
+    /// Passes a row's value to a closure, reading it from the base on a cache miss.
+    pub(super) fn with_value<T>(
         &self,
         key: &[u8],
         read: impl FnOnce(&[u8]) -> Result<Option<Vec<u8>>, Unreadable>,
-        look: impl FnOnce(Option<&[u8]>) -> T,
+        visit: impl FnOnce(Option<&[u8]>) -> T,
     ) -> Result<T, Unreadable> {
         let mut rows = self.rows.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(value) = rows.get(key) {
-            return Ok(look(value.as_deref()));
+            return Ok(visit(value.as_deref()));
         }
         let value = read(key)?;
-        let seen = look(value.as_deref());
+        let seen = visit(value.as_deref());
         if rows.len() < ROWS_MAX && value.as_ref().is_none_or(|value| value.len() <= VALUE_BYTES_MAX) {
             rows.insert(key.to_vec(), value);
         }
         Ok(seen)
     }
 
-    /// The base has changed.
-    pub(super) fn forget(&mut self) {
+    /// Clears the cache, because the base has changed.
+    pub(super) fn discard(&mut self) {
         self.rows.get_mut().unwrap_or_else(PoisonError::into_inner).clear();
     }
 }
@@ -53,23 +53,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_remembered_is_bounded_and_forgotten() {
+    fn the_cache_is_bounded_and_can_be_cleared() {
         let reads = Cell::new(0);
-        let mut recall = ReadCache::default();
-        let look = |recall: &ReadCache, number: usize, bytes: usize| {
+        let mut cache = ReadCache::default();
+        let cached_len = |cache: &ReadCache, number: usize, bytes: usize| {
             let read = |_: &[u8]| {
                 reads.set(reads.get() + 1);
                 Ok(Some(vec![7; bytes]))
             };
-            recall.look(&number.to_be_bytes(), read, |value| value.map(<[u8]>::len)).unwrap()
+            cache.with_value(&number.to_be_bytes(), read, |value| value.map(<[u8]>::len)).unwrap()
         };
-        assert_eq!((look(&recall, 0, VALUE_BYTES_MAX + 1), look(&recall, 0, 1)), (Some(VALUE_BYTES_MAX + 1), Some(1)));
-        assert_eq!((look(&recall, 0, 2), reads.get()), (Some(1), 2));
+        assert_eq!((cached_len(&cache, 0, VALUE_BYTES_MAX + 1), cached_len(&cache, 0, 1)), (Some(VALUE_BYTES_MAX + 1), Some(1)));
+        assert_eq!((cached_len(&cache, 0, 2), reads.get()), (Some(1), 2));
         for number in 1..=ROWS_MAX {
-            look(&recall, number, 1);
+            cached_len(&cache, number, 1);
         }
-        assert_eq!((look(&recall, ROWS_MAX, 2), look(&recall, ROWS_MAX - 1, 2)), (Some(2), Some(1)));
-        recall.forget();
-        assert_eq!(look(&recall, 0, 2), Some(2));
+        assert_eq!((cached_len(&cache, ROWS_MAX, 2), cached_len(&cache, ROWS_MAX - 1, 2)), (Some(2), Some(1)));
+        cache.discard();
+        assert_eq!(cached_len(&cache, 0, 2), Some(2));
     }
 }

@@ -1,4 +1,4 @@
-//! Rows read through the layers, against one plain map.
+//! Tests of layered reads against a plain map as the model.
 
 use std::sync::Mutex;
 
@@ -100,7 +100,7 @@ proptest! {
 }
 
 #[test]
-fn a_change_that_is_dropped_leaves_nothing() {
+fn a_dropped_change_has_no_effect() {
     let mut rows = Rows::over(Arc::new(Flushed::default()), StateDigest::default());
     let mut change = rows.change();
     change.put::<Numbers>(&1, &1).unwrap();
@@ -111,7 +111,7 @@ fn a_change_that_is_dropped_leaves_nothing() {
 }
 
 #[test]
-fn a_row_of_another_shape_is_no_row() {
+fn a_row_of_the_wrong_type_is_malformed() {
     let base = Arc::new(Flushed::default());
     base.0.lock().unwrap().insert(row_key::<Numbers>(&1), vec![1, 2, 3]);
     let rows = Rows::over(base, StateDigest::default());

@@ -10,19 +10,20 @@ use strongroom_core::seal::VerifyingKey;
 use super::RegisterReceipt;
 use crate::state::base::bytes::Signature;
 
-/// A depot, and the key that the group knows it by.
+/// A depot and its registered key.
 #[derive(Clone, Copy, Debug)]
 pub struct ReceiptSigner<'a> {
     /// The depot.
     pub depot: DepotId,
-    /// The profile of its key.
+    /// The cipher suite of its key.
     pub profile: Profile,
     /// Its key.
     pub key: &'a VerifyingKey,
 }
 
 impl RegisterReceipt {
-    /// The command that a receipt for packs, ascending by id, comes to; nothing if the depot's key did not sign it.
+    /// Builds the command for a receipt over `packs`, ascending by id. `None` if the depot's key did not sign the
+    /// receipt.
     pub fn signed(
         by: ReceiptSigner<'_>,
         source: SourceId,

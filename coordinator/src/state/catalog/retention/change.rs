@@ -1,7 +1,7 @@
-//! The commands that forget snapshots, bring them back, hold them, and order the deletion of packs.
+//! The commands that forget snapshots, restore them from the trash, hold them, and order the deletion of packs.
 //!
-//! The proposer applies the rules. What must hold for any proposer is checked here: holds, the newest snapshots, the
-//! guard, and the trash period.
+//! The proposer applies the retention rules. The invariants that no proposer may break are checked here: holds, the
+//! newest snapshots, the guard, and the trash period.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::features::FeatureLevel;
@@ -21,14 +21,14 @@ use super::{
 };
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::catalog::heads::Heads;
 use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
 use crate::state::registry::contracts::Journals;
 use crate::state::registry::settings::announce;
 use crate::state::registry::sources::{RetiredSources, Sources};
 
-/// The most holds of one source.
+/// Maximum number of holds per source.
 const HOLDS_MAX: usize = 256;
 
 /// Changes a source's retention.
@@ -38,11 +38,11 @@ pub struct ChangeRetention {
     pub source: SourceId,
     /// The change.
     pub change: Change,
-    /// Whether the coordinator is that of a room that is not `up`.
+    /// Whether the coordinator belongs to a room that is not `up`.
     pub is_stopped_room: bool,
 }
 
-/// Sets how long forgotten snapshots stay in the trash, those that are in it too.
+/// Sets how long forgotten snapshots stay in the trash. It also applies to those already there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetTrashPeriod {
     /// The period.
@@ -54,7 +54,7 @@ impl Effect for SetTrashPeriod {
         Some(Audited { action: "trash.set", object: format!("{} s", self.trash_ms / 1_000) })
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         require(self.trash_ms <= TRASH_MS_MAX, Refusal::TooLong)?;
         let before = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default();
         announce(cx, Settings { trash_ms: self.trash_ms, ..before })?;
@@ -62,7 +62,7 @@ impl Effect for SetTrashPeriod {
     }
 }
 
-fn described(scope: Scope) -> String {
+fn describe_scope(scope: Scope) -> String {
     let time = |time: Option<WallTime>| {
         let instant = time.and_then(|time| jiff::Timestamp::from_second(time.0.div_euclid(1_000_000)).ok());
         instant.map(|it| it.to_string()).unwrap_or_default()
@@ -77,14 +77,14 @@ fn described(scope: Scope) -> String {
 impl Effect for ChangeRetention {
     fn audited(&self) -> Option<Audited> {
         let (action, details) = match &self.change {
-            // The registration has an event of its own.
+            // The source's registration has its own audit event.
             Change::Activate { is_new: true } => return None,
             Change::Activate { .. } => ("retention.activate", String::new()),
             Change::Forget { sequences, .. } => ("snapshot.forget", format!(" {}", listed(sequences))),
             Change::Undo(sequences) => ("snapshot.undo", format!(" {}", listed(sequences))),
             Change::Resume => ("retention.resume", String::new()),
             Change::AddHold { id, scope, reason } => {
-                ("hold.add", format!(" {id:08x} {}: {}", described(*scope), reason.as_str()))
+                ("hold.add", format!(" {id:08x} {}: {}", describe_scope(*scope), reason.as_str()))
             }
             Change::ReleaseHold { id, reason } => ("hold.release", format!(" {id:08x}: {}", reason.as_str())),
             Change::Collect => ("retention.collect", String::new()),
@@ -95,14 +95,14 @@ impl Effect for ChangeRetention {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
     fn rows_written_max(&self) -> usize {
         ROWS_WRITTEN_MAX + BATCH_MAX.max(PENDING_MAX) + pruning::ROWS_PRUNED_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let source = self.source;
         let policy_version = cx.change.get::<Sources>(&source)?.map(|row| row.terms_version);
         if policy_version.is_none() {
@@ -112,7 +112,7 @@ impl Effect for ChangeRetention {
         let settings = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default();
         let before = cx.change.get::<Forgotten>(&source)?.unwrap_or_default();
         let (trash_ms, is_removed) = (settings.trash_ms, policy_version.is_none());
-        let mut changing = Changing {
+        let mut changing = RetentionUpdate {
             source,
             policy_version: policy_version.unwrap_or_default(),
             expiry: Expiry { now, trash_ms, newest: newest(&cx.change, source)?, is_removed },
@@ -128,7 +128,8 @@ impl Effect for ChangeRetention {
         let has_pruned = self.change == Change::Collect
             && changing.tracking.guard.pause(now).is_none()
             && pruning::prune(cx, source, &changing.deletions.tombstones())?;
-        // A new version has depots delete the manifests of earlier collections. It would void the confirmations of an erasure.
+        // A new version makes depots delete the manifests of earlier collections. For an erased source it would
+        // invalidate the depots' confirmations.
         if changing.deletions != before || (has_pruned && before.erased.is_none()) {
             cx.put::<Forgotten>(
                 &source,
@@ -143,8 +144,8 @@ impl Effect for ChangeRetention {
     }
 }
 
-/// A source's rows while they are changed.
-struct Changing {
+/// The working copy of a source's retention rows during a change.
+struct RetentionUpdate {
     source: SourceId,
     policy_version: u32,
     expiry: Expiry,
@@ -152,7 +153,7 @@ struct Changing {
     deletions: Deletions,
 }
 
-impl Changing {
+impl RetentionUpdate {
     fn apply(&mut self, cx: &mut Context<'_>, change: &Change) -> Result<(), Fault> {
         match change {
             Change::Activate { is_new } => {
@@ -191,7 +192,7 @@ impl Changing {
         Ok(())
     }
 
-    /// Those of these snapshots that a hold covers.
+    /// The subset of `sequences` that a hold covers.
     fn covered(&self, cx: &Context<'_>, sequences: &Sequences, holds: &[Hold]) -> Result<Sequences, Fault> {
         let mut covered = Vec::new();
         for sequence in sequences.numbers().take_while(|_| !holds.is_empty()) {
@@ -263,7 +264,7 @@ impl Changing {
             return Ok(());
         }
         self.deletions.expire(self.expiry);
-        // The newest go first, so that what remains of a chain is always its beginning.
+        // Collect the newest snapshots first, so that the remainder of a chain is always a prefix.
         let collectable = self.deletions.collectable(&self.tracking.chains, self.expiry);
         self.mark_collected(cx, &collectable.numbers().rev().take(BATCH_MAX).collect())
     }
@@ -299,7 +300,7 @@ impl Changing {
         Ok(())
     }
 
-    /// What was forgotten but not collected starts another trash period, because the times are lost.
+    /// Snapshots that were forgotten but not collected start a new trash period, because the original times are lost.
     fn import(&mut self, cx: &mut Context<'_>, tombstones: &Tombstones) -> Result<(), Fault> {
         let Expiry { now, newest, .. } = self.expiry;
         let committed = Sequences::range(1, newest);

@@ -1,4 +1,4 @@
-//! The commands with which a depot reports its deletions, and gives up copies that the policy does not need.
+//! The commands with which a depot reports its deletions, and releases copies that the policy does not need.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{DepotId, SourceId};
@@ -8,7 +8,7 @@ use strongroom_retention::order::Report;
 use super::{Forgotten, Reports, Tracked, holds, snapshot_at};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::catalog::copies::{CopyCheck, PACK_COPIES_MAX, PackCopies};
 use crate::state::catalog::damage::damaged_in;
 use crate::state::catalog::holdings;
@@ -19,10 +19,10 @@ use crate::state::registry::depots::Depots;
 use crate::state::registry::residency;
 use crate::state::registry::sources::Sources;
 
-/// The most snapshots whose copies one command releases.
+/// Maximum number of snapshots whose copies one command releases.
 pub const RELEASED_MAX: u64 = 16;
 
-/// Records how far a depot has carried out its order for a source.
+/// Records a depot's progress on its collection order for a source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportCollection {
     /// The depot.
@@ -31,7 +31,7 @@ pub struct ReportCollection {
     pub source: SourceId,
     /// The report.
     pub report: Report,
-    /// Whether it confirms that the source is erased in the depot.
+    /// Whether the report confirms that the depot has erased the source.
     pub confirms_erasure: bool,
 }
 
@@ -42,10 +42,10 @@ impl Effect for ReportCollection {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Depots>(&self.depot, Thing::Depot)?;
         cx.need::<Tracked>(&self.source, Thing::Source)?;
         let mut reports = cx.change.get::<Reports>(&self.source)?.unwrap_or_default();
@@ -64,9 +64,9 @@ pub struct ReleaseCopies {
     pub depot: DepotId,
     /// The source.
     pub source: SourceId,
-    /// The sequence number of the first snapshot. The release that begins at 1 is a depot's last.
+    /// The sequence number of the first snapshot. A depot releases the range that starts at 1 last.
     pub first: u64,
-    /// That of the last.
+    /// The sequence number of the last snapshot.
     pub last: u64,
 }
 
@@ -77,20 +77,20 @@ impl Effect for ReleaseCopies {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
     fn rows_written_max(&self) -> usize {
         ROWS_WRITTEN_MAX + usize::try_from(RELEASED_MAX).unwrap_or_default() * 2 * (PACKS_PER_COMMIT_MAX + 1)
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         require(self.last.saturating_sub(self.first) < RELEASED_MAX, Refusal::TooMany(Thing::Snapshot))?;
         let mut check = CopyCheck::new(cx, self.source, &cx.need::<Sources>(&self.source, Thing::Source)?.terms)?;
-        // A hold keeps snapshots, not copies in a forbidden place.
+        // A hold preserves snapshots, but not their copies in a forbidden location.
         let is_forbidden = residency::is_active(&cx.change)? && !check.allows(cx, self.depot)?;
         require(is_forbidden || holds(&cx.change, self.source)?.is_empty(), Refusal::Held)?;
-        // The removal of a forbidden copy ends with an inventory of its own.
+        // The removal of a forbidden copy is followed by its own inventory.
         if !is_forbidden {
             holdings::reduced(cx, self.source, self.depot)?;
         }

@@ -8,7 +8,7 @@ use strongroom_retention::erasures::{ErasureEntry, ErasureList, LIST_BYTES_MAX};
 use super::{Forgotten, RetentionSettings, Tracked, holds, tracking};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Lookup, Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::registry::settings::announce;
@@ -32,7 +32,7 @@ pub struct ChangeErasure {
     pub details: Option<Confidential>,
 }
 
-/// Restores an entry from a depot to a recovered coordinator, unless that has a later one.
+/// Restores an entry from a depot to a recovered coordinator, unless the coordinator has a newer entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportErasure {
     /// The source.
@@ -48,11 +48,11 @@ impl Effect for ChangeErasure {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
-        // Copies of the list keep the later entry, also if the clock went back.
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
+        // Replicas of the list keep the newer entry, so the time must increase even if the clock went back.
         let earlier = read(&cx.change, self.source)?.entries.into_iter().find(|it| it.id == self.id);
         let changed = earlier.map_or(cx.wall, |it| cx.wall.max(strongroom_retention::later(it.changed, 1)));
         store(cx, self.source, ErasureEntry { id: self.id, changed, encrypted: self.encrypted.clone() })
@@ -66,10 +66,10 @@ impl Effect for ImportErasure {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         if read(&cx.change, self.source)?.covers(&self.entry) {
             return Ok(Answer::Applied);
         }
@@ -77,7 +77,7 @@ impl Effect for ImportErasure {
     }
 }
 
-fn store(cx: &mut Context<'_>, source: SourceId, entry: ErasureEntry) -> Effected {
+fn store(cx: &mut Context<'_>, source: SourceId, entry: ErasureEntry) -> ApplyResult {
     if cx.change.get::<Sources>(&source)?.is_none() {
         cx.need::<RetiredSources>(&source, Thing::Source)?;
     }
@@ -85,15 +85,15 @@ fn store(cx: &mut Context<'_>, source: SourceId, entry: ErasureEntry) -> Effecte
     list.put(entry);
     require(list.bytes() <= LIST_BYTES_MAX, Refusal::TooLong)?;
     cx.put::<Erasures>(&source, &list.entries)?;
-    // Only tracked sources get orders.
+    // Depots get orders only for tracked sources.
     let now = tracking::now(cx, false)?;
     let tracked = tracking::load(cx, source, now)?;
     cx.put::<Tracked>(&source, &tracked)?;
     publish(cx, source).map(|()| Answer::Applied)
 }
 
-/// Gives a source's order a new version, so that depots store its list again and confirm that. The list of an
-/// erased source is removed instead.
+/// Increments the version of a source's order, so that depots store its erasure list again and confirm it. The list of
+/// an erased source is removed instead.
 pub(super) fn publish(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
     let mut deletions = cx.change.get::<Forgotten>(&source)?.unwrap_or_default();
     if cx.change.get::<Erasures>(&source)?.is_none() {
@@ -115,7 +115,7 @@ pub(crate) fn read(rows: &impl Lookup, source: SourceId) -> Result<ErasureList, 
     Ok(ErasureList { entries, holds: holds(rows, source)?.iter().map(|hold| hold.scope).collect() })
 }
 
-/// A source's list. It is empty once the whole source is erased.
+/// A source's erasure list. It is empty once the whole source is erased.
 pub fn list(rows: &Rows, source: SourceId) -> Result<ErasureList, Unreadable> {
     read(rows, source)
 }

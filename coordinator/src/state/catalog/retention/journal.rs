@@ -1,4 +1,4 @@
-//! Records what each snapshot reports of the journal before it, and decides which segments depots may delete.
+//! Records each snapshot's report on the journal that precedes it, and decides which segments depots may delete.
 
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
@@ -36,7 +36,7 @@ pub(super) fn record(cx: &mut Context<'_>, source: SourceId, report: &Comparison
     };
     let (sequence, journal) = (report.sequence, report.journal.as_ref());
     let started = taken(&cx.change, source, sequence)?.unwrap_or(cx.wall);
-    // The catalog has the start of the backup, but the recovery window begins only when its view was open.
+    // The catalog has the start time of the backup, but the recovery window begins when its consistent view opened.
     let is_plausible = |it: &WallTime| elapsed_ms(*it, started).max(elapsed_ms(cx.wall, *it)) <= CLOCK_TOLERANCE_MS;
     let until = journal.and_then(|it| it.taken).filter(is_plausible).unwrap_or(started);
     if until != started {
@@ -66,8 +66,10 @@ pub fn window_start(rows: &Rows, source: SourceId, history: &History) -> Result<
     taken(rows, source, first.max(forgotten.last().unwrap_or(0).saturating_add(1)))
 }
 
-/// The base snapshots whose segments are to be deleted: the collected ones, and those whose successor has absorbed them,
-/// is protected and intact, and is older than the trash period. Any hold keeps the latter.
+/// The base snapshots whose journal segments are to be deleted.
+///
+/// These are the collected snapshots, and those whose successor has absorbed their segments and is protected, intact
+/// and older than the trash period. Any hold preserves the second kind.
 pub fn obsolete_bases(rows: &Rows, state: &SourceState) -> Result<Sequences, Unreadable> {
     let (source, collected) = (state.source, &state.deletions.collected);
     let mut absorbed = history(rows, source)?.absorbed;

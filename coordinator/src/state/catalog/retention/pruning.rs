@@ -1,6 +1,8 @@
-//! Removes the rows of collected snapshots, and lets a recovered catalog continue after snapshots that left no manifest.
+//! Removes the rows of collected snapshots, and lets a recovered catalog continue after snapshots that left no
+//! manifest.
 //!
-//! The catalog keeps the same snapshots as the depots keep manifests, so it can confirm every manifest that is replicated.
+//! The catalog keeps exactly the snapshots whose manifests the depots keep, so it can confirm every replicated
+//! manifest.
 
 use std::cmp::Reverse;
 
@@ -18,7 +20,7 @@ use super::{
 };
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::{PACK_COPIES_MAX, PackCopies};
@@ -28,13 +30,13 @@ use crate::state::catalog::heads::{
 use crate::state::catalog::packs::{PACKS_PER_COMMIT_MAX, Packs};
 use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
 use crate::state::catalog::receipts::remove_copy;
-use crate::state::catalog::snapshots::{SnapshotPacks, require_forlorn};
+use crate::state::catalog::snapshots::{SnapshotPacks, require_recoverable};
 use crate::state::registry::settings::{Features, announce};
 use crate::state::registry::sources::Sources;
 
 /// No further snapshot is pruned once a command has written this many rows.
 const BATCH_ROWS: usize = 8 * BATCH_MAX;
-/// The most rows that pruning writes: a batch, and then the largest snapshot.
+/// Maximum number of rows that pruning writes: one batch plus the largest possible snapshot.
 pub(super) const ROWS_PRUNED_MAX: usize = BATCH_ROWS + (PACKS_PER_COMMIT_MAX + 2) * (1 + 2 * PACK_COPIES_MAX);
 
 tables! {
@@ -63,7 +65,7 @@ pub(crate) fn due(rows: &impl Lookup, source: SourceId, tombstones: &Tombstones)
     Ok(tombstones.prunable().within(&Sequences::range(1, last)).without(&removed))
 }
 
-/// Removes the rows of a batch of those snapshots. Returns whether there were any.
+/// Removes the rows of one batch of the snapshots from [`due`]. Returns whether it removed any.
 pub(super) fn prune(cx: &mut Context<'_>, source: SourceId, tombstones: &Tombstones) -> Result<bool, Fault> {
     let mut removed = Vec::new();
     for sequence in due(&cx.change, source, tombstones)?.numbers().take(BATCH_MAX) {
@@ -109,21 +111,21 @@ fn remove_copies(cx: &mut Context<'_>, pack: PackId) -> Result<(), Fault> {
 pub struct SkipCollected {
     /// The source.
     pub source: SourceId,
-    /// The sequence number of the last of them.
+    /// The sequence number of the last skipped snapshot.
     pub last: u64,
-    /// The hash of its head, according to the signed manifest that follows it.
+    /// The hash of that snapshot's head, according to the signed manifest that follows it.
     pub head: HeadHash,
-    /// Whether the coordinator is that of a room that is not `up`, which trusts the tombstones of its own depot.
+    /// Whether the coordinator belongs to a room that is not `up`. Such a room trusts its own depot's tombstones.
     pub is_stopped_room: bool,
 }
 
 impl SkipCollected {
-    /// The command after which a head is the next one; `None` for a source's first.
+    /// The command that skips to just before the head `next`; `None` if that is the source's first head.
     pub fn before(next: &ManifestHead, is_stopped_room: bool) -> Option<Self> {
         Some(Self { source: next.source, last: next.sequence.checked_sub(1)?, head: next.previous?, is_stopped_room })
     }
 
-    /// An empty row for the last snapshot, because a source's head always has one.
+    /// An empty row for the last skipped snapshot, because a source's head must have a snapshot row.
     fn placeholder(&self, cx: &Context<'_>) -> SnapshotRow {
         let facts = SnapshotFacts {
             sequence: self.last,
@@ -150,7 +152,8 @@ impl SkipCollected {
         }
     }
 
-    /// Marks the snapshot before the gap as collected too, if a depot has brought it: it is the first of its range.
+    /// Marks the snapshot before the gap as collected too, if it was recovered from a depot: it starts the collected
+    /// range.
     fn collect_predecessor(&self, cx: &mut Context<'_>, sequence: u64) -> Result<(), Fault> {
         let (source, collected) = (self.source, Sequences::range(sequence, sequence));
         if snapshot_at(&cx.change, source, sequence)?.is_none_or(|(_, row)| row.epoch > 0) {
@@ -192,23 +195,23 @@ impl Effect for SkipCollected {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
     fn rows_written_max(&self) -> usize {
         2 * ROWS_WRITTEN_MAX + PENDING_MAX
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let source = cx.need::<Sources>(&self.source, Thing::Source)?;
         let known = newest(&cx.change, self.source)?;
         if self.last <= known {
-            // Another depot was faster.
+            // Another depot has already reported this range.
             return Ok(Answer::Applied);
         }
         require(self.last < u64::MAX, Refusal::ChainBroken)?;
         if !self.is_stopped_room {
-            require_forlorn(cx, cx.change.get::<Heads>(&self.source)?.as_ref())?;
+            require_recoverable(cx, cx.change.get::<Heads>(&self.source)?.as_ref())?;
             self.collect_predecessor(cx, known)?;
         }
         let snapshot = SnapshotId(self.head.0.first_chunk().copied().unwrap_or_default());

@@ -1,8 +1,8 @@
-//! Gives the snapshots that a shorter retention drops a longer time in the trash.
+//! Extends the trash period of snapshots that are forgotten because retention was shortened.
 //!
-//! The rules need time zones, so the state machine can't tell which snapshots a change drops. It takes those that existed
-//! at the change, and that the rules forget in their first two days of work after it. A scheduled run spares a snapshot
-//! for one day at most.
+//! The retention rules need time zones, so the state machine can't compute which snapshots a change drops. It assumes
+//! those that existed at the change, and that the rules forget within two days of first forgetting one after it. A
+//! scheduled run defers forgetting a snapshot by at most one day.
 
 use serde::{Deserialize, Serialize};
 use strongroom_access::approval::shortens;
@@ -31,7 +31,7 @@ tables! {
 pub struct Shortening {
     /// The source's newest snapshot at the change.
     newest: u64,
-    /// When the rules first forgot a snapshot after it.
+    /// When the rules first forgot a snapshot after the change.
     first_applied: Option<WallTime>,
 }
 
@@ -51,7 +51,7 @@ pub(in crate::state) fn note(
     Ok(())
 }
 
-/// Of the snapshots that the rules forget now, moves those into the trash that a shorter retention has dropped.
+/// Moves to the trash, with an extended period, the snapshots in `sequences` that a shorter retention has dropped.
 pub(super) fn forget_dropped(
     cx: &mut Context<'_>,
     source: SourceId,

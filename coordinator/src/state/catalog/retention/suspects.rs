@@ -16,16 +16,16 @@ use strongroom_retention::suspects::{
 use super::{Findings, Forgotten, SEARCHED_MAX, SnapshotTags, Tracked, Tracking, newest, snapshot_at, tracking};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Lookup, Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::registry::sources::Sources;
 
-/// The most restores of one source that backups check.
+/// Maximum number of restores per source that backups check.
 const RESTORES_MAX: usize = 8;
 /// The size limit for the marks of one restore.
 const MARKS_BYTES_MAX: usize = 64 << 10;
-/// The size limit for the tags of one snapshot. Longer ones stay unknown.
+/// The size limit for the tags of one snapshot. Larger tag lists are not stored.
 const TAGS_BYTES_MAX: usize = 4 << 10;
 
 tables! {
@@ -37,7 +37,8 @@ tables! {
     Unconfirmed = UNCONFIRMED_SNAPSHOTS: SourceId => Sequences;
     /// When the login of each source's newest backup expires.
     LoginExpiries = LOGIN_EXPIRIES: SourceId => WallTime;
-    /// Whether an audit's incident is open, and the snapshots that audits have shown may lack changes.
+    /// Whether an incident from a source audit is open, and the snapshots that may lack changes according to such
+    /// audits.
     MissedChanges = MISSED_CHANGES: SourceId => (bool, Sequences);
 }
 
@@ -59,7 +60,7 @@ pub struct AcceptSnapshot {
     pub sequence: u64,
 }
 
-/// Has a source's backups check the result of a restore into it.
+/// Makes a source's subsequent backups check the result of a restore into it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchRestore {
     /// The source that was written to.
@@ -72,17 +73,18 @@ pub struct WatchRestore {
     pub target: Option<[u8; 32]>,
 }
 
-/// Restores a room's own copy of a source's findings to its rebuilt coordinator, unless that has newer ones.
+/// Imports a room's own copy of a source's findings into its rebuilt coordinator, unless the coordinator has newer
+/// ones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportFindings {
     /// The source.
     pub source: SourceId,
-    /// Its findings after an earlier backup.
+    /// The source's findings as of an earlier backup.
     pub findings: Suspects,
-    /// Its snapshots that may be out of date.
+    /// The source's snapshots that may be out of date.
     #[serde(default, deserialize_with = "strongroom_retention::suspects::appended")]
     pub stale: StaleMarks,
-    /// Replaces its guard, and with it any pause of its deletions.
+    /// Replaces the source's guard, including any pause of its deletions.
     #[serde(default, deserialize_with = "strongroom_retention::suspects::appended")]
     pub guard: Option<Guard>,
 }
@@ -93,10 +95,10 @@ impl Effect for ImportFindings {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let known = cx.change.get::<Findings>(&self.source)?.unwrap_or_default().reported();
         let reported = self.findings.reported();
         if known < reported && reported <= newest(&cx.change, self.source)? {
@@ -128,10 +130,10 @@ impl Effect for ReportComparison {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let Self { source, report } = self;
         cx.need::<Sources>(source, Thing::Source)?;
         require(report.open.len().max(report.repaired.len()) <= SEQUENCES_MAX, Refusal::TooMany(Thing::Snapshot))?;
@@ -152,10 +154,10 @@ impl Effect for AcceptSnapshot {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let mut findings = cx.need::<Findings>(&self.source, Thing::Snapshot)?;
         require(findings.accept(self.sequence), Refusal::Changed(Thing::Snapshot))?;
         cx.put::<Findings>(&self.source, &findings)?;
@@ -170,10 +172,10 @@ impl Effect for WatchRestore {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need::<Sources>(&self.source, Thing::Source)?;
         let after = newest(&cx.change, self.source)?;
         let mut restores = cx.change.get::<WatchedRestores>(&self.source)?.unwrap_or_default();
@@ -207,7 +209,7 @@ pub(super) fn committed(cx: &mut Context<'_>, source: SourceId) -> Result<bool, 
 fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> Result<bool, Fault> {
     let mut findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
     let tombstones = cx.change.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
-    // Also for a repeated report: the findings that a rebuilt coordinator imports lack this mark.
+    // This also runs for a repeated report, because the findings that a rebuilt coordinator imports lack this mark.
     if report.is_unconfirmed {
         let known = cx.change.get::<Unconfirmed>(&source)?.unwrap_or_default().without(&tombstones.collected);
         cx.put::<Unconfirmed>(&source, &known.union(&Sequences::range(report.sequence, report.sequence)))?;
@@ -260,7 +262,7 @@ fn end_pause(cx: &mut Context<'_>, source: SourceId, closed: &Sequences) -> Resu
     cx.put::<Tracked>(&source, &tracking)
 }
 
-/// The last complete snapshot before another that is not forgotten.
+/// The newest complete snapshot before `sequence` that is not forgotten.
 fn baseline(rows: &impl Lookup, source: SourceId, sequence: u64) -> Result<Option<u64>, Unreadable> {
     let forgotten = rows.row::<Forgotten>(&source)?.unwrap_or_default().tombstones().forgotten;
     let earlier = Sequences::range(1, sequence.saturating_sub(1)).without(&forgotten);
@@ -277,7 +279,8 @@ pub fn state(rows: &Rows, source: SourceId) -> Result<Suspects, Unreadable> {
     Ok(rows.get::<Findings>(&source)?.unwrap_or_default())
 }
 
-/// The same, with the ids of the snapshots that messages name. The cause of a pause is known only with `now`.
+/// A source's findings, with the snapshot ids that messages need. The cause of a pause is reported only if `now` is
+/// given.
 pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<SuspectSummary, Unreadable> {
     let state = state(rows, source)?;
     let guard = rows.get::<Tracked>(&source)?.map(|it| it.guard);
@@ -293,7 +296,7 @@ pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<Suspec
     let selecting = |sequence: Option<u64>| -> Result<LastGood, Unreadable> {
         Ok(sequence.map(id).transpose()?.flatten().map_or(LastGood::Missing, LastGood::Snapshot))
     };
-    // A mass change that only the guard has seen is not good either.
+    // A snapshot with a mass change that only the guard detected does not count as good either.
     let last_good = match guard.and_then(|it| it.paused_by()).filter(|it| state.open().floor(*it).is_none()) {
         Some(sequence) => selecting(baseline(rows, source, sequence)?)?,
         None if listed.is_empty() => LastGood::Newest,
@@ -312,7 +315,7 @@ pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<Suspec
     })
 }
 
-/// What a source's agent needs for its next comparison.
+/// The data that a source's agent needs for its next comparison.
 pub fn context(rows: &Rows, source: SourceId, now: WallTime) -> Result<ComparisonContext, Unreadable> {
     let (mut restores, newest) = (rows.get::<WatchedRestores>(&source)?.unwrap_or_default(), newest(rows, source)?);
     restores.retain(|it| it.is_current(newest, now));

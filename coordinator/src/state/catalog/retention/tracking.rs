@@ -17,9 +17,9 @@ use crate::state::cluster::features::Features;
 use crate::state::cluster::forced_bootstrap::Refoundings;
 use crate::state::registry::contracts::{Contracts, is_imported};
 
-/// The most recoveries of a cluster that are counted.
+/// Maximum number of cluster recoveries that are counted.
 pub(crate) const RECOVERIES_MAX: usize = 1_024;
-/// The snapshots that a commit indexes, so that it catches up with a history that was there before.
+/// Number of snapshots that each commit indexes, so that the index catches up with existing history.
 const INDEXED_PER_COMMIT: usize = 64;
 
 pub(crate) fn now(cx: &Context<'_>, is_stopped_room: bool) -> Result<Now, Unreadable> {
@@ -32,7 +32,7 @@ pub(crate) fn now(cx: &Context<'_>, is_stopped_room: bool) -> Result<Now, Unread
     })
 }
 
-/// What is tracked of a source, which starts now if nothing was.
+/// Loads a source's retention state, or initialises it as of `now`.
 pub(super) fn load(cx: &Context<'_>, source: SourceId, now: Now) -> Result<Tracking, Unreadable> {
     if let Some(tracking) = cx.change.get::<Tracked>(&source)? {
         return Ok(tracking);
@@ -70,7 +70,7 @@ pub(super) fn index(
     Ok(())
 }
 
-/// Observes a source's newest snapshot, which was just committed and is `age_ms` old.
+/// Updates the retention state for a source's newest snapshot, which was just committed and is `age_ms` old.
 pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> Result<(), Fault> {
     let is_repair = suspects::committed(cx, source)?;
     let Some(mut tracking) = cx.change.get::<Tracked>(&source)? else { return Ok(()) };
@@ -78,7 +78,7 @@ pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> 
     let found =
         snapshot_at(&cx.change, source, sequence)?.zip(entry(&cx.change, source, sequence, &tracking.unordered)?);
     let Some(((_, row), entry)) = found else { return Ok(()) };
-    // Epoch 0 marks a snapshot that a depot brought back, and its row has the right time.
+    // Epoch 0 marks a snapshot that was recovered from a depot, whose row already has the correct time.
     if age_ms > cx.now_ms && row.epoch > 0 {
         let taken = WallTime(cx.wall.0.saturating_sub_unsigned(age_ms.saturating_mul(1_000)));
         cx.put::<SnapshotTimes>(&(source, sequence), &taken)?;
@@ -94,7 +94,7 @@ pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> 
     let findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
     tracking.guard.observe_reported(size, findings.is_compared(sequence), findings.open());
     if is_repair || is_imported(cx, source)? {
-        // Reverting a flood of new records is no loss, and neither is the difference between two old dumps.
+        // Reverting a mass insertion is not data loss, and neither is the difference between two imported dumps.
         tracking.guard.end_pause_of(&Sequences::range(sequence, sequence));
     }
     tracking.unordered = tracking.unordered.union(&Sequences::range(sequence, sequence));
@@ -122,7 +122,7 @@ pub(crate) fn run_ended(
     cx.put::<Tracked>(&source, &tracking)
 }
 
-/// Keeps the policy of a source that is being removed, because it still decides when the snapshots run out.
+/// Saves the backup policy of a source that is being removed, because it still determines when the snapshots expire.
 pub(crate) fn removing(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
     if cx.change.get::<Features>(&())?.unwrap_or_default() < FeatureLevel::RETENTION {
         return Ok(());

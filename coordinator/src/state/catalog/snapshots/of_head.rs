@@ -10,7 +10,7 @@ use strongroom_core::manifest::{ManifestHead, PackRef};
 use super::{CommitSnapshot, SnapshotFacts};
 use crate::state::catalog::packs::{AddedPack, PackDifference};
 
-/// The upload that brings a snapshot.
+/// The upload that commits a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bringing {
     /// The source.
@@ -22,8 +22,8 @@ pub struct Bringing {
 }
 
 impl CommitSnapshot {
-    /// The commit that a head asks for. `manifest_bytes` are those of the whole manifest, and `cut_age_ms` the
-    /// milliseconds that passed since its cut.
+    /// Builds the commit for a manifest head. `manifest_bytes` is the size of the whole manifest, and `cut_age_ms` is
+    /// the snapshot's age.
     pub fn of_head(head: &ManifestHead, manifest_bytes: u64, by: Bringing, cut_age_ms: u64) -> Self {
         let Bringing { source, upload, epoch } = by;
         let (snapshot, facts, packs) = (head.snapshot, facts(head, manifest_bytes), packs(head));
@@ -40,7 +40,7 @@ pub(super) fn facts(head: &ManifestHead, manifest_bytes: u64) -> SnapshotFacts {
         manifest_bytes,
         plaintext_bytes: head.totals.plaintext_bytes,
         records: head.totals.records,
-        // A head of so many classes would be longer than any that is read.
+        // A head with more than `u32::MAX` classes would exceed the size limit for heads.
         classes: u32::try_from(head.class_count()).unwrap_or(u32::MAX),
         tags: head.class_tags(),
         is_complete: head.complete,

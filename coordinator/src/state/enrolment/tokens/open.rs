@@ -10,17 +10,17 @@ use crate::state::base::counters::Counter;
 use crate::state::base::outcome::{Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 
-/// Most tokens that can be spent at once.
+/// Maximum number of open tokens.
 pub const TOKENS_OPEN_MAX: u64 = 4_096;
-/// Expired tokens that one minting takes out of the count: more than it adds, so that they become fewer.
+/// Maximum number of expired tokens that minting one removes from the count. It exceeds one, so the backlog shrinks.
 const SWEPT_PER_MINT_MAX: usize = 4;
 
 tables! {
-    /// Open tokens by the accrued time at which they expire.
+    /// Open tokens by their expiry in cluster time.
     TokenEnds = TOKEN_ENDS: (u64, TokenId) => ();
 }
 
-/// Counts a token that is minted now, if there is room for one.
+/// Counts a newly minted token, or refuses it at the limit.
 pub(super) fn opened(cx: &mut Context<'_>, expires_ms: u64, token: TokenId) -> Result<(), Fault> {
     let now_ms = cx.now_ms;
     let oldest = cx.change.list_before::<TokenEnds>(&[], None, SWEPT_PER_MINT_MAX)?;
@@ -33,7 +33,7 @@ pub(super) fn opened(cx: &mut Context<'_>, expires_ms: u64, token: TokenId) -> R
     cx.put::<TokenEnds>(&(expires_ms, token), &())
 }
 
-/// Takes a token out of the count that is spent or revoked before its time is over.
+/// Removes a token from the count when it is spent or revoked before it expires.
 pub(super) fn closed(cx: &mut Context<'_>, expires_ms: u64, token: TokenId) -> Result<(), Fault> {
     cx.change.remove::<TokenEnds>(&(expires_ms, token));
     Ok(cx.count_down(Counter::TokensOpen)?)

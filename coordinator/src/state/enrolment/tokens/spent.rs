@@ -20,43 +20,45 @@ use crate::state::base::context::Context;
 use crate::state::base::outcome::{Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::text::Subject;
-use crate::state::identity::holders::{CERTIFICATES_PER_DAY_MAX, turned_over_at};
+use crate::state::identity::holders::{CERTIFICATES_PER_DAY_MAX, all_revoked_at};
 use crate::state::identity::subject as spiffe;
 
-/// How often the same bearer may spend a token. Members that know that it is spent don't ask for it, so that this is only
-/// used up where one that asks is behind.
+/// Maximum number of times that the same bearer may spend a token. A member that knows the token is spent does not
+/// propose that again, so only lagging members use up this limit.
 pub const SPENT_TIMES_MAX: u8 = 16;
-/// Certificates that one token is answered with: each of them may have been lost on its way. Half of what a name gets in a
-/// day, so that the next one in time is to be had.
+/// Maximum number of certificates issued for one token, since each may be lost in transit. It is half of an identity's
+/// daily limit, which leaves room for regular renewals.
 pub const CERTIFICATES_OF_A_TOKEN_MAX: u8 = 4;
 
 const _: () = assert!(CERTIFICATES_OF_A_TOKEN_MAX as usize * 2 <= CERTIFICATES_PER_DAY_MAX);
 
-/// For how long after it was spent a token is answered again, in accrued time: enough to carry a host to another member, or
-/// to start it anew, and short for whoever finds key and token in a folder that was left behind.
+/// The retry window after a token is spent, in cluster time.
+///
+/// It is long enough to restart the host or to try another member, and short enough to limit the use of a key and token
+/// that are found in an abandoned directory.
 pub const ANSWERED_MS: u64 = 15 * 60 * 1_000;
 
-/// BLAKE3 over the key and the id with which a token was spent: what a retry is known by.
+/// BLAKE3 hash of the key and identity with which a token was spent, by which a retry is recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BearerDigest([u8; 32]);
 
 /// How a token was spent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spent {
-    /// The place in the log of the entry that let somebody in.
+    /// The log index of the entry that admitted the bearer.
     pub log_index: u64,
-    /// Accrued time of that entry.
+    /// Cluster time of that entry.
     pub at_ms: u64,
-    /// With which key, and as whom.
+    /// The digest of the bearer's key and identity.
     pub by: BearerDigest,
-    /// How often.
+    /// Number of times that the token was spent, including retries.
     pub times: u8,
-    /// Certificates that rest on it.
+    /// Number of certificates issued for the token.
     pub certificates: u8,
 }
 
 impl BearerDigest {
-    /// Of a key, and of an identity in bytes that no two of one role share.
+    /// The digest of a key and an identity. The identity's bytes must be unique within its role.
     pub(super) fn new(key: &KeyDigest, role: JoinRole, identity: &[u8]) -> Self {
         let role = match role {
             JoinRole::Agent => 0,
@@ -69,8 +71,8 @@ impl BearerDigest {
         Self(*hasher.finalize().as_bytes())
     }
 
-    /// Of a key and the name that a certificate bears; nothing for a name that can't join.
-    fn of_name(key: &KeyDigest, subject: &Subject) -> Option<Self> {
+    /// The digest of a key and a certificate's subject; `None` for a subject that can't enrol.
+    fn of_subject(key: &KeyDigest, subject: &Subject) -> Option<Self> {
         let role = super::role(subject)?;
         Some(match spiffe::member(subject) {
             Some(member) => Self::new(key, role, &member.number().to_be_bytes()),
@@ -80,24 +82,24 @@ impl BearerDigest {
 }
 
 impl Spent {
-    /// Why whoever spent the token is not answered any more at an accrued time, as far as the token itself says.
-    const fn end(&self, now_ms: u64) -> Option<Refusal> {
+    /// The refusal for a retry at cluster time `now_ms`, if the retry window has closed.
+    const fn retry_refusal(&self, now_ms: u64) -> Option<Refusal> {
         if now_ms.saturating_sub(self.at_ms) >= ANSWERED_MS { Some(Refusal::TokenExpired) } else { None }
     }
 
-    /// The same, spent once more.
-    pub(super) fn again(self, cx: &Context<'_>, by: BearerDigest, subject: Option<&Subject>) -> Result<Self, Fault> {
+    /// Checks a retry by the same bearer, and returns the updated record.
+    pub(super) fn retried(self, cx: &Context<'_>, by: BearerDigest, subject: Option<&Subject>) -> Result<Self, Fault> {
         require(self.by == by && self.times < SPENT_TIMES_MAX, Refusal::TokenClosed)?;
-        self.end(cx.now_ms).map_or(Ok(()), Err)?;
+        self.retry_refusal(cx.now_ms).map_or(Ok(()), Err)?;
         if let Some(subject) = subject {
-            require(turned_over_at(&cx.change, subject)? <= self.log_index, Refusal::TokenClosed)?;
+            require(all_revoked_at(&cx.change, subject)? <= self.log_index, Refusal::TokenClosed)?;
         }
         Ok(Self { times: self.times.saturating_add(1), ..self })
     }
 }
 
-/// Counts a certificate for whoever spent a token with this key, under this name.
-pub(crate) fn answer_once_more(
+/// Counts another certificate for a spent token, which must have been spent with this key and subject.
+pub(crate) fn count_token_certificate(
     cx: &mut Context<'_>,
     token: TokenId,
     key: &KeyDigest,
@@ -105,34 +107,35 @@ pub(crate) fn answer_once_more(
 ) -> Result<(), Fault> {
     let row = cx.need::<Tokens>(&token, Thing::Token)?;
     let TokenState::Spent(spent) = row.state else { return Err(Refusal::TokenClosed.into()) };
-    require(BearerDigest::of_name(key, subject) == Some(spent.by), Refusal::TokenMismatch)?;
-    spent.end(cx.now_ms).map_or(Ok(()), Err)?;
-    require(turned_over_at(&cx.change, subject)? <= spent.log_index, Refusal::TokenClosed)?;
+    require(BearerDigest::of_subject(key, subject) == Some(spent.by), Refusal::TokenMismatch)?;
+    spent.retry_refusal(cx.now_ms).map_or(Ok(()), Err)?;
+    require(all_revoked_at(&cx.change, subject)? <= spent.log_index, Refusal::TokenClosed)?;
     require(spent.certificates < CERTIFICATES_OF_A_TOKEN_MAX, Refusal::TooMany(Thing::Certificate))?;
     let state = TokenState::Spent(Spent { certificates: spent.certificates.saturating_add(1), ..spent });
     cx.put::<Tokens>(&token, &TokenRow { state, ..row })
 }
 
-/// Why a token is worth nothing at an accrued time, as far as these rows know: for whoever asks before anything is
-/// proposed. What is over stays over: rows that are behind may say that it is not, and never that it is.
+/// The reason why a token is unusable at cluster time `now_ms`, if any. Callers check this before they propose.
+///
+/// A token never becomes usable again, so stale rows may miss a refusal but never report a false one.
 pub fn worthless(rows: &Rows, row: &TokenRow, now_ms: u64) -> Result<Option<Refusal>, Unreadable> {
     Ok(match &row.state {
         TokenState::Revoked => Some(Refusal::TokenClosed),
         TokenState::Open if row.terms.expires_ms <= now_ms => Some(Refusal::TokenExpired),
-        TokenState::Open if !row.names_the_same(rows)? => Some(Refusal::TokenClosed),
+        TokenState::Open if !row.is_operator_unchanged(rows)? => Some(Refusal::TokenClosed),
         TokenState::Open => None,
-        TokenState::Spent(spent) => spent.end(now_ms),
+        TokenState::Spent(spent) => spent.retry_refusal(now_ms),
     })
 }
 
-/// Why whoever bears a spent token is not answered with another certificate under this name, as far as these rows know.
+/// The reason why the bearer of a spent token can't get another certificate for this subject, if these rows show one.
 pub fn unanswerable(
     rows: &Rows,
     spent: &Spent,
     by: &BearerDigest,
     subject: &Subject,
 ) -> Result<Option<Refusal>, Unreadable> {
-    if spent.by != *by || turned_over_at(rows, subject)? > spent.log_index {
+    if spent.by != *by || all_revoked_at(rows, subject)? > spent.log_index {
         return Ok(Some(Refusal::TokenClosed));
     }
     let is_used_up = spent.certificates >= CERTIFICATES_OF_A_TOKEN_MAX;

@@ -14,34 +14,34 @@ use super::{
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
 use crate::state::catalog::heads::Snapshots;
 use crate::state::catalog::retention::tracking;
 use crate::state::registry::contracts::Contracts;
 use crate::state::registry::settings::Features;
 use crate::state::schedule::runs::result::RunResult;
 
-/// Lets a run wait for its turn.
+/// Queues a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueRun {
     /// The run.
     pub run: RunId,
-    /// What it is an attempt at.
+    /// The run's plan.
     pub plan: RunPlan,
 }
 
-/// Starts a run, one that waits or a new one.
+/// Starts a queued run or a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartRun {
     /// The run.
     pub run: RunId,
-    /// What it is an attempt at.
+    /// The run's plan.
     pub plan: RunPlan,
-    /// What the planner saw.
+    /// The schedule state that the planner read.
     pub seen: ScheduleSeen,
 }
 
-/// Says how far a run is. Numbers only grow.
+/// Reports a run's progress. The counts never decrease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportRun {
     /// The run.
@@ -57,22 +57,22 @@ pub struct ReportRun {
 pub struct FinishRun {
     /// The run.
     pub run: RunId,
-    /// How it ended.
+    /// The run's outcome.
     pub outcome: RunOutcome,
 }
 
-/// Says how many runs of a host group may be under way at once.
+/// Sets a host group's limit of concurrent runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetHostGroupCap {
     /// The host group.
     pub host_group: HostGroup,
-    /// The number, at least 1.
+    /// The limit, at least 1.
     pub cap: u16,
 }
 
 impl Effect for QueueRun {
     fn audited(&self) -> Option<Audited> {
-        // What the scheduler lets wait is no privilege; what somebody asks for is.
+        // Only runs that an operator requests are privileged, so the scheduler's are not audited.
         match self.plan.cause {
             RunCause::Schedule | RunCause::Retry => None,
             RunCause::Manual => Some(Audited::new("run.request", &self.run)),
@@ -81,10 +81,10 @@ impl Effect for QueueRun {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         cx.need_none::<Runs>(&self.run, Thing::Run)?;
         let mut schedule = schedule_of(cx, &self.plan.source)?;
         let host_group = require_due(cx, &self.plan, &schedule)?;
@@ -104,10 +104,10 @@ impl Effect for StartRun {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let mut schedule = schedule_of(cx, &self.plan.source)?;
         require(schedule.seen.running.is_none(), Refusal::Busy)?;
         require(schedule.seen == self.seen, Refusal::PlanStale)?;
@@ -121,7 +121,7 @@ impl Effect for StartRun {
         }
         let mut row = match cx.change.get::<Runs>(&self.run)? {
             Some(row) => {
-                require(self.plan.is_turn_of(&row.plan) && row.state == RunState::Queued, Refusal::Exists(Thing::Run))?;
+                require(self.plan.starts_queued(&row.plan) && row.state == RunState::Queued, Refusal::Exists(Thing::Run))?;
                 cx.count_down(Counter::RunsQueued)?;
                 schedule.queued = None;
                 row
@@ -152,10 +152,10 @@ impl Effect for ReportRun {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let mut row = cx.need::<Runs>(&self.run, Thing::Run)?;
         require(row.is_running(), Refusal::Changed(Thing::Run))?;
         row.bytes = row.bytes.max(self.bytes);
@@ -171,13 +171,13 @@ impl Effect for FinishRun {
     }
 
     fn retry(&self) -> Retry {
-        Retry::ByNature
+        Retry::Idempotent
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let mut row = cx.need::<Runs>(&self.run, Thing::Run)?;
         if let RunState::Finished(before) = row.state {
-            // Said again, it is as it was said.
+            // A retry must report the same outcome.
             require(is_same(before, self.outcome), Refusal::Changed(Thing::Run))?;
             return Ok(Answer::Applied);
         }
@@ -191,14 +191,14 @@ impl Effect for FinishRun {
                 self.outcome
             }
             RunState::Started | RunState::Finished(_) => {
-                let outcome = noted(cx, &row, self.outcome)?;
+                let outcome = recorded_outcome(cx, &row, self.outcome)?;
                 let mut group = cx.change.get::<HostGroups>(&row.host_group)?.unwrap_or_default();
                 group.running = group.running.saturating_sub(1);
                 cx.put::<HostGroups>(&row.host_group, &group)?;
                 schedule.seen.running = None;
-                settle(cx, &row.plan, outcome, &mut schedule)?;
+                update_schedule(cx, &row.plan, outcome, &mut schedule)?;
                 cx.count_down(Counter::RunsRunning)?;
-                tracking::run_ended(cx, row.source, row.started_ms.unwrap_or(cx.now_ms), brought(outcome))?;
+                tracking::run_ended(cx, row.source, row.started_ms.unwrap_or(cx.now_ms), snapshot_of(outcome))?;
                 outcome
             }
         };
@@ -213,21 +213,21 @@ impl Effect for FinishRun {
     }
 }
 
-/// Whether two ends are the same, whatever had become of the snapshot when each was said.
+/// Whether two outcomes are the same, ignoring whether the snapshot was protected when each was reported.
 fn is_same(before: RunOutcome, now: RunOutcome) -> bool {
-    brought(before).map_or(before == now, |snapshot| brought(now) == Some(snapshot))
+    snapshot_of(before).map_or(before == now, |snapshot| snapshot_of(now) == Some(snapshot))
 }
 
-const fn brought(outcome: RunOutcome) -> Option<SnapshotId> {
+const fn snapshot_of(outcome: RunOutcome) -> Option<SnapshotId> {
     match outcome {
         RunOutcome::Succeeded { snapshot } | RunOutcome::Durable { snapshot } => Some(snapshot),
         RunOutcome::Failed { .. } | RunOutcome::Abandoned => None,
     }
 }
 
-/// The end as the state knows it: what brought a snapshot is a success if that is protected, and durable until then.
-fn noted(cx: &Context<'_>, run: &RunRow, outcome: RunOutcome) -> Result<RunOutcome, Fault> {
-    let Some(snapshot) = brought(outcome) else { return Ok(outcome) };
+/// The outcome to record. A run with a snapshot has succeeded if the snapshot is protected, and is otherwise durable.
+fn recorded_outcome(cx: &Context<'_>, run: &RunRow, outcome: RunOutcome) -> Result<RunOutcome, Fault> {
+    let Some(snapshot) = snapshot_of(outcome) else { return Ok(outcome) };
     let row = cx.need::<Snapshots>(&snapshot, Thing::Snapshot)?;
     require(row.source == run.source, Refusal::Missing(Thing::Snapshot))?;
     require(row.facts.is_complete, Refusal::Incomplete)?;
@@ -235,8 +235,8 @@ fn noted(cx: &Context<'_>, run: &RunRow, outcome: RunOutcome) -> Result<RunOutco
     Ok(if is_protected { RunOutcome::Succeeded { snapshot } } else { RunOutcome::Durable { snapshot } })
 }
 
-/// Notes in the schedule how a run that was under way ended.
-fn settle(cx: &mut Context<'_>, plan: &RunPlan, outcome: RunOutcome, schedule: &mut ScheduleRow) -> Result<(), Fault> {
+/// Updates the schedule state with the outcome of a run that was in progress.
+fn update_schedule(cx: &mut Context<'_>, plan: &RunPlan, outcome: RunOutcome, schedule: &mut ScheduleRow) -> Result<(), Fault> {
     let period = (!plan.cause.is_by_hand()).then_some(plan.period);
     match outcome {
         RunOutcome::Succeeded { .. } => {
@@ -259,7 +259,7 @@ impl Effect for SetHostGroupCap {
         Some(Audited::new("host-group.cap", &self.host_group))
     }
 
-    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let cap = self.cap.max(1);
         let group = cx.change.get::<HostGroups>(&self.host_group)?.unwrap_or_default();
         cx.put::<HostGroups>(&self.host_group, &HostGroupRow { cap, ..group })?;
