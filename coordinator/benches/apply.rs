@@ -1,8 +1,9 @@
-//! How many commands the state machine applies in a second, and how long placement takes, over a base in memory.
+//! Measures the state machine's throughput in commands per second, and the time that placement takes, over an in-memory
+//! base.
 //!
-//! Entries come in batches of 1,000, each flushed to the base as the store would, outside of the time that counts. Run it
-//! with `cargo bench -p strongroom-coordinator --bench apply`; nothing else should run meanwhile. `-- --json FILE` writes
-//! the figures.
+//! Entries are applied in batches of 1,000. Each batch is flushed to the base as the store would do, outside the
+//! measured time. Run `cargo bench -p strongroom-coordinator --bench apply` on an otherwise idle machine. `-- --json
+//! FILE` writes the results.
 
 #[path = "apply/placement.rs"]
 mod placement;
@@ -98,7 +99,7 @@ impl Bench {
         self.apply(SpendToken { token, secret_hash, key: KeyDigest([1; 32]), enrolment }.into())
     }
 
-    /// Applies batches of a command; prints and returns how many a second.
+    /// Applies batches of one kind of command; prints and returns the commands per second.
     fn measure(&mut self, what: &str, make: impl Fn(u64) -> Result<Command, Failure>) -> Result<u128, Failure> {
         let mut nanos = 0;
         let mut number = 0;
@@ -135,7 +136,7 @@ fn print(what: &str, figure: u128, unit: &str) {
 
 fn id(number: u64) -> [u8; 16] {
     let mut id = [0; 16];
-    // Spread as random ids are.
+    // Distributed like random ids.
     id[..8].copy_from_slice(&number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
     id
 }
@@ -205,7 +206,7 @@ fn snapshot_facts(number: u64) -> SnapshotFacts {
     }
 }
 
-/// A head that adds a pack and drops the one before.
+/// Builds the commit of a snapshot that adds one pack and drops the previous pack.
 fn commit(number: u64) -> Command {
     let facts = snapshot_facts(number);
     let added = vec![AddedPack { pack: PackId(id(number)), bytes: 1 << 20, root: MerkleRoot(hash(number)) }];

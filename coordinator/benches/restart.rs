@@ -1,11 +1,10 @@
-//! How long a member takes from its start to its first answer, with a catalogue of a million snapshots, and how much
-//! memory it needs for it.
+//! Measures a member's time from start to first response, and its peak memory, with a catalogue of a million snapshots.
 //!
-//! `cargo bench -p strongroom-coordinator --bench restart` founds a group, lets the state machine commit the snapshots in
-//! batches as a group would, and has a member of one go on with that state, by way of a founding anew. The member is then
-//! run as a process of its own, killed and run again; the time is that from its start until an operator has read all
-//! counts, and the memory what the kernel calls the high-water mark of its resident set. `-- --snapshots N` and
-//! `-- --rounds N` change the size, `-- --json FILE` writes what was measured.
+//! `cargo bench -p strongroom-coordinator --bench restart` bootstraps a cluster, commits the snapshots in batches
+//! through the state machine as a cluster would, and forces a new single-member cluster from that state. The member
+//! then runs as a separate process, and is killed and restarted. The time runs from its start until an operator has
+//! read all counts. The memory is the kernel's high-water mark of its resident set. `-- --snapshots N` and `-- --rounds
+//! N` change the size, and `-- --json FILE` writes the results.
 
 #![expect(
     clippy::expect_used,
@@ -33,14 +32,14 @@ use strongroom_platform::tls::HotIdentity;
 use strongroom_proto::client::Client;
 use strongroom_proto::operators::v1::{GetCountsRequest, get_counts_reply};
 
-/// Snapshots, unless the command line says otherwise.
+/// Default number of snapshots.
 const SNAPSHOTS: u64 = 1_000_000;
-/// Restarts that are measured.
+/// Default number of restarts to measure.
 const ROUNDS: u64 = 3;
-/// How long a start may take before it is given up.
-const PATIENCE: Duration = Duration::from_mins(2);
+/// Timeout for the member's first response after a start.
+const START_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// One restart.
+/// Measurements of one restart.
 struct Restart {
     ready_ms: u128,
     resident_kib: u64,
@@ -75,9 +74,9 @@ fn machine() -> Machine {
     Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) }
 }
 
-/// A member with a full catalogue, and the size of its state.
+/// Creates a member with a full catalogue. Returns its directory and the size of its state in bytes.
 async fn prepare(folder: &Path, snapshots: u64) -> (std::path::PathBuf, u64) {
-    let (first, anew) = (folder.join("first"), folder.join("anew"));
+    let (first, successor_home) = (folder.join("first"), folder.join("anew"));
     let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address").port();
     let address = format!("127.0.0.1:{port}");
     let beginning = Beginning {
@@ -94,10 +93,10 @@ async fn prepare(folder: &Path, snapshots: u64) -> (std::path::PathBuf, u64) {
     let (heritage, state) = catalogue::fill(&first.join("data"), &folder.join("state"), snapshots);
     println!("the state machine took {} s for it", SystemClock.monotonic().since(begun).as_secs());
     let successor = Successor::check(state.rows(), beginning.settings, None, &root).expect("a successor");
-    successor.begin(&anew, &heritage, state.rows().pages(4_096), &machine()).await.expect("a member");
-    let files = std::fs::read_dir(anew.join("data/state")).expect("its state");
+    successor.begin(&successor_home, &heritage, state.rows().pages(4_096), &machine()).await.expect("a member");
+    let files = std::fs::read_dir(successor_home.join("data/state")).expect("its state");
     let bytes = files.map(|file| file.expect("a file").metadata().expect("its size").len()).sum();
-    (anew, bytes)
+    (successor_home, bytes)
 }
 
 async fn restart(home: &Path, snapshots: u64) -> Restart {
@@ -111,7 +110,7 @@ async fn restart(home: &Path, snapshots: u64) -> Restart {
     let transport = Transport::new(own, operator.roots("").expect("a root"), Arc::new(SystemClock));
     let session = random_array(&SystemEntropy).expect("chance");
     let mut client = Client::new(transport, vec![settings.advertise], session);
-    let counts = client.read(PATIENCE, |mut client| async move {
+    let counts = client.read(START_TIMEOUT, |mut client| async move {
         Ok(match client.get_counts(GetCountsRequest {}).await?.into_inner().result {
             Some(get_counts_reply::Result::Counts(counts)) => Ok(counts),
             Some(get_counts_reply::Result::Failure(failure)) => Err(failure),
@@ -127,7 +126,7 @@ async fn restart(home: &Path, snapshots: u64) -> Restart {
     Restart { ready_ms, resident_kib }
 }
 
-/// A member's process; killed when it goes.
+/// A member's process, killed on drop.
 struct Process(Child);
 
 impl Process {
@@ -138,7 +137,7 @@ impl Process {
     }
 
     fn kill(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         drop(self.0.kill());
         drop(self.0.wait());
     }

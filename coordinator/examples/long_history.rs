@@ -70,7 +70,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         member.submit_all(commands)?;
     }
     drop(member);
-    // An opening writes what the log holds into the state's database.
+    // Opening the member again flushes the log's entries to the state store.
     LocalMember::open(&disk, Arc::new(SystemClock), &SystemEntropy, Actor::System)?;
     Ok(())
 }

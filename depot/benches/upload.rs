@@ -1,14 +1,18 @@
-//! How fast packs get from an agent onto a depot's disk, beside what `quinn` makes of the same machine by itself.
+//! Measures upload throughput from an agent to a depot's disk, compared with plain `quinn` on the same machine.
 //!
-//! `cargo bench -p strongroom-depot --bench upload` seals random packs and sends them over loopback, in three steps: as many
-//! bytes over one stream of `quinn` with its own settings, as its bulk benchmark does; the same over a connection of ours;
-//! and the packs from an agent to a depot, until each is synced, named and signed for. Each end has a thread for the network.
-//! Then a crowd of agents brings packs to one depot at once, and each is asked what share it got.
-//! `-- --far LISTENS REACHED` measures a depot behind a link instead, which brings what is sent to the second address to the
-//! first (`bench/link.py`).
-//! `-- --presence N` measures instead how fast a depot with so many packs says which of them are there.
-//! `-- --packs N`, `-- --agents N`, `-- --rounds N` and `-- --json FILE` change what is done; `-- --profile` leaves out all but
-//! the one agent.
+//! `cargo bench -p strongroom-depot --bench upload` encrypts random packs and runs three transfers over loopback:
+//!
+//! 1. the same number of bytes over one `quinn` stream with default settings, as in its bulk benchmark;
+//! 2. the same bytes over a Strongroom connection;
+//! 3. the packs from an agent to a depot, until each is synced, stored under its final name and covered by a receipt.
+//!
+//! Each endpoint has one network thread. Then many agents upload to one depot at once, and their shares are compared.
+//!
+//! - `-- --far LISTENS REACHED` instead measures a depot behind a link that forwards traffic from the second address to
+//!   the first (`bench/link.py`).
+//! - `-- --presence N` instead measures how fast a depot with N packs reports which packs it has.
+//! - `-- --packs N`, `-- --agents N`, `-- --rounds N` and `-- --json FILE` set the size and the output file.
+//! - `-- --profile` runs only the single agent's upload.
 
 #![expect(clippy::expect_used, clippy::print_stdout, reason = "a bench prints, and one that can't go on ends")]
 
@@ -47,11 +51,11 @@ const SOURCE: SourceId = SourceId([2; 16]);
 const DOMAIN: DomainId = DomainId([3; 16]);
 /// The length of each frame's body.
 const BODY_BYTES: usize = 1 << 20;
-/// Frames of a pack.
+/// Frames per pack.
 const BODIES: usize = 60;
-/// Packs that each agent of a crowd brings, and frames of each: shares are counted in packs, which must be many.
-const CROWD_PACKS: usize = 24;
-const CROWD_BODIES: usize = 2;
+/// Packs per concurrent agent, and frames per pack. Shares are counted in packs, so there must be many.
+const CONCURRENT_PACKS: usize = 24;
+const CONCURRENT_BODIES: usize = 2;
 
 fn main() {
     let arguments: Vec<String> = std::env::args().collect();
@@ -76,17 +80,17 @@ fn main() {
     let rate = |took| rate(bytes, took);
     let (mut samples, mut crowds) = (Vec::new(), Vec::new());
     for round in 0..rounds {
-        let (quinn, carried) = if is_profile { (0, 0) } else { (rate(plain(&tls, bytes)), rate(carried(&tls, bytes))) };
+        let (quinn, ours) = if is_profile { (0, 0) } else { (rate(time_plain_quinn(&tls, bytes)), rate(time_connection(&tls, bytes))) };
         let shipped = rate(ship(&tls, &spool, (&Host::here(), 1), &folder.path().join(format!("depot-{round}"))));
-        println!("quinn {quinn} MB/s, a connection of ours {carried} MB/s, agent to depot {shipped} MB/s");
-        samples.push(serde_json::json!({ "quinn": quinn, "connection": carried, "strongroom": shipped }));
+        println!("quinn {quinn} MB/s, a connection of ours {ours} MB/s, agent to depot {shipped} MB/s");
+        samples.push(serde_json::json!({ "quinn": quinn, "connection": ours, "strongroom": shipped }));
     }
-    // Their spools are filled only now: the disk would still be busy with them.
+    // These spools are filled this late because their disk writes would slow down the measurements above.
     let crowd: Vec<_> = (0..agents)
         .map(|agent| {
             let source = SourceId([u8::try_from(agent).expect("no more than 256 agents"); 16]);
             let folder = folder.path().join(format!("crowd-{agent}"));
-            Arc::new(Spool::fill(&folder, source, (CROWD_PACKS, CROWD_BODIES)))
+            Arc::new(Spool::fill(&folder, source, (CONCURRENT_PACKS, CONCURRENT_BODIES)))
         })
         .collect();
     for round in (0..rounds).filter(|_| agents > 0) {
@@ -103,7 +107,7 @@ fn write(file: Option<&String>, written: &serde_json::Value) {
     }
 }
 
-/// Megabytes a second.
+/// Returns megabytes per second.
 fn rate(bytes: u64, took: Duration) -> u128 {
     u128::from(bytes) * 1_000 / took.as_nanos().max(1)
 }
@@ -112,11 +116,11 @@ fn runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().expect("a runtime")
 }
 
-/// A group that takes everything.
-struct Yes(VerifyingKey);
+/// A mock coordinator that accepts every request.
+struct AcceptAll(VerifyingKey);
 
 #[async_trait]
-impl Group for Yes {
+impl Group for AcceptAll {
     async fn judge(&self, _: &PeerIdentity, _: &Opening) -> Result<Welcome, Refusal> {
         Ok(Welcome {
             signer: self.0.clone(),
@@ -164,8 +168,8 @@ impl Group for Yes {
     }
 }
 
-/// Bytes over one stream, with the settings that `quinn` has by itself.
-fn plain(tls: &Tls, bytes: u64) -> Duration {
+/// Times the transfer of `bytes` over one stream with the default settings of `quinn`.
+fn time_plain_quinn(tls: &Tls, bytes: u64) -> Duration {
     let (address, at) = oneshot::channel();
     let (server, client) = (tls.server.clone(), tls.client.clone());
     let serving = std::thread::spawn(move || {
@@ -203,8 +207,8 @@ fn plain(tls: &Tls, bytes: u64) -> Duration {
     took
 }
 
-/// Bytes over one of our connections, read and forgotten.
-fn carried(tls: &Tls, bytes: u64) -> Duration {
+/// Times the transfer of `bytes` over a Strongroom connection. The receiver discards them.
+fn time_connection(tls: &Tls, bytes: u64) -> Duration {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let (address, at) = oneshot::channel();
     let (config, clock) = (tls.server.clone(), Arc::clone(&tls.clock));
@@ -237,7 +241,7 @@ fn carried(tls: &Tls, bytes: u64) -> Duration {
     took
 }
 
-/// Packs from the spool into a new depot over so many lanes, until there is a receipt for all.
+/// Times the upload of the spool to a new depot over `lanes` connections, until all packs have a receipt.
 fn ship(tls: &Tls, spool: &Arc<Spool>, (host, lanes): (&Host, usize), folder: &Path) -> Duration {
     with_depot(tls, host, folder, async |to: &str| {
         let begun = tls.clock.monotonic();
@@ -246,8 +250,8 @@ fn ship(tls: &Tls, spool: &Arc<Spool>, (host, lanes): (&Host, usize), folder: &P
     })
 }
 
-/// Packs of many agents into one new depot at once: how many megabytes a second came from all of them, and the packs of
-/// the slowest, as a share of what each had on average when the first was done.
+/// Uploads from many agents to one new depot at once. Returns the total megabytes per second, and the slowest agent's
+/// pack count as a fraction of the average at the moment when the first agent finished.
 fn ship_all(tls: &Tls, crowd: &[Arc<Spool>], folder: &Path) -> (u128, f64) {
     let kept: Vec<_> = crowd.iter().map(|_| AtomicU32::new(0)).collect();
     let at_first_end = OnceLock::new();
@@ -269,7 +273,7 @@ fn ship_all(tls: &Tls, crowd: &[Arc<Spool>], folder: &Path) -> (u128, f64) {
     (rate(crowd.iter().map(|spool| spool.bytes()).sum(), took), f64::from(least) / fair)
 }
 
-/// Sends all packs of a spool, and tells of those that the depot has kept.
+/// Uploads all packs of a spool, and calls `count` with the number of packs that the depot has newly stored.
 async fn send((dialer, lanes): (Dialer, usize), spool: &Arc<Spool>, to: &str, mut count: impl FnMut(u32)) {
     let opening = Opening { source: spool.source, upload: UploadId([1; 16]), epoch: 1, base: 0 };
     let shipping = Shipping::new(opening, Arc::clone(spool));
@@ -291,7 +295,7 @@ async fn send((dialer, lanes): (Dialer, usize), spool: &Arc<Spool>, to: &str, mu
                 let lane = dialer.dial(to).await.expect("a connection");
                 shipping.carry(lane.incoming, lane.outgoing, &news).await
             };
-            // An agent dials again, too. The time that was lost counts.
+            // A real agent reconnects too. The lost time counts towards the result.
             if let Err(over) = once().await {
                 println!("a lane is opened again: {over:?}");
                 once().await.expect("all of it");
@@ -302,7 +306,7 @@ async fn send((dialer, lanes): (Dialer, usize), spool: &Arc<Spool>, to: &str, mu
     tokio::join!(carrying, listening);
 }
 
-/// Runs a new depot on a thread of its own for as long as somebody visits it.
+/// Runs a new depot on its own thread until `visit` returns.
 fn with_depot<T>(tls: &Tls, host: &Host, folder: &Path, visit: impl AsyncFnOnce(&str) -> T) -> T {
     let (address, at) = oneshot::channel();
     let (over, is_over) = oneshot::channel::<()>();
@@ -312,7 +316,7 @@ fn with_depot<T>(tls: &Tls, host: &Host, folder: &Path, visit: impl AsyncFnOnce(
         threads.spawn(move || {
             runtime().block_on(async move {
                 let key = SigningKey::from_seed(Profile::Blake3, &[9; 32]).expect("a key");
-                let group = Arc::new(Yes(key.verifying_key().clone()));
+                let group = Arc::new(AcceptAll(key.verifying_key().clone()));
                 let server = Arc::new(Server::new(Arc::new(Site {
                     capacity: Arc::default(),
                     limits: Limits::default(),
@@ -337,7 +341,7 @@ fn with_depot<T>(tls: &Tls, host: &Host, folder: &Path, visit: impl AsyncFnOnce(
                 }
             });
         });
-        let got = runtime().block_on(async { visit(&host.way_to(at.await.expect("a depot")).to_string()).await });
+        let got = runtime().block_on(async { visit(&host.reachable_address(at.await.expect("a depot")).to_string()).await });
         drop(over);
         got
     });

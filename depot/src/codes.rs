@@ -1,4 +1,4 @@
-//! Gives the errors of this crate their stable codes.
+//! Maps this crate's errors to their stable codes.
 
 use strongroom_host::program::Ending as _;
 

@@ -1,20 +1,20 @@
-//! A depot as a program: its folder, how it comes to be, and its life from start to stop.
+//! The depot daemon: its directory, enrolment, startup and shutdown.
 //!
 //! ```text
-//!   DIR/config.toml        where it listens, and whom it asks; written last
-//!   DIR/identity.pem …     who it is
-//!   DIR/receipt-key        what receipts are signed with; the coordinator knows its other half
-//!   DIR/scrub.json         how far all is read again, and what was found
-//!   DIR/group/             copies of the group's own state
-//!   DIR/residency/         its jurisdiction, and the sources' residency policies
-//!   DIR/data/<domain>/<source>/   packs, manifests and keyring of one source: a depot as `strongroom` reads it
+//!   DIR/config.toml        listen address and coordinator addresses; written last
+//!   DIR/identity.pem …     the depot's TLS identity
+//!   DIR/receipt-key        the key that signs receipts; the coordinator has its public key
+//!   DIR/scrub.json         the scrub's progress and findings
+//!   DIR/group/             backups of the cluster state
+//!   DIR/residency/         the depot's jurisdiction, and the sources' residency policies
+//!   DIR/data/<domain>/<source>/   packs, manifests and keyring of one source: a repository that `strongroom` can read
 //!   DIR/data/incoming/     with an object store, which holds `<domain>/<source>/`: packs that are being received
 //!
-//!   enrol: token ─► certificate, registration ─► run: group ─► listen ─► READY ─► uploads … ─► signal ─► stop
+//!   enrol: token ─► certificate, registration ─► run: coordinator ─► listen ─► READY ─► uploads … ─► signal ─► stop
 //! ```
 //!
-//! Owns the order of things around a [`Server`]. Nothing here listens before the folder is whole, and
-//! nothing is taken in that the group has not judged.
+//! This module starts a [`Server`] and its background tasks in the right order. The daemon listens only once its
+//! directory is complete, and accepts only uploads that the coordinator has authorised.
 
 mod apart;
 mod arguments;
@@ -38,15 +38,15 @@ use std::time::Duration;
 
 pub use arguments::{Arguments, Enrol, Run, Verb};
 pub use error::DaemonError;
-use group::Group;
-use health::Pages;
+use group::CoordinatorClient;
+use health::HealthPages;
 use heartbeat::Heartbeats;
-use neighbours::OverNetwork;
+use neighbours::RemotePeers;
 pub use repositories::Repositories;
 use scrubbing::Scrubber;
 pub use scrubbing::{Round, Scrub};
 pub use settings::{Layout, Settings};
-use states::keep_states;
+use states::back_up_cluster_state;
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::random_array;
 use strongroom_core::id::DepotId;
@@ -71,10 +71,10 @@ use zeroize::Zeroizing;
 use crate::server::{Capacity, Server, Site, Upkeep};
 
 const RECEIPT_KEY: &str = "receipt-key";
-/// How soon the group is told again where a depot is reached.
-const ANNOUNCE_AGAIN: Duration = Duration::from_secs(30);
+/// Delay before a failed announcement of the depot's address is retried.
+const ANNOUNCE_RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// Does what the command line says.
+/// Runs the command given on the command line.
 pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), DaemonError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(DaemonError::Runtime)?;
     match verb {
@@ -92,7 +92,8 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
     }
 }
 
-/// Makes a depot in a folder, and has the group let it in. What broke off is run again with the same token.
+/// Creates a depot in a directory and enrols it in the cluster. An interrupted enrolment can be repeated with the same
+/// token.
 pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &Machine) -> Result<(), DaemonError> {
     check(&settings)?;
     // Checked first, so that a wrong URL does not cost the token.
@@ -143,22 +144,22 @@ fn newcomer(home: &Home, settings: &Settings) -> Result<Newcomer, DaemonError> {
     })
 }
 
-/// A depot that a group knows already: that of a room.
+/// A depot that is already registered in a cluster, such as a room's depot.
 pub struct Known<'a> {
-    /// Where it listens, and whom it asks.
+    /// The depot's settings, including its listen address and the coordinator addresses.
     pub settings: &'a Settings,
-    /// Who it is.
+    /// The depot's TLS identity.
     pub identity: &'a Identity,
-    /// The roots that it trusts, in PEM.
+    /// The trusted root certificates, in PEM.
     pub roots: &'a str,
-    /// The seed of the key that its receipts are signed with.
+    /// The seed of the key that signs receipts.
     pub receipt_seed: &'a [u8; 32],
-    /// The room's repository directory, from which [`Layout::PerSource`] links each source's files. It stays as it is.
-    /// [`Layout::Shared`] does not read it: that uses the store or directory of the settings in place.
+    /// The room's repository directory, from which [`Layout::PerSource`] links each source's files. It is not modified.
+    /// [`Layout::Shared`] ignores it, and uses the store or directory of the settings in place.
     pub packs: &'a Path,
 }
 
-/// Makes the folder of a depot that a group knows already.
+/// Creates the directory of a depot that is already registered in a cluster.
 pub fn furnish(path: &Path, known: &Known<'_>) -> Result<(), DaemonError> {
     let settings = known.settings;
     check(settings)?;
@@ -169,7 +170,7 @@ pub fn furnish(path: &Path, known: &Known<'_>) -> Result<(), DaemonError> {
     let home = Home::create(path)?;
     home.data()?;
     if settings.layout == Layout::PerSource {
-        apart::take_apart(known.packs, &settings.data_directory(path)).map_err(DaemonError::Packs)?;
+        apart::split_by_source(known.packs, &settings.data_directory(path)).map_err(DaemonError::Packs)?;
     }
     home.write(RECEIPT_KEY, &Zeroizing::new(hex::encode(known.receipt_seed)))?;
     home.write_roots("", known.roots)?;
@@ -177,7 +178,7 @@ pub fn furnish(path: &Path, known: &Known<'_>) -> Result<(), DaemonError> {
     Ok(home.write_settings(settings)?)
 }
 
-/// Runs the depot of a folder until it is told to stop.
+/// Runs the depot in `path` until `stop` resolves.
 pub async fn run(
     path: &Path,
     machine: &Machine,
@@ -191,7 +192,7 @@ pub async fn run(
     let seed = receipt_seed(home.read(RECEIPT_KEY)?)?;
     let key = signing_key(settings.profile(), &seed)?;
     let reset = ResetSecret::new(labelled_hash(settings.profile(), "resets", &*seed));
-    let group = Arc::new(Group::new(Members::new(Arc::clone(&transport), settings.members.clone())));
+    let group = Arc::new(CoordinatorClient::new(Members::new(Arc::clone(&transport), settings.members.clone())));
     let stores = open_repositories(&home, &settings, machine).await?;
     let mut announcing = JoinSet::new();
     let own = key.verifying_key().clone();
@@ -208,14 +209,14 @@ pub async fn run(
     };
     let server = Arc::new(Server::new(Arc::new(site)).with_policies(home.policies(&id.0)));
     let dialer = DepotDialer::new(&transport, Arc::clone(&machine.clock))?;
-    let neighbours = Arc::new(OverNetwork(Arc::new(dialer)));
+    let neighbours = Arc::new(RemotePeers(Arc::new(dialer)));
     let entropy = Arc::clone(&machine.entropy);
     let upkeep = Upkeep { server: Arc::clone(&server), group: Arc::clone(&group) as _, neighbours, entropy };
 
     let mut listener = listen(&settings.listen, &transport, &reset, machine).await?;
     let probe = ClockProbe::new(&transport, &transport.members.with(&settings.members))?;
     let scrubber = Scrubber::new(&home, Arc::clone(&stores), &upkeep, machine.clock.wall());
-    let pages = Pages {
+    let pages = HealthPages {
         scrub: scrubber.progress(),
         corrected: probe.corrected(),
         server: Arc::clone(&server),
@@ -242,8 +243,8 @@ pub async fn run(
         () = serving => {}
         () = Box::pin(upkeep.keep_filled(machine.clock.as_ref())) => {}
         () = Box::pin(upkeep.keep_checked(machine.clock.as_ref())) => {}
-        () = Box::pin(scrubber.keep_sound(machine.clock.as_ref())) => {}
-        () = keep_states(&home, &group, settings.limits().free_bytes_min, machine.clock.as_ref()) => {}
+        () = Box::pin(scrubber.scrub_forever(machine.clock.as_ref())) => {}
+        () = back_up_cluster_state(&home, &group, settings.limits().free_bytes_min, machine.clock.as_ref()) => {}
         () = keep_renewed(&home, &transport, &settings.members, machine.clock.as_ref()) => {}
         () = probe.keep() => {}
         () = notify.keep_alive() => {}
@@ -282,7 +283,7 @@ async fn listen(
         .map_err(|_| DaemonError::Settings { what: format!("{address} is not a local IP address and port") })?;
     let listener = Listener::bind(parsed, tls.as_ref().clone(), reset, Arc::clone(&machine.clock)).await;
     let listener = listener.map_err(|source| DaemonError::listen(Some(address), source))?;
-    warn_of_small_buffers();
+    warn_if_buffers_are_small();
     Ok(listener)
 }
 
@@ -310,16 +311,17 @@ fn no_key() -> DaemonError {
     DaemonError::Settings { what: format!("{RECEIPT_KEY} does not contain a key") }
 }
 
-/// Tells the group where this depot is reached, as soon as it can be told. Nothing else waits for it.
-async fn announce(group: Arc<Group>, settings: Settings, key: VerifyingKey, machine: Machine) {
+/// Reports this depot's address to the coordinator, and retries until that succeeds. No other task waits for it.
+async fn announce(group: Arc<CoordinatorClient>, settings: Settings, key: VerifyingKey, machine: Machine) {
     while let Err(refusal) = group.announce(&settings, &key, machine.entropy.as_ref()).await {
         tracing::warn!(%refusal, "failed to report this depot's address to the cluster");
-        pause(ANNOUNCE_AGAIN).await;
+        pause(ANNOUNCE_RETRY_DELAY).await;
     }
 }
 
-/// The system may give sockets less than they ask for: then a burst loses datagrams, and each loss costs speed.
-fn warn_of_small_buffers() {
+/// Warns if the system grants smaller socket buffers than requested: bursts then lose datagrams, which lowers
+/// throughput.
+fn warn_if_buffers_are_small() {
     if let Ok((receiving, _)) = socket_buffers()
         && receiving < SOCKET_BUFFER_BYTES
     {

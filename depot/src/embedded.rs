@@ -1,7 +1,7 @@
-//! The depot of a room, hosted in the process of a command.
+//! A room's depot, embedded in the process of a command.
 //!
-//! It is the daemon's [`Server`] on in-memory connections, without replication and scrub. Several processes may host the
-//! same repository at once, as long as each writes a different source.
+//! It runs the daemon's [`Server`] over in-memory connections, without replication or scrubbing. Several processes may
+//! host the same repository at once, as long as each writes a different source.
 
 mod merged;
 
@@ -17,8 +17,8 @@ use strongroom_platform::clock::Clock;
 
 use crate::backend::Backend;
 use crate::daemon::Repositories;
-use crate::daemon::group::Group;
-use crate::server::keyrings::keep_keyring;
+use crate::daemon::group::CoordinatorClient;
+use crate::server::keyrings::store_keyring;
 use crate::server::{KeyRevision, Limits, Refusal, Server, Site, Stores};
 use crate::shared::SharedRepository;
 use crate::storage::Storage;
@@ -63,7 +63,7 @@ impl RoomRepositories {
 
     /// Stores the keyring of one source, as an upload would.
     pub fn add_keyring(&self, source: SourceId, keyring: &Keyring) -> Result<(), Refusal> {
-        keep_keyring(&self.of(source)?, keyring)
+        store_keyring(&self.of(source)?, keyring)
     }
 
     /// Stores the keyrings of several sources. The file of a shared repository is written once.
@@ -77,14 +77,15 @@ impl RoomRepositories {
 
     /// Applies a revision of the key domain, as a depot daemon would.
     pub fn update_keys(&self, revision: &KeyRevision) -> Result<(), Refusal> {
-        // A shared repository has a keyring even without sources, and any id leads to it.
+        // A shared repository has a keyring even without sources, and any source id resolves to that repository.
         let sources: Vec<SourceId> = revision.sources.keys().copied().chain([SourceId([0; 16])]).collect();
         crate::server::key_updates::rewrite_all(revision, self.stores.as_ref(), &sources)
     }
 
-    /// A server that stores uploads here and signs receipts with `key`. It has no free-space floor and no quota.
+    /// Creates a server that stores uploads here and signs receipts with `key`. It has no free-space minimum and no
+    /// quota.
     pub fn server(&self, id: DepotId, key: SigningKey, coordinator: Members, clock: Arc<dyn Clock>) -> Server {
-        let (stores, group) = (Arc::clone(&self.stores), Arc::new(Group::new(coordinator)));
+        let (stores, group) = (Arc::clone(&self.stores), Arc::new(CoordinatorClient::new(coordinator)));
         Server::new(Arc::new(Site {
             capacity: Arc::default(),
             limits: Limits::default(),

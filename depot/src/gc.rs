@@ -16,23 +16,23 @@ use strongroom_retention::{DAY_MS, Sequences, elapsed_ms};
 use crate::Depot;
 use crate::backend::{BackendError, Deletion, StoredFile, StoredPack};
 
-/// One source in one depot.
+/// The garbage collector for one source in one depot.
 #[derive(Clone, Copy)]
 pub struct Collector<'a> {
     /// The source's repository.
     pub depot: &'a Depot,
     /// The source.
     pub source: SourceId,
-    /// The keys that sign its manifests.
+    /// The keys that sign the source's manifests.
     pub signers: &'a [VerifyingKey],
 }
 
 /// The packs that no snapshot needs.
 #[derive(Debug, Default)]
 pub struct Garbage {
-    /// Those of collected snapshots.
+    /// The packs of collected snapshots.
     pub collected: Vec<StoredPack>,
-    /// Those that no manifest names. Empty unless the depot has the intact manifest of every uncollected snapshot.
+    /// The packs that no manifest lists. Empty unless the depot has an intact manifest for every uncollected snapshot.
     pub orphans: Vec<StoredPack>,
 }
 
@@ -41,9 +41,9 @@ pub struct Garbage {
 pub struct Swept {
     /// The size of the deleted packs and journal segments.
     pub bytes: u64,
-    /// When the last Object Lock ends that prevented a deletion.
+    /// The latest expiry of the Object Locks that prevented a deletion.
     pub locked_until: Option<WallTime>,
-    /// Whether it had to stop before the end.
+    /// Whether the deletion was stopped before it finished.
     pub is_interrupted: bool,
 }
 
@@ -58,12 +58,12 @@ impl Swept {
 }
 
 impl Collector<'_> {
-    /// The source's packs. They must be listed before the manifests are read.
+    /// Lists the source's packs. They must be listed before the manifests are read.
     pub fn packs(&self) -> Result<Vec<StoredPack>, BackendError> {
         Ok(self.depot.backend().list_packs()?.items)
     }
 
-    /// The heads of manifests, which are read in batches; `None` for one that is missing or corrupt.
+    /// Reads the heads of manifests in batches. Yields `None` for a missing or corrupt manifest.
     fn heads(
         &self,
         sequences: impl Iterator<Item = u64>,
@@ -84,7 +84,7 @@ impl Collector<'_> {
         Ok(self.depot.backend().list_manifests_of(self.source)?.iter().map(|it| it.sequence).collect())
     }
 
-    /// Counts what is stored. Each journal segment contains a pack, and counts as one.
+    /// Counts the stored data. Each journal segment contains a pack, and counts as one.
     pub fn inventory(&self) -> Result<Inventory, BackendError> {
         let (packs, stored) = (self.packs()?, self.sequences()?);
         let segments = self.depot.backend().list_segments(self.source, 0)?;
@@ -104,7 +104,7 @@ impl Collector<'_> {
         let expected = Sequences::range(1, newest.max(stored.last().unwrap_or_default()));
         let (mut garbage, mut is_complete) =
             (Garbage::default(), expected.without(collected).without(&stored).is_empty());
-        // The other snapshots claim their packs first, in case one names a pack of a collected snapshot too.
+        // Uncollected snapshots claim their packs first, in case one of them also lists a pack of a collected snapshot.
         for read in self.heads(stored.without(collected).numbers().chain(stored.within(collected).numbers().rev())) {
             if unnamed.is_empty() {
                 break;
@@ -118,7 +118,7 @@ impl Collector<'_> {
         Ok(garbage)
     }
 
-    /// The packs that no intact manifest names.
+    /// Returns the packs that no intact manifest lists.
     pub fn unnamed(&self) -> Result<Vec<StoredPack>, BackendError> {
         let mut unnamed: BTreeMap<PackId, StoredPack> = self.packs()?.into_iter().map(|it| (it.pack, it)).collect();
         for read in self.heads(self.sequences()?.numbers()) {
@@ -134,7 +134,8 @@ impl Collector<'_> {
         self.delete(packs.iter().map(|it| (StoredFile::Pack(it.pack), it.bytes)), may_go_on)
     }
 
-    /// Stores an order's erasures and tombstones, after taking the unproven snapshots that this depot holds out of it.
+    /// Stores an order's erasures and tombstones. First removes from the order the unproven snapshots that this depot
+    /// holds.
     pub fn accept(&self, order: &mut ExtendedOrder) -> Result<(), BackendError> {
         self.depot.update_erasures(self.source, &order.erasures)?;
         if !order.unproven.is_empty() {
@@ -173,7 +174,8 @@ impl Collector<'_> {
         Ok(swept)
     }
 
-    /// Deletes the expired segments. A lock on an absorbed one is not reported: its transactions are retained anyway.
+    /// Deletes the expired segments. A lock on an absorbed segment is not reported: its transactions are retained
+    /// anyway.
     pub fn sweep_journal(
         &self,
         order: &ExtendedOrder,
@@ -209,8 +211,8 @@ impl Collector<'_> {
         Ok(swept.and(self.delete(files, may_go_on)?))
     }
 
-    /// Deletes the journal, all manifests, the newest first, and then all packs. So a manifest is never there without what
-    /// it needs. Nobody else may write the source meanwhile.
+    /// Deletes the journal, then all manifests from newest to oldest, then all packs, so that no manifest outlives the
+    /// files that it needs. The caller must be the source's only writer.
     pub fn remove_all(&self, role: Role, may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
         let journal = self.delete_segments(&self.depot.backend().list_segments(self.source, 0)?, may_go_on)?;
         let mut swept = journal.and(self.remove_snapshots(role, may_go_on)?);
@@ -232,7 +234,7 @@ impl Collector<'_> {
             if swept == Swept::default() {
                 continue;
             }
-            // An erasure deletes whatever it can.
+            // An erasure deletes every pack that it can, even if a manifest remains.
             let packs = if role == Role::Erased { self.sweep(&self.packs()?, may_go_on)? } else { swept };
             return Ok(Swept { locked_until: swept.locked_until.max(packs.locked_until), ..packs });
         }
@@ -258,7 +260,7 @@ impl Collector<'_> {
         Ok(swept)
     }
 
-    /// Calls [`Self::renew_all_locks`] with an order that says nothing about the journal.
+    /// Calls [`Self::renew_all_locks`] with an order that has no journal information.
     pub fn renew_locks(&self, order: &Order, now: WallTime) -> Result<(), BackendError> {
         self.renew_all_locks(&ExtendedOrder::from(order.clone()), now)
     }
@@ -268,7 +270,7 @@ impl Collector<'_> {
         let backend = self.depot.backend();
         let Some(days_min) = order.lock_days_min.filter(|_| backend.locks_packs()) else { return Ok(()) };
         let mut by_days: BTreeMap<u32, Vec<StoredFile>> = BTreeMap::new();
-        // What the later snapshots of the chain ask for; `None` while none of them is retained.
+        // The lock duration that the chain's later snapshots require; `None` while none of them is retained.
         let mut days = None;
         let mut retained = BTreeMap::new();
         for read in self.heads(self.sequences()?.without(&order.tombstones.collected).numbers().rev()) {
@@ -298,7 +300,7 @@ impl Collector<'_> {
             let Some(days) = retained.get(&base).filter(|_| !order.journal.contains(base)) else { continue };
             let is_absorbed = order.absorbing.contains(next);
             if !(is_absorbed && retained.contains_key(&next)) {
-                // A long lock would delay the deletion of segments whose absorbing snapshot is still to come.
+                // A long lock would delay the deletion of segments whose absorbing snapshot has not arrived yet.
                 by_days.entry(if is_absorbed || next > order.newest { 0 } else { *days }).or_default().push(name);
             }
         }

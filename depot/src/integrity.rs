@@ -12,20 +12,21 @@ use strongroom_retention::integrity::{Confirmed, Extent};
 use crate::backend::BackendError;
 use crate::depot::{Depot, DepotError};
 use crate::server::Damage;
-use crate::server::keyrings::KeptKeyring;
+use crate::server::keyrings::StoredKeyring;
 use crate::verify::scrub_pack;
 
 /// A check of one source's files.
 pub struct Check {
     /// The source.
     pub source: SourceId,
-    /// The keys that sign its manifests.
+    /// The keys that sign the source's manifests.
     pub signers: Vec<VerifyingKey>,
-    /// What `confirmed` covers. The keyring is checked only with all snapshots, because every upload brings it.
+    /// Which snapshots `confirmed` covers. The keyring is checked only with [`Extent::All`], because every upload
+    /// includes it.
     pub extent: Extent,
     /// The snapshots that must be stored.
     pub confirmed: Vec<Confirmed>,
-    /// The snapshots whose own files are read in full. Of the others, only names and sizes are compared.
+    /// The snapshots whose own files are read in full. For the rest, only names and sizes are compared.
     pub read: Sequences,
 }
 
@@ -34,12 +35,12 @@ pub struct Check {
 pub struct Checked {
     /// The snapshots with a corrupt or missing file of their own.
     pub snapshots: Sequences,
-    /// The files to replace. A snapshot without a manifest has none here: replication copies all of it.
+    /// The files to replace. A snapshot without a manifest is not listed here, because replication copies all of it.
     pub files: Damage,
 }
 
 impl Check {
-    /// Checks the source's repository, if it still has one. An outage of an object store is an error, and no damage.
+    /// Checks the source's repository, if it still has one. An outage of an object store is an error, not damage.
     pub fn run(&self, depot: Option<&Depot>) -> Result<Checked, DepotError> {
         let all = || self.confirmed.iter().map(|it| it.sequence).collect();
         let Some(depot) = depot.filter(|_| !self.confirmed.is_empty()) else {
@@ -76,7 +77,8 @@ impl Check {
         Ok(Checked { snapshots: snapshots.into_iter().collect(), files })
     }
 
-    /// Before an increment: a corrupt one of the manifests that it may be based on, which are the newest and its bases.
+    /// Before an increment is stored, looks for corruption in the manifests that it may be based on: the newest
+    /// manifest and its bases. Returns the sequence number of a corrupt one.
     fn corrupt_base(&self, depot: &Depot) -> Result<Option<u64>, DepotError> {
         let Some(newest) = self.confirmed.last().filter(|_| self.extent == Extent::NewestChain) else {
             return Ok(None);
@@ -87,7 +89,7 @@ impl Check {
                 let head = manifest.claimed_head();
                 let is_in_place = (head.source, head.sequence) == (self.source, sequence);
                 next = head.bases().last().copied();
-                // The source's former agent had another key.
+                // An unknown signer is accepted, because the source's former agent had a different key.
                 let verified = manifest.verify(&self.signers, Predecessor::Unchecked);
                 is_in_place && matches!(verified, Ok(_) | Err(ManifestError::UnknownSigner { .. }))
             });
@@ -107,13 +109,13 @@ impl Check {
 
 /// Whether the keyring or its spare can be used.
 fn has_keyring(depot: &Depot) -> Result<bool, DepotError> {
-    match KeptKeyring::read(depot) {
+    match StoredKeyring::read(depot) {
         Err(error @ DepotError::Backend(_)) => Err(error),
         read => Ok(read.is_ok_and(|kept| kept.is_some())),
     }
 }
 
-/// A file that can't be read is not intact, unless the request to an object store has failed.
+/// Treats an unreadable file as not intact, but returns a failed request to an object store as an error.
 fn unless_outage(is_intact: Result<bool, DepotError>) -> Result<bool, DepotError> {
     match is_intact {
         Err(DepotError::Backend(error @ BackendError::Store(_)))

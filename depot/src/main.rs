@@ -1,4 +1,4 @@
-//! A depot as a program of its own.
+//! The standalone depot executable.
 
 use std::process::ExitCode;
 

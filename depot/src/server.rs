@@ -1,17 +1,17 @@
-//! What agents bring, taken in, and what others may read.
+//! The depot's server: receives uploads from agents and serves readers.
 //!
 //! ```text
-//!   connection ─► who, and for which upload? ─► upload (a thread) ─► arrivals ─► the depot's files
-//!                  (the group decides)             │  Receiver          │
-//!                                                  ◄──── kept, root ────┘ synced beside it
+//!   connection ─► authorise peer and upload ─► upload (a thread) ─► arrivals ─► the depot's files
+//!                 (the coordinator decides)       │  Receiver          │
+//!                                                 ◄─── stored, root ───┘ synced in the background
 //! ```
 //!
-//! Owns the way from a connection to a pack under its name, and the receipts for that. An agent is believed for nothing: the
-//! group says whether it may bring packs of a source, and each pack must be what it was said to be. No peer can change or
-//! remove anything here. The group says who may read, and what is deleted.
+//! This module takes a pack from the connection to its final name in storage, and signs the receipts. Agents are not
+//! trusted: the coordinator decides whether an agent may upload packs of a source, and each pack must match what the
+//! agent declared. No peer can change or remove stored data. The coordinator decides who may read, and what is deleted.
 //!
-//! **One writer of a source at a time.** A newer upload takes the place of the one before, and finds what that has left. What
-//! is lacking here is copied from other depots only while nobody else writes.
+//! **Each source has one writer at a time.** A newer upload replaces the previous one and resumes from the files that
+//! it left. Missing data is replicated from peer depots only while the source has no other writer.
 
 mod arrivals;
 mod capacity;
@@ -52,7 +52,7 @@ use collection::Collections;
 pub use collection::{ExtendedSourceOrder, ReadGuard, SourceOrder};
 pub use filling::Damage;
 pub use key_updates::KeyRevision;
-use reminding::Reminders;
+use reminding::ReceiptThrottle;
 use residency::Examined;
 pub use residency::SourcePolicy;
 use strongroom_access::messages::{KeyReport, KeyUpdate};
@@ -74,74 +74,75 @@ use strongroom_retention::erasures::ErasureEntry;
 use strongroom_retention::integrity::{ConfirmedPage, DamageReport, Extent};
 use strongroom_retention::order::Report;
 pub use tally::Done;
-use tally::Tally;
+use tally::Counters;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tracing::Instrument as _;
 pub use upkeep::{Neighbours, Upkeep};
-use upload::{Said, Upload};
+use upload::{UploadMessage, Upload};
 
 use crate::backend::{BackendError, Deletion};
 use crate::depot::{Depot, DepotError};
 
-/// Uploads that may be under way at once, each with a thread.
+/// Maximum number of concurrent uploads, each of which has a thread.
 const UPLOADS_MAX: usize = 256;
-/// Readers that may be here at once.
+/// Maximum number of concurrent readers.
 const READERS_MAX: usize = 256;
-/// Frames of an upload that may wait for the disk: 4 MiB at most.
+/// Maximum number of an upload's frames that are queued for the disk: at most 4 MiB.
 const FRAMES_MAX: usize = 16;
 
-/// Why something is refused.
+/// The error with which a request or operation is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what}")]
 pub struct Refusal {
     /// The stable code.
     pub code: Code,
-    /// What is wrong, for people.
+    /// A human-readable description.
     pub what: String,
 }
 
 impl Refusal {
-    /// A refusal.
+    /// Creates a refusal.
     pub fn new(code: Code, what: impl Into<String>) -> Self {
         Self { code, what: what.into() }
     }
 
-    /// Whether the same may work later.
+    /// Whether the error is transient, so that a retry may succeed.
     pub const fn may_pass(&self) -> bool {
-        is_passing(self.code)
+        is_transient(self.code)
     }
 }
 
-const fn is_passing(code: Code) -> bool {
+const fn is_transient(code: Code) -> bool {
     matches!(code, Code::Busy | Code::NoSpace | Code::NoLeader | Code::GroupUnknown)
 }
 
-/// A source whose packs this depot is to hold.
+/// The assignment of a source to this depot.
 #[derive(Clone, Debug)]
 pub struct Charge {
     /// The source.
     pub source: SourceId,
-    /// What is to be known of it.
+    /// The source's keys and domain.
     pub welcome: Welcome,
-    /// The place of its newest snapshot in the chain; 0 if the group knows none.
+    /// The sequence number of the source's newest snapshot; 0 if the coordinator knows none.
     pub newest: u64,
-    /// The newest epoch of its uploads.
+    /// The newest epoch of the source's uploads.
     pub epoch: u64,
-    /// The other depots that its packs go to, or that hold some.
+    /// The other depots that are assigned the source or hold some of its packs.
     pub holders: Vec<Holder>,
-    /// This depot was lost meanwhile, and what it signed for before does not count.
+    /// Whether this depot was marked as lost, so that its earlier receipts do not count.
     pub is_uncounted: bool,
-    /// Places of snapshots that wait for copies, and for whose packs this depot has not signed.
+    /// Sequence numbers of snapshots that need more copies, and for whose packs this depot has signed no receipt.
     pub unsigned: Vec<u64>,
     /// Sequence numbers of manifests that this depot has not confirmed; 0 requests all of them.
     pub unconfirmed: Vec<u64>,
-    /// Its packs go to other depots: this one is only asked whether it knows more than the group.
+    /// Whether the source is assigned only to other depots. This depot then only checks for snapshots that the cluster
+    /// lacks.
     pub is_elsewhere: bool,
-    /// Sources with a higher number are copied first.
+    /// Sources with a higher number are replicated first.
     pub urgency: u32,
-    /// The rate at which it may be copied; 0 for no limit.
+    /// The replication rate limit; 0 for no limit.
     pub bytes_per_s_max: u64,
 }
 
@@ -150,45 +151,45 @@ pub struct Charge {
 pub struct Holder {
     /// The depot.
     pub depot: DepotId,
-    /// Its name.
+    /// The depot's name.
     pub name: String,
-    /// Where it is reached.
+    /// The depot's network address.
     pub address: String,
 }
 
-/// The coordinator, as far as a depot depends on it.
+/// The coordinator interface that a depot depends on.
 #[async_trait]
 pub trait Group: Send + Sync {
-    /// Whether an agent may bring packs under this opening now. It is asked again from time to time while they come.
+    /// Checks whether an agent is currently authorised for this upload. Called again periodically during the upload.
     async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal>;
 
-    /// Whether somebody may read a source here. Where a reading `begins`, the group writes it down.
+    /// Checks whether a peer may read a source from this depot. If `begins` is set, the coordinator records the read.
     async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, begins: bool) -> Result<Welcome, Refusal>;
 
-    /// What this depot is to hold.
+    /// Lists the sources that are assigned to this depot.
     async fn charges(&self) -> Result<Vec<Charge>, Refusal>;
 
-    /// Whether the manifest that the group has committed at a place of a chain has this head. Refused where it knows none there.
+    /// Whether the manifest committed at `sequence` has this head. Fails if the coordinator has no snapshot there.
     async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal>;
 
-    /// Brings a head back that the group may have lost.
+    /// Registers a head again that the cluster may have lost.
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal>;
 
-    /// Hands in this depot's signed word that it holds packs.
+    /// Registers this depot's signed receipt for packs.
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal>;
 
-    /// Registers a receipt that names manifests instead of packs.
+    /// Registers a receipt that lists manifests instead of packs.
     async fn register_manifests(&self, receipt: SignedReceipt) -> Result<(), Refusal> {
         self.register(receipt).await
     }
 
-    /// The depots whose word stands that they hold a pack.
+    /// Lists the depots that have a valid receipt for a pack.
     async fn signers_of(&self, pack: PackId) -> Result<Vec<DepotId>, Refusal>;
 
-    /// Has an incident written into the audit log, if the group is there.
+    /// Records an incident in the audit log, if the coordinator is reachable.
     async fn report(&self, incident: Incident);
 
-    /// What this depot is to delete. A coordinator without retention has no orders.
+    /// Lists this depot's deletion orders. A coordinator without retention has no orders.
     async fn orders(&self) -> Result<Vec<SourceOrder>, Refusal> {
         Ok(Vec::new())
     }
@@ -208,7 +209,7 @@ pub trait Group: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// The next snapshots of a source that this depot has confirmed.
+    /// Returns the next page of a source's snapshots that this depot has confirmed.
     async fn confirmed(&self, _source: SourceId, _extent: Extent, _after: u64) -> Result<ConfirmedPage, Refusal> {
         Ok(ConfirmedPage::default())
     }
@@ -233,7 +234,7 @@ pub trait Group: Send + Sync {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no keys"))
     }
 
-    /// Returns erasures and withdrawals that the cluster has lost.
+    /// Registers erasures and withdrawals again that the cluster has lost.
     async fn restore_erasures(&self, _source: SourceId, _entries: &[ErasureEntry]) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator stores no erasures"))
     }
@@ -249,22 +250,23 @@ pub trait Group: Send + Sync {
     }
 }
 
-/// What a depot must know of an upload that is welcome.
+/// The coordinator's information about a source, returned when it authorises a request.
 #[derive(Clone, Debug)]
 pub struct Welcome {
-    /// The key that heads of the source are signed with.
+    /// The key that verifies the source's heads.
     pub signer: VerifyingKey,
-    /// Whose keys seal it.
+    /// The key domain that encrypts the source's data.
     pub domain: DomainId,
-    /// The run that it was opened for. Logs name it, as those of the agent and of the group do.
+    /// The run for which the upload was opened. It appears in the logs, as it does in the agent's and the
+    /// coordinator's.
     pub run: Option<RunId>,
-    /// The keys of its former agents, which signed earlier heads.
+    /// The keys of the source's former agents, which signed earlier heads.
     pub former_signers: Vec<VerifyingKey>,
     /// The bytes that an upload may add before the source exceeds its quota; `None` if it has no quota.
     pub quota_left: Option<u64>,
-    /// Its residency policy, if the reply has it.
+    /// The source's residency policy, if the reply includes it.
     pub policy: Option<PolicyUpdate>,
-    /// The signed keys of its domain, if the reply has them.
+    /// The signed keys of the source's domain, if the reply includes them.
     pub keys: Option<KeyUpdate>,
 }
 
@@ -275,12 +277,12 @@ impl Welcome {
     }
 }
 
-/// Where the packs of each source go.
+/// Maps each source to its repository.
 pub trait Stores: Send + Sync {
-    /// The depot of a source, whose domain seals with this profile; made where there is none.
+    /// Returns the repository of a source whose domain uses the cipher suite `profile`, and creates it if necessary.
     fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError>;
 
-    /// The depot of a source, if it has one.
+    /// Returns the repository of a source, if it has one.
     fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError>;
 
     /// Deletes the hidden object versions of an erased source for which [`Self::find`] finds no repository.
@@ -305,70 +307,71 @@ impl Stores for Depot {
     }
 }
 
-/// A depot's signed word that it holds packs durably.
+/// A depot's signed statement that it durably holds certain packs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedReceipt {
-    /// Whose packs they are.
+    /// The source of the packs.
     pub source: SourceId,
-    /// The epoch of the upload that brought them.
+    /// The epoch of the upload that delivered the packs.
     pub epoch: u64,
-    /// The packs, ascending, each with the root over its ciphertext.
+    /// The packs in ascending order, each with the Merkle root of its ciphertext.
     pub packs: Vec<(PackId, MerkleRoot)>,
     /// The signature.
     pub signature: [u8; SIGNATURE_LEN],
 }
 
-/// How much may come.
+/// Limits on incoming data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes that stay free where packs go.
+    /// Bytes that must stay free on the volume that stores the packs.
     pub free_bytes_min: u64,
-    /// Bytes of packs that one source may have here; nothing for no bound.
+    /// Maximum total size of one source's packs in this depot; `None` for no limit.
     pub source_bytes_max: Option<u64>,
 }
 
-/// A depot, as its server needs it.
+/// The configuration and dependencies of a depot's server.
 pub struct Site {
-    /// How much may come.
+    /// Limits on incoming data.
     pub limits: Limits,
-    /// How much it may hold in all.
+    /// The depot's total capacity and its usage.
     pub capacity: Arc<Capacity>,
-    /// Where packs go.
+    /// The repositories that store the packs.
     pub stores: Arc<dyn Stores>,
-    /// Who this depot is.
+    /// This depot's id.
     pub id: DepotId,
-    /// What receipts are signed with.
+    /// The key that signs receipts.
     pub key: SigningKey,
     /// The coordinator.
     pub group: Arc<dyn Group>,
-    /// What time it is, for certificates that end.
+    /// The clock, used to detect expired certificates.
     pub clock: Arc<dyn Clock>,
 }
 
 impl Site {
-    /// Tells the group what a host was refused, unless it merely came at a bad moment. A want of room is told: it may be its doing.
+    /// Reports a refused request as an incident, unless the error is transient. A lack of space is reported, because
+    /// the peer may have caused it.
     async fn report(&self, kind: IncidentKind, peer: &PeerIdentity, source: Option<SourceId>, code: Code) {
-        if let Some(suspect) = suspect_of(&peer.id).filter(|_| !is_passing(code) || code == Code::NoSpace) {
+        if let Some(suspect) = suspect_of(&peer.id).filter(|_| !is_transient(code) || code == Code::NoSpace) {
             self.group.report(Incident { kind, suspect, source, code }).await;
         }
     }
 
-    /// This depot's word that it holds packs of a source, ascending.
-    fn word_for(
+    /// Signs a receipt for packs of a source, which must be in ascending order.
+    fn sign_receipt(
         &self,
         depot: &Depot,
         (source, epoch): (SourceId, u64),
         packs: Vec<(PackId, MerkleRoot)>,
     ) -> Result<SignedReceipt, Refusal> {
-        // Where a name could not be made durable, the disk takes no more changes: then nothing is signed for.
+        // After a failed directory sync the disk accepts no more changes, and no receipt may be signed.
         depot.backend().ensure_durable()?;
         let receipt = Receipt::over(self.key.verifying_key().profile(), self.id, source, epoch, &packs);
         let signature = receipt.sign(&self.key).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
         Ok(SignedReceipt { source, epoch, packs, signature })
     }
 
-    /// Signs for packs of a source that are here, and lets the group know.
-    fn sign_for(
+    /// Signs receipts for stored packs of a source, and registers them with the coordinator.
+    fn sign_and_register(
         &self,
         runtime: &Handle,
         depot: &Depot,
@@ -377,46 +380,46 @@ impl Site {
     ) -> Result<(), Refusal> {
         packs.sort_unstable();
         for packs in packs.chunks(PACKS_NAMED_MAX) {
-            let signed = self.word_for(depot, (source, epoch), packs.to_vec())?;
+            let signed = self.sign_receipt(depot, (source, epoch), packs.to_vec())?;
             threads::wait_for(runtime, self.group.register(signed))?;
         }
         Ok(())
     }
 }
 
-/// Takes uploads in, and lets others read.
+/// Receives uploads and serves readers.
 pub struct Server {
     site: Arc<Site>,
     uploads: Mutex<Uploads>,
     lanes: AtomicU64,
     readers: Arc<Semaphore>,
-    /// Places of uploads that are over, and keep their threads until the group knows why.
+    /// Limits the number of refused uploads that keep their threads while they report the incident.
     reports: Arc<Semaphore>,
-    /// An upload has found that earlier snapshots are lacking here.
+    /// Notified when an upload finds that earlier snapshots are missing from this depot.
     gaps: Arc<Notify>,
-    reminders: Arc<Reminders>,
+    receipt_throttle: Arc<ReceiptThrottle>,
     collections: Arc<Collections>,
     checks: Checks,
     policies: PolicyStore,
     examined: Examined,
-    tally: Arc<Tally>,
+    counters: Arc<Counters>,
 }
 
-/// Who writes, by source.
-type Uploads = BTreeMap<SourceId, Live>;
+/// The current writer of each source.
+type Uploads = BTreeMap<SourceId, ActiveUpload>;
 
-/// An upload under way.
-struct Live {
+/// An upload in progress.
+struct ActiveUpload {
     opening: Opening,
-    events: mpsc::Sender<Said>,
-    /// Ends it when this goes.
-    _stay: oneshot::Sender<()>,
-    /// Resolves when its thread has ended.
-    over: oneshot::Receiver<()>,
+    events: mpsc::Sender<UploadMessage>,
+    /// Dropping this sender cancels the upload.
+    _cancel: oneshot::Sender<()>,
+    /// Resolves when the upload's thread has closed its files.
+    finished: oneshot::Receiver<()>,
 }
 
 impl Server {
-    /// A server of a depot. Nobody else may write there.
+    /// Creates a server, which must be the only writer of the depot's storage.
     pub fn new(site: Arc<Site>) -> Self {
         Self {
             site,
@@ -425,32 +428,32 @@ impl Server {
             readers: Arc::new(Semaphore::new(READERS_MAX)),
             reports: Arc::new(Semaphore::new(UPLOADS_MAX)),
             gaps: Arc::default(),
-            reminders: Arc::default(),
+            receipt_throttle: Arc::default(),
             collections: Arc::default(),
             checks: Checks::default(),
             policies: PolicyStore::default(),
             examined: Examined::default(),
-            tally: Arc::default(),
+            counters: Arc::default(),
         }
     }
 
-    /// The same, keeping policies in this store instead of in memory.
+    /// Makes the server keep policies in `policies` instead of in memory.
     #[must_use]
     pub fn with_policies(self, policies: PolicyStore) -> Self {
         Self { policies, ..self }
     }
 
-    /// What it has done since it began.
+    /// Returns the server's counters since it started.
     pub fn done(&self) -> Done {
         let live = self.uploads().values().filter(|live| !live.events.is_closed()).count();
-        self.tally.read(live)
+        self.counters.read(live)
     }
 
     /// Ends all uploads, and waits until they have closed their files.
     pub async fn end_uploads(&self) {
-        let ending: Vec<_> = std::mem::take(&mut *self.uploads()).into_values().map(|live| live.over).collect();
-        for over in ending {
-            drop(over.await);
+        let ending: Vec<_> = std::mem::take(&mut *self.uploads()).into_values().map(|live| live.finished).collect();
+        for finished in ending {
+            drop(finished.await);
         }
     }
 
@@ -458,8 +461,9 @@ impl Server {
         LaneId(self.lanes.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// The upload that an opening means: the one under way, or a new one in its place.
-    fn upload(&self, agent: PeerIdentity, opening: &Opening, welcome: Welcome) -> Result<mpsc::Sender<Said>, Refusal> {
+    /// Returns the event sender of the upload for `opening`: the running upload, or a new one that replaces the
+    /// previous.
+    fn upload(&self, agent: PeerIdentity, opening: &Opening, welcome: Welcome) -> Result<mpsc::Sender<UploadMessage>, Refusal> {
         let depot = self.site.stores.of(opening.source, welcome.domain, welcome.signer.profile())?;
         // Read before the lock is taken: an object store may take long to answer.
         let has_base = has_manifest(&depot, opening.source, opening.base)?;
@@ -477,22 +481,22 @@ impl Server {
         if !has_base {
             self.gaps.notify_one();
         }
-        let before = uploads.remove(&opening.source).map(|live| live.over);
-        let (site, runtime, opening, tally) =
-            (Arc::clone(&self.site), Handle::current(), *opening, Arc::clone(&self.tally));
+        let before = uploads.remove(&opening.source).map(|live| live.finished);
+        let (site, runtime, opening, counters) =
+            (Arc::clone(&self.site), Handle::current(), *opening, Arc::clone(&self.counters));
         let run = welcome.run.map(tracing::field::display);
         let span = tracing::info_span!("upload", run, upload = %opening.upload, source = %opening.source);
-        let (events, place) = settle(&mut uploads, opening);
+        let (events, place) = register_writer(&mut uploads, opening);
         let (within, reports) = (runtime.clone(), Arc::clone(&self.reports));
         let gaps = (!has_base).then(|| Arc::clone(&self.gaps));
         let life = async move {
-            // What the one before has left is found only once it has let go of it.
+            // Wait until the previous writer has closed its files, so that this upload can resume from them.
             if let Some(before) = before {
                 drop(before.await);
             }
-            let Place { waiting, to_itself, leave, done } = place;
-            let upload = Upload::begin((Arc::clone(&site), depot, tally), opening, welcome, (to_itself, within));
-            let refused = upload.run(waiting, leave).await;
+            let WriterSlot { inbox, self_sender, cancelled, done } = place;
+            let upload = Upload::begin((Arc::clone(&site), depot, counters), opening, welcome, (self_sender, within));
+            let refused = upload.run(inbox, cancelled).await;
             drop(done);
             // Replication had to wait for the upload.
             gaps.inspect(|gaps| gaps.notify_one());
@@ -507,7 +511,8 @@ impl Server {
         Ok(events)
     }
 
-    /// Runs `work` on a thread, as the only writer of a source. Its argument resolves when an agent wants that place.
+    /// Runs `work` on a thread, as the only writer of a source. Its argument resolves when an agent's upload preempts
+    /// it.
     async fn as_writer<T: Send + 'static>(
         &self,
         source: SourceId,
@@ -521,10 +526,10 @@ impl Server {
             if uploads.contains_key(&source) {
                 return Err(Refusal::new(Code::Busy, "an agent is uploading packs of the source"));
             }
-            // Nobody sends it events; it ends when it is done, or told to leave.
-            let (_, Place { leave, done, .. }) = settle(&mut uploads, opening);
+            // This writer receives no events. It ends when it finishes or is cancelled.
+            let (_, WriterSlot { cancelled, done, .. }) = register_writer(&mut uploads, opening);
             let begun = threads::toil(thread_name(&opening), &Handle::current(), move || {
-                drop(sender.send(work(leave)));
+                drop(sender.send(work(cancelled)));
                 drop(done);
             });
             require_thread(&mut uploads, &opening, begun)?;
@@ -536,47 +541,47 @@ impl Server {
             if is_own { uploads.remove(&source) } else { None }
         };
         if let Some(own) = own {
-            // The place is free once its thread has closed all files.
-            drop(own.over.await);
+            // The writer slot is free once the thread has closed all files.
+            drop(own.finished.await);
         }
         result
     }
 
-    /// Who writes at the moment.
+    /// Locks the map of current writers, and removes the finished ones.
     fn uploads(&self) -> MutexGuard<'_, Uploads> {
         let mut uploads = self.uploads.lock().unwrap_or_else(PoisonError::into_inner);
-        // One that has ended and still holds files is waited for by the next.
-        uploads.retain(|_, live| !live.events.is_closed() || live.over.try_recv() == Err(TryRecvError::Empty));
+        // Keep an ended upload that still has files open, so that its successor can wait for it.
+        uploads.retain(|_, live| !live.events.is_closed() || live.finished.try_recv() == Err(TryRecvError::Empty));
         uploads
     }
 }
 
-/// Does what waits for a disk.
+/// Runs blocking disk work outside the runtime's worker threads.
 async fn beside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Refusal> {
     threads::beside(work).await.map_err(|error| Refusal::new(Code::Internal, error.to_string()))
 }
 
-/// What whoever writes for a source has to do with the others.
-struct Place {
-    /// What is said to it.
-    waiting: mpsc::Receiver<Said>,
-    to_itself: mpsc::WeakSender<Said>,
-    /// Resolves when it is to leave.
-    leave: oneshot::Receiver<()>,
-    /// To be dropped once it has let go of all files.
+/// The channels that connect a source's writer to the server.
+struct WriterSlot {
+    /// The writer's incoming messages.
+    inbox: mpsc::Receiver<UploadMessage>,
+    self_sender: mpsc::WeakSender<UploadMessage>,
+    /// Resolves when the writer must stop.
+    cancelled: oneshot::Receiver<()>,
+    /// The writer drops this sender once it has closed all files.
     done: oneshot::Sender<()>,
 }
 
-/// Makes an opening the one under which a source is written.
-fn settle(uploads: &mut Uploads, opening: Opening) -> (mpsc::Sender<Said>, Place) {
-    let (events, waiting) = mpsc::channel(FRAMES_MAX);
-    let ((stay, leave), (done, over)) = (oneshot::channel(), oneshot::channel());
-    let to_itself = events.downgrade();
-    uploads.insert(opening.source, Live { opening, events: events.clone(), _stay: stay, over });
-    (events, Place { waiting, to_itself, leave, done })
+/// Registers `opening` as the writer of its source.
+fn register_writer(uploads: &mut Uploads, opening: Opening) -> (mpsc::Sender<UploadMessage>, WriterSlot) {
+    let (events, inbox) = mpsc::channel(FRAMES_MAX);
+    let ((cancel, cancelled), (done, finished)) = (oneshot::channel(), oneshot::channel());
+    let self_sender = events.downgrade();
+    uploads.insert(opening.source, ActiveUpload { opening, events: events.clone(), _cancel: cancel, finished });
+    (events, WriterSlot { inbox, self_sender, cancelled, done })
 }
 
-/// Gives the place up again if there is no thread for it.
+/// Releases the writer slot if the writer's thread failed to start.
 fn require_thread(uploads: &mut Uploads, opening: &Opening, begun: io::Result<()>) -> Result<(), Refusal> {
     begun.map_err(|error| {
         uploads.remove(&opening.source);

@@ -1,7 +1,7 @@
-//! How long it takes to place 10,000 sources over 50 sites after the loss of a region.
+//! Measures the time to place 10,000 sources over 50 sites after the loss of a region.
 //!
-//! Ten regions in five countries have five sites each, with one depot per site. Each source allows three countries, requires
-//! three copies in three regions, and has a snapshot of four packs in its depots.
+//! Ten regions in five countries have five sites each, with one depot per site. Each source allows three countries,
+//! requires three copies in three regions, and has a snapshot of four packs in its depots.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -75,14 +75,14 @@ fn add_source(bench: &mut Bench, number: u64) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The depots that a source's copies are to be in.
+/// Returns the depots that should hold a source's copies.
 fn place(bench: &Bench, depots: &ActiveDepots, number: u64, now: &DepotConditions) -> Result<Vec<DepotId>, Failure> {
     let (rows, source) = (bench.machine.rows(), SourceId(id(number)));
     let row = query::source(rows, &source)?.ok_or("a source is missing")?;
     Ok(Placement::among(depots, rows, source, &row, now)?.replicas().into_iter().map(|(depot, _)| depot).collect())
 }
 
-/// Returns the time, after checking that every source has three depots outside the lost region.
+/// Returns the placement time, after checking that every source has three depots outside the lost region.
 pub(super) fn measure() -> Result<Duration, Failure> {
     let mut bench = Bench::new()?;
     (0..SITES).try_for_each(|number| add_site(&mut bench, number))?;

@@ -1,4 +1,4 @@
-//! A catalogue of many snapshots, committed by the state machine over a store.
+//! Builds a catalogue of many snapshots by committing them through the state machine over a store.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -33,17 +33,17 @@ use strongroom_core::manifest::ClassTags;
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, RealDisk};
 
-/// Sources among which the snapshots are spread: a large installation.
+/// Number of sources across which the snapshots are spread, as in a large cluster.
 const SOURCES: u64 = 1_000;
-/// Rows that may change before they go to the database, as a member has it.
+/// Number of changed rows that triggers a flush to the state store, as in a member.
 const FLUSH_ROWS_MAX: usize = 8_000;
-/// Packs that each head adds; from the second on it drops as many of those before.
+/// Packs that each snapshot adds. Every snapshot after a source's first also drops as many earlier packs.
 const PACKS_ADDED: u64 = 2;
 const SESSION: ClientSession = ClientSession([7; 16]);
 const CONTRACT: &str = r#"{"rpo_s": 14400, "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": ["DE"],
     "copies": 1, "regions": 1, "cadence": {"every": {"minutes": 60}}}"#;
 
-/// Goes on with the state of a founded group until it has so many snapshots.
+/// Extends the state of a bootstrapped cluster until it holds `snapshots` snapshots.
 pub(crate) fn fill(from: &Path, to: &Path, snapshots: u64) -> (Heritage, Machine) {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(from).expect("the founded group"));
     let mut survivor = Survivor::look(&disk, &MemberConfig::LAN).expect("its member");
@@ -57,28 +57,28 @@ pub(crate) fn fill(from: &Path, to: &Path, snapshots: u64) -> (Heritage, Machine
     Store::create(&disk, &store::path(1), &rows).expect("a state");
     let store = Arc::new(Store::open(disk.as_ref(), &store::path(1)).expect("the state"));
     let machine = Machine::open(Arc::clone(&store) as Arc<dyn Base>).expect("the state");
-    let mut filling = Filling { machine, store, sequence: 0 };
-    filling.install();
+    let mut builder = CatalogueBuilder { machine, store, sequence: 0 };
+    builder.install();
     for number in 0..snapshots {
-        filling.snapshot(number);
-        if filling.machine.changed_rows() >= FLUSH_ROWS_MAX {
-            filling.flush();
+        builder.snapshot(number);
+        if builder.machine.changed_rows() >= FLUSH_ROWS_MAX {
+            builder.flush();
         }
     }
-    filling.flush();
-    let (last, digest) = (filling.machine.position(), filling.machine.digest());
-    let notes = filling.machine.notes_digest().expect("its state");
+    builder.flush();
+    let (last, digest) = (builder.machine.position(), builder.machine.digest());
+    let notes = builder.machine.notes_digest().expect("its state");
     let heritage = Heritage { last, committed: last, term: last.term, digest, notes, ..heritage };
-    (heritage, filling.machine)
+    (heritage, builder.machine)
 }
 
-struct Filling {
+struct CatalogueBuilder {
     machine: Machine,
     store: Arc<Store>,
     sequence: u64,
 }
 
-impl Filling {
+impl CatalogueBuilder {
     fn apply(&mut self, command: impl Into<Command>) {
         let command = command.into();
         self.sequence += 1;
@@ -144,7 +144,8 @@ impl Filling {
         }
     }
 
-    /// A head that adds some packs and drops one, after their receipt.
+    /// Registers a receipt for new packs, then commits a snapshot that adds them and drops the previous snapshot's
+    /// packs.
     fn snapshot(&mut self, number: u64) {
         let (origin, before) = (number % SOURCES, number / SOURCES);
         let source = SourceId(id(origin));
@@ -174,7 +175,7 @@ impl Filling {
         };
         let added = sorted(packs(number).collect());
         let added = added.into_iter().map(|pack| AddedPack { pack, bytes: 1 << 20, root: MerkleRoot(hash(number)) });
-        // Two in and two out: what a source needs stays as large as it was.
+        // Two packs are added and two dropped, so the set of packs that a source needs keeps its size.
         let dropped = sorted(earlier.into_iter().flat_map(packs).collect());
         let packs = PackDifference { restarts: false, added: added.collect(), dropped };
         let (upload, snapshot) = (UploadId(id(origin)), SnapshotId(id(number)));
@@ -187,7 +188,7 @@ fn sorted(mut packs: Vec<PackId>) -> Vec<PackId> {
     packs
 }
 
-/// Spread as random ids are.
+/// Returns an id that is distributed like random ids.
 fn id(number: u64) -> [u8; 16] {
     let mut id = [0; 16];
     let (high, low) = id.split_at_mut(8);

@@ -1,4 +1,4 @@
-//! Agents and depots against a member that runs: real sockets, real certificates, time that a test lets pass.
+//! Tests of agents and depots against a running member, with real sockets, real certificates and a simulated clock.
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,

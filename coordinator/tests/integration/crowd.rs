@@ -1,9 +1,9 @@
-//! Ten thousand clients at one member, which is a process of its own.
+//! Load test: ten thousand clients against one member, which runs as a separate process.
 //!
-//! Each client is a connection of its own, over a socket of its own, with a whole handshake, that stays open to the end
-//! and is asked over again and again. Four of them share a name and its certificate, as agents of one host would, and
-//! none is registered: what they hear is an answer of the service that they ask, after the group was looked at. Where the
-//! machine allows fewer open files, there are as many as it allows, and the test says so.
+//! Each client has its own socket and connection, completes a full handshake, stays connected to the end and sends
+//! repeated requests. Four clients share an identity and its certificate, as the agents of one host would. No client is
+//! registered, so each gets an error response that the service produces after consulting the cluster state. If the
+//! machine allows fewer open files, the test uses as many clients as fit and prints a note.
 #![expect(clippy::unwrap_used, reason = "the helpers of tests are tests too")]
 
 use std::error::Error;
@@ -33,35 +33,35 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-/// Longer than anything takes on a machine that has other things to do.
-const LIMIT: Duration = Duration::from_mins(4);
-/// Connections that are wanted, and how many share a name.
+/// Timeout that no step reaches, even on a busy machine.
+const TIMEOUT: Duration = Duration::from_mins(4);
+/// The target number of connections, and how many of them share an identity.
 const CLIENTS: usize = 10_000;
-const OF_ONE_NAME: usize = 4;
-/// Handshakes under way: fewer than a member takes from one place, whatever it may have of open files.
-const AT_ONCE: usize = 24;
-/// What a member may take of the machine's memory with all of them: 64 KiB each, of which some 37 were measured, and 64 MiB
-/// besides. The rest of what `capacity` reckons with is the system's own, for sockets.
+const CLIENTS_PER_IDENTITY: usize = 4;
+/// Concurrent handshakes: fewer than a member accepts from one address, whatever its limit of open files.
+const CONCURRENT_HANDSHAKES: usize = 24;
+/// The member's memory limit with all clients connected: 64 KiB per client (about 37 were measured) plus 64 MiB. The
+/// rest of the estimate in `capacity` is kernel memory for sockets.
 const MEMORY_KIB_MAX: u64 = 64 * CLIENTS as u64 + 64 * 1024;
-/// How long an operator may wait for one write meanwhile.
-const OPERATOR_WAITS_MAX: Duration = Duration::from_secs(10);
+/// Maximum latency of one operator write under this load.
+const OPERATOR_LATENCY_MAX: Duration = Duration::from_secs(10);
 
-/// A group of one as a process, which does not outlive its test.
-struct Group {
+/// A single-member cluster in a child process, which is killed on drop.
+struct Cluster {
     folder: TempDir,
     address: String,
     process: Child,
 }
 
-impl Drop for Group {
+impl Drop for Cluster {
     fn drop(&mut self) {
         drop(self.process.kill());
         drop(self.process.wait());
     }
 }
 
-impl Group {
-    /// Founds it and lets it run with so many open files, or as many as it may give itself.
+impl Cluster {
+    /// Bootstraps and starts the cluster with a limit of open files. With `None`, the member raises its own limit.
     async fn start(descriptors: Option<u32>) -> Self {
         let folder = TempDir::new().unwrap();
         let held: TcpListener = port::hold().unwrap();
@@ -79,9 +79,9 @@ impl Group {
         let path = folder.path().join("m1");
         found(&path, &beginning, &machine).await.unwrap();
         let process = run(&path, descriptors);
-        let group = Self { folder, address, process };
-        group.operator().execute(region("first"), LIMIT).await.unwrap();
-        group
+        let cluster = Self { folder, address, process };
+        cluster.operator().execute(region("first"), TIMEOUT).await.unwrap();
+        cluster
     }
 
     fn home(&self) -> Home {
@@ -97,7 +97,7 @@ impl Group {
         Client::new(self.transport(own), vec![self.address.clone()], random_array(&SystemEntropy).unwrap())
     }
 
-    /// An agent that nobody has registered, with a certificate of the group's.
+    /// Returns the transport of an unregistered agent with a valid certificate from the cluster.
     fn agent(&self, issuer: &Issuer, number: usize) -> Transport {
         let id: SpiffeId = format!("spiffe://acme.example/here/agent/{number:032x}").parse().unwrap();
         let pending = PendingIdentity::new(id).unwrap();
@@ -106,7 +106,7 @@ impl Group {
         self.transport(pending.into_identity(chain).unwrap())
     }
 
-    /// The most memory that the process has had so far.
+    /// Returns the process's peak memory so far.
     fn peak_kib(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.id())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -125,7 +125,7 @@ fn region(name: &str) -> Command {
     Command::PutRegion(PutRegion { name: name.to_owned(), jurisdiction: "DE".to_owned() })
 }
 
-/// Asks over a connection, and gives why there is no answer.
+/// Sends a request over `channel`. Fails with the reason unless the expected response arrives.
 async fn ask(channel: Channel) -> Result<(), String> {
     let asked = AgentsClient::new(channel).get_sources(GetSourcesRequest::default()).await;
     match asked.map_err(|status| chain(&status))?.into_inner().result {
@@ -134,7 +134,7 @@ async fn ask(channel: Channel) -> Result<(), String> {
     }
 }
 
-/// All that an error says.
+/// Formats an error with all its causes.
 fn chain(error: &(dyn Error + 'static)) -> String {
     let (mut said, mut cause) = (error.to_string(), error.source());
     while let Some(error) = cause {
@@ -144,18 +144,18 @@ fn chain(error: &(dyn Error + 'static)) -> String {
     said
 }
 
-/// Connects so many clients, and asks over each connection; gives the connections, and what the others heard.
-async fn connect(group: &Group, clients: usize) -> (Vec<Channel>, Vec<String>) {
-    let issuer = home::issuer(&group.home()).unwrap().unwrap();
-    let (places, mut tasks) = (Arc::new(Semaphore::new(AT_ONCE)), JoinSet::new());
+/// Connects `clients` clients and sends a request on each. Returns the open connections and the errors of the rest.
+async fn connect(cluster: &Cluster, clients: usize) -> (Vec<Channel>, Vec<String>) {
+    let issuer = home::issuer(&cluster.home()).unwrap().unwrap();
+    let (places, mut tasks) = (Arc::new(Semaphore::new(CONCURRENT_HANDSHAKES)), JoinSet::new());
     let (mut open, mut refused) = (Vec::new(), Vec::new());
-    for number in 0..clients.div_ceil(OF_ONE_NAME) {
+    for number in 0..clients.div_ceil(CLIENTS_PER_IDENTITY) {
         let place = Arc::clone(&places).acquire_owned().await.unwrap();
-        let (tls, address) = (group.agent(&issuer, number).to_members().unwrap(), group.address.clone());
+        let (tls, address) = (cluster.agent(&issuer, number).to_members().unwrap(), cluster.address.clone());
         tasks.spawn(async move {
             let _place = place;
             let mut here = Vec::new();
-            for _ in 0..OF_ONE_NAME {
+            for _ in 0..CLIENTS_PER_IDENTITY {
                 here.push(match dial(&address, Arc::clone(&tls)).await {
                     Ok(channel) => ask(channel.clone()).await.map(|()| channel),
                     Err(error) => Err(chain(&error)),
@@ -175,12 +175,12 @@ async fn connect(group: &Group, clients: usize) -> (Vec<Channel>, Vec<String>) {
     (open, refused)
 }
 
-/// How long each write of an operator took until it was told to stop.
-async fn write_on(mut operator: Client<Transport>, mut stop: oneshot::Receiver<()>) -> Vec<Duration> {
+/// Sends operator writes until `stop` fires. Returns their latencies, sorted.
+async fn write_until_stopped(mut operator: Client<Transport>, mut stop: oneshot::Receiver<()>) -> Vec<Duration> {
     let mut took = Vec::new();
     while stop.try_recv().is_err() {
         let begun = SystemClock.monotonic();
-        operator.execute(region(&format!("region-{}", took.len())), LIMIT).await.unwrap();
+        operator.execute(region(&format!("region-{}", took.len())), TIMEOUT).await.unwrap();
         took.push(SystemClock.monotonic().since(begun));
         drop(tokio::time::timeout(Duration::from_millis(20), std::future::pending::<()>()).await);
     }
@@ -189,22 +189,22 @@ async fn write_on(mut operator: Client<Transport>, mut stop: oneshot::Receiver<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_ten_thousand_clients_are_served_while_an_operator_is() {
+async fn slow_ten_thousand_clients_and_an_operator_are_served_concurrently() {
     raise_descriptors();
-    let group = Group::start(None).await;
-    // This process and the member's may have as many open files, and so have room for as many.
-    let clients = CLIENTS.min(Capacity::of_this_process().hosts() / OF_ONE_NAME * OF_ONE_NAME);
+    let cluster = Cluster::start(None).await;
+    // This process and the member have the same limit of open files, and therefore the same capacity.
+    let clients = CLIENTS.min(Capacity::of_this_process().hosts() / CLIENTS_PER_IDENTITY * CLIENTS_PER_IDENTITY);
     if clients < CLIENTS {
         eprintln!("this machine has open files or memory for {clients} clients alone");
     }
     let (stop, stopped) = oneshot::channel();
-    let writing = tokio::spawn(write_on(group.operator(), stopped));
-    let before = group.peak_kib();
+    let writing = tokio::spawn(write_until_stopped(cluster.operator(), stopped));
+    let before = cluster.peak_kib();
     let begun = SystemClock.monotonic();
-    let (open, refused) = connect(&group, clients).await;
+    let (open, refused) = connect(&cluster, clients).await;
     assert_eq!((open.len(), refused), (clients, Vec::new()));
     let connected = SystemClock.monotonic().since(begun);
-    // All at once, over the connections that they have.
+    // All clients send a request at once, over their existing connections.
     let begun = SystemClock.monotonic();
     let mut asking: JoinSet<_> = open.iter().cloned().map(ask).collect();
     while let Some(answered) = asking.join_next().await {
@@ -214,35 +214,35 @@ async fn slow_ten_thousand_clients_are_served_while_an_operator_is() {
     stop.send(()).unwrap();
     let took = writing.await.unwrap();
     let (median, last) = (took.get(took.len() / 2).copied().unwrap(), took.last().copied().unwrap());
-    let after = group.peak_kib();
+    let after = cluster.peak_kib();
     eprintln!(
         "{clients} clients in {connected:?}, all asked again in {asked:?}; {} writes of an operator, {median:?} at the \
          median, {last:?} at most; {before} KiB before, {after} KiB at most",
         took.len()
     );
-    assert!(took.len() > 10 && last < OPERATOR_WAITS_MAX, "an operator waits for {last:?}");
+    assert!(took.len() > 10 && last < OPERATOR_LATENCY_MAX, "an operator waits for {last:?}");
     assert!(after < MEMORY_KIB_MAX, "{clients} clients take {after} KiB, and {before} were taken before");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_beyond_what_a_member_bears_are_told_so_and_an_operator_is_let_in() {
+async fn clients_beyond_the_connection_limit_get_a_clear_error_and_operators_still_connect() {
     raise_descriptors();
     let descriptors = 1_024;
-    let group = Group::start(Some(descriptors)).await;
+    let cluster = Cluster::start(Some(descriptors)).await;
     let places = Capacity::of(descriptors.into(), u64::MAX).hosts();
-    let (open, refused) = connect(&group, 2 * places).await;
+    let (open, refused) = connect(&cluster, 2 * places).await;
     assert_eq!(open.len(), places, "{refused:?}");
-    // The last one means that a goodbye was heard before the request was sent.
+    // The last reason means that a GOAWAY arrived before the request was sent.
     let reasons = ["connection limit", "slots of this member are in use", "operation was canceled"];
     let unclear: Vec<_> = refused.iter().filter(|why| !reasons.iter().any(|reason| why.contains(reason))).collect();
     assert!(unclear.is_empty(), "{} of {}, such as {:?}", unclear.len(), refused.len(), unclear.first());
-    // Those for whom places are kept, and those who were here before.
-    group.operator().execute(region("second"), OPERATOR_WAITS_MAX).await.unwrap();
+    // Operators, who have reserved connection slots, and existing connections are still served.
+    cluster.operator().execute(region("second"), OPERATOR_LATENCY_MAX).await.unwrap();
     for channel in &open {
         ask(channel.clone()).await.unwrap();
     }
-    // Those that leave make room for those that come.
+    // Closed connections free their slots for new clients.
     drop(open);
-    wait::until_async("free connection slots", async || connect(&group, OF_ONE_NAME).await.0.len() >= OF_ONE_NAME)
+    wait::until_async("free connection slots", async || connect(&cluster, CLIENTS_PER_IDENTITY).await.0.len() >= CLIENTS_PER_IDENTITY)
         .await;
 }

@@ -1,4 +1,4 @@
-//! A member as a program and as a library: founded, joined, renewed, denied, stopped.
+//! Tests of a member as a program and as a library: bootstrap, joining, certificate renewal, denial and shutdown.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "the helpers of tests are tests too")]
 
 use std::io::{Read as _, Write as _};
@@ -47,27 +47,27 @@ use tokio::task::JoinHandle;
 
 mod enrolling;
 
-const LIMIT: Duration = Duration::from_mins(1);
-/// After so long everybody asks for his next certificate, and none is over.
-const HALF_LIFE_OVER: Duration = Duration::from_hours(8);
+const TIMEOUT: Duration = Duration::from_mins(1);
+/// Time after which member and operator certificates are due for renewal but have not expired.
+const RENEWAL_DUE: Duration = Duration::from_hours(8);
 
-/// Addresses of this machine that were free a moment ago.
-fn free<const N: usize>() -> [String; N] {
+/// Returns loopback addresses that were free a moment ago.
+fn free_addresses<const N: usize>() -> [String; N] {
     let held: [TcpListener; N] = std::array::from_fn(|_| port::hold().unwrap());
     held.map(|listener| listener.local_addr().unwrap().to_string())
 }
 
 async fn until<T>(attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    let result = wait::poll_async(LIMIT, attempt).await;
+    let result = wait::poll_async(TIMEOUT, attempt).await;
     assert!(result.is_some(), "timed out");
     result.unwrap()
 }
 
-/// The clock of all who take part: the machine's, ahead by so many microseconds.
+/// The clock shared by all participants: the system clock plus an offset in microseconds.
 #[derive(Default)]
-struct Ahead(AtomicI64);
+struct OffsetClock(AtomicI64);
 
-impl Clock for Ahead {
+impl Clock for OffsetClock {
     fn wall(&self) -> WallTime {
         WallTime(SystemClock.wall().0 + self.0.load(Ordering::Relaxed))
     }
@@ -81,21 +81,21 @@ impl Clock for Ahead {
     }
 }
 
-/// A member that runs, and how it is told to stop.
+/// A running member: the sender that stops it, and its task.
 type Task = (oneshot::Sender<()>, JoinHandle<Result<(), DaemonError>>);
 
-/// A group of one that runs in this process.
-struct Group {
-    clock: Arc<Ahead>,
+/// A cluster that runs in this process and starts with one member.
+struct Cluster {
+    clock: Arc<OffsetClock>,
     folder: TempDir,
     address: String,
     tasks: Vec<Task>,
 }
 
-impl Group {
+impl Cluster {
     async fn new() -> Self {
         let folder = TempDir::new().unwrap();
-        let [address] = free();
+        let [address] = free_addresses();
         let settings = Settings::new("m1", "here", &address, &address);
         let beginning = Beginning {
             site: None,
@@ -105,11 +105,11 @@ impl Group {
             operator: "ann".into(),
             settings,
         };
-        let mut group = Self { clock: Arc::default(), folder, address, tasks: Vec::new() };
-        found(&group.path("m1"), &beginning, &group.machine()).await.unwrap();
-        group.run("m1");
-        until(async || group.status().await.filter(|status| status.standing.as_ref().unwrap().role == "leader")).await;
-        group
+        let mut cluster = Self { clock: Arc::default(), folder, address, tasks: Vec::new() };
+        found(&cluster.path("m1"), &beginning, &cluster.machine()).await.unwrap();
+        cluster.run("m1");
+        until(async || cluster.status().await.filter(|status| status.standing.as_ref().unwrap().role == "leader")).await;
+        cluster
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -121,10 +121,10 @@ impl Group {
     }
 
     fn clock(&self) -> Arc<dyn Clock> {
-        Arc::<Ahead>::clone(&self.clock)
+        Arc::<OffsetClock>::clone(&self.clock)
     }
 
-    /// Sets the clock of all ahead of the machine's.
+    /// Sets the shared clock ahead of the system clock.
     fn set_ahead(&self, by: Duration) {
         self.clock.0.store(i64::try_from(by.as_micros()).unwrap(), Ordering::Relaxed);
     }
@@ -150,16 +150,16 @@ impl Group {
         Some(OperatorsClient::new(channel).status(StatusRequest {}).await.ok()?.into_inner())
     }
 
-    /// Asks the group for a command, as the operator.
+    /// Executes a command as the operator.
     async fn ask(&self, command: Command) {
         let (_, operator) = self.operator();
         let session = random_array(&SystemEntropy).unwrap();
-        Client::new(operator, vec![self.address.clone()], session).execute(command, LIMIT).await.unwrap();
+        Client::new(operator, vec![self.address.clone()], session).execute(command, TIMEOUT).await.unwrap();
     }
 
-    /// Asks the first member, over the connection between members, for whatever is in `request`.
-    async fn propose(&self, as_whom: &str, request: &Request) -> Option<Outcome> {
-        let home = Home::open(&self.path(as_whom)).unwrap();
+    /// Proposes `request` to the first member over a peer connection, authenticated as the member `proposer`.
+    async fn propose(&self, proposer: &str, request: &Request) -> Option<Outcome> {
+        let home = Home::open(&self.path(proposer)).unwrap();
         let own = Arc::new(HotIdentity::new(home.identity(home::OWN).unwrap()));
         let member = Transport::new(own, home.roots(home::OWN).unwrap(), self.clock());
         let channel = member.dial(&self.address).await.unwrap();
@@ -169,12 +169,12 @@ impl Group {
         Some(postcard::from_bytes(&outcome).unwrap())
     }
 
-    /// A token that lets a member in.
+    /// Creates a join token for a member.
     async fn token(&self) -> String {
         self.token_for("member", "", "").await
     }
 
-    /// A token for somebody of a role, by name, and for somebody who comes back.
+    /// Creates a join token for a role, optionally with a name and with the identity that it renews.
     async fn token_for(&self, role: &str, name: &str, renews: &str) -> String {
         let now = self.clock.wall();
         let expires = WallTime(now.0 + 60_000_000);
@@ -222,49 +222,49 @@ impl Group {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_lets_one_member_in_which_votes_once_it_has_caught_up() {
-    let mut group = Group::new().await;
-    let (token, [second, third]) = (group.token().await, free());
-    group.join("m2", &token, &second).await.unwrap();
-    let refused = group.join("m3", &token, &third).await.unwrap_err();
+async fn a_token_admits_one_member_which_votes_once_it_has_caught_up() {
+    let mut cluster = Cluster::new().await;
+    let (token, [second, third]) = (cluster.token().await, free_addresses());
+    cluster.join("m2", &token, &second).await.unwrap();
+    let refused = cluster.join("m3", &token, &third).await.unwrap_err();
     assert!(
         matches!(&refused, DaemonError::Host(HostError::Refused(failure)) if failure.code == "token-closed"),
         "{refused:?}"
     );
     assert_eq!(refused.code(), Code::GroupRefused);
-    // Who was refused has no settings, and does not run.
-    let unfinished = run(&group.path("m3"), &group.machine(), &Notify::default(), std::future::pending()).await;
+    // A host whose join was refused has no settings and does not start.
+    let unfinished = run(&cluster.path("m3"), &cluster.machine(), &Notify::default(), std::future::pending()).await;
     assert_eq!(unfinished.unwrap_err().code(), Code::NoMember);
-    group.run("m2");
+    cluster.run("m2");
     until(async || {
-        let status = group.status().await?;
+        let status = cluster.status().await?;
         (status.members.iter().filter(|member| member.part == "voter").count() == 2).then_some(())
     })
     .await;
-    group.end().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_secret_that_is_wrong_lets_nobody_in() {
-    let group = Group::new().await;
-    let token = group.token().await;
-    let other = group.token().await;
-    // The id of the one with the secret of the other, and the checksum made right.
+async fn a_token_with_a_wrong_secret_is_refused() {
+    let cluster = Cluster::new().await;
+    let token = cluster.token().await;
+    let other = cluster.token().await;
+    // Combine the first token's id with the second token's secret, and recompute the checksum.
     let (id, rest) = (token.get(8..24).unwrap(), other.get(24..152).unwrap());
     let body = format!("{id}{rest}");
     let checksum = strongroom_platform::tls::RootPin::of(&hex::decode(&body).unwrap()).0;
     let forged = format!("srjoin1.{body}.{}", hex::encode(checksum.get(..4).unwrap()));
-    let [address] = free();
-    let refused = group.join("m2", &forged, &address).await.unwrap_err();
+    let [address] = free_addresses();
+    let refused = cluster.join("m2", &forged, &address).await.unwrap_err();
     assert!(
         matches!(&refused, DaemonError::Host(HostError::Refused(failure)) if failure.code == "token"),
         "{refused:?}"
     );
-    group.join("m3", &token, &address).await.unwrap();
-    group.end().await;
+    cluster.join("m3", &token, &address).await.unwrap();
+    cluster.end().await;
 }
 
-/// A request as a member sends it, in a session or without one.
+/// Builds a request as a member sends it, with or without a session.
 fn request(session: Option<(ClientSession, Sequence)>, command: impl Into<StateCommand>) -> Request {
     Request {
         session,
@@ -277,35 +277,36 @@ fn request(session: Option<(ClientSession, Sequence)>, command: impl Into<StateC
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_asks_for_what_members_ask_for_and_in_its_own_name_alone() {
-    let mut group = Group::new().await;
-    let (token, [second]) = (group.token().await, free());
-    group.join("m2", &token, &second).await.unwrap();
+async fn a_member_may_propose_only_member_commands_under_its_own_identity() {
+    let mut cluster = Cluster::new().await;
+    let (token, [second]) = (cluster.token().await, free_addresses());
+    cluster.join("m2", &token, &second).await.unwrap();
     let forbidden = Some(Outcome::Rejected(Refusal::Forbidden));
     let session = ClientSession(random_array(&SystemEntropy).unwrap());
     let open = request(None, OpenSession { session });
-    // It has a certificate, but no say until the leader has added it as a learner, which may happen at any moment.
-    let early = group.propose("m2", &open).await;
-    let is_added = until(async || group.status().await).await.members.len() == 2;
+    // The member has a certificate, but may not propose until the leader adds it as a learner, which can happen at any
+    // moment.
+    let early = cluster.propose("m2", &open).await;
+    let is_added = until(async || cluster.status().await).await.members.len() == 2;
     assert!(early == forbidden || is_added, "{early:?}");
-    group.run("m2");
+    cluster.run("m2");
     let voters = async || {
-        let status = group.status().await?;
+        let status = cluster.status().await?;
         let voters: Vec<String> =
             status.members.iter().filter(|member| member.part == "voter").map(|member| member.member.clone()).collect();
         (voters.len() == 2).then_some((status.member, voters))
     };
     let (first, voters) = until(voters).await;
     let second = voters.into_iter().find(|member| *member != first).unwrap();
-    assert!(matches!(group.propose("m2", &open).await, Some(Outcome::Done(_))));
-    // A command of operators, said to be the group's own.
+    assert!(matches!(cluster.propose("m2", &open).await, Some(Outcome::Done(_))));
+    // An operator command that claims to come from the system is forbidden.
     let retire = request(Some((session, Sequence(1))), RetireMember { member: second.parse().unwrap() });
-    assert_eq!(group.propose("m2", &retire).await, forbidden);
-    // Another member's start.
+    assert_eq!(cluster.propose("m2", &retire).await, forbidden);
+    // Reporting another member's boot is forbidden.
     let boot = request(None, MemberBooted { member: first.parse().unwrap(), boot: 1_000_000 });
-    assert_eq!(group.propose("m2", &boot).await, forbidden);
-    // What it may ask for stands in the log under its own name, whomever it said that it was.
-    let own = Home::open(&group.path("m2")).unwrap().identity(home::OWN).unwrap();
+    assert_eq!(cluster.propose("m2", &boot).await, forbidden);
+    // A permitted command is audited under the member's own identity, whichever actor the request claims.
+    let own = Home::open(&cluster.path("m2")).unwrap().identity(home::OWN).unwrap();
     let identity = own.id().to_string();
     let renews = CertificateSerial(own.certificate().serial.as_bytes().try_into().unwrap());
     let issue = IssueCertificate {
@@ -314,14 +315,14 @@ async fn a_member_asks_for_what_members_ask_for_and_in_its_own_name_alone() {
         not_after: WallTime(0),
         ground: Ground::Certificate(renews),
     };
-    // A certificate that rests on nothing is the group's own to ask for.
+    // Only the cluster itself may request a bootstrap certificate, which needs no token or earlier certificate.
     let founding = IssueCertificate { ground: Ground::Founding, ..issue.clone() };
-    assert_eq!(group.propose("m2", &request(Some((session, Sequence(3))), founding)).await, forbidden);
-    let issued = group.propose("m2", &request(Some((session, Sequence(2))), issue)).await;
+    assert_eq!(cluster.propose("m2", &request(Some((session, Sequence(3))), founding)).await, forbidden);
+    let issued = cluster.propose("m2", &request(Some((session, Sequence(2))), issue)).await;
     assert!(matches!(issued, Some(Outcome::Done(_))), "{issued:?}");
-    let (_, operator) = group.operator();
-    let mut client = Client::new(operator, vec![group.address.clone()], random_array(&SystemEntropy).unwrap());
-    let events = client.read(LIMIT, |mut members| async move {
+    let (_, operator) = cluster.operator();
+    let mut client = Client::new(operator, vec![cluster.address.clone()], random_array(&SystemEntropy).unwrap());
+    let events = client.read(TIMEOUT, |mut members| async move {
         let asked = ListEventsRequest { limit: 1_000, ..ListEventsRequest::default() };
         Ok(match members.list_events(asked).await?.into_inner().result {
             Some(list_events_reply::Result::Events(events)) => Ok(events),
@@ -332,156 +333,156 @@ async fn a_member_asks_for_what_members_ask_for_and_in_its_own_name_alone() {
     let mut events = events.iter().map(|bytes| AuditEvent::decode(bytes).unwrap());
     let last = events.rfind(|event| event.action.as_str() == "certificate.renew").unwrap();
     assert_eq!((last.actor.as_str(), last.decision), (identity.as_str(), Decided::Allowed));
-    group.end().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_is_denied_is_cut_off_though_connected() {
-    let group = Group::new().await;
-    let (_, operator) = group.operator();
-    let channel = operator.dial(&group.address).await.unwrap();
+async fn a_denied_identity_loses_its_open_connections() {
+    let cluster = Cluster::new().await;
+    let (_, operator) = cluster.operator();
+    let channel = operator.dial(&cluster.address).await.unwrap();
     let mut client = OperatorsClient::new(channel);
     let mut standings = client.watch_standing(StatusRequest {}).await.unwrap().into_inner();
     standings.message().await.unwrap().unwrap();
     let identity = operator.own.current().id().to_string();
-    group.ask(Command::Deny(Deny { denied: Some(deny::Denied::Identity(identity)) })).await;
-    // Nothing is asked over the stream: it ends by itself, long before the minute that is promised.
+    cluster.ask(Command::Deny(Deny { denied: Some(deny::Denied::Identity(identity)) })).await;
+    // The client sends nothing: the server closes the stream, well within the guaranteed minute.
     let ended =
         tokio::time::timeout(Duration::from_secs(20), async { while let Ok(Some(_)) = standings.message().await {} });
     ended.await.unwrap();
-    assert!(group.status().await.is_none(), "the denied operator is let in again");
-    group.end().await;
+    assert!(cluster.status().await.is_none(), "the denied operator is let in again");
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_a_member_that_is_cut_off_lets_go_of_all_whose_standing_it_can_not_know() {
-    let mut group = Group::new().await;
-    let (token, [second, health]) = (group.token().await, free());
-    group.join("m2", &token, &second).await.unwrap();
-    let config = group.path("m2").join("config.toml");
+async fn slow_a_member_without_a_leader_disconnects_clients_it_cannot_check_for_denial() {
+    let mut cluster = Cluster::new().await;
+    let (token, [second, health]) = (cluster.token().await, free_addresses());
+    cluster.join("m2", &token, &second).await.unwrap();
+    let config = cluster.path("m2").join("config.toml");
     let text = std::fs::read_to_string(&config).unwrap();
     std::fs::write(&config, format!("health = \"{health}\"\n{text}")).unwrap();
-    group.run("m2");
-    let (_, operator) = group.operator();
+    cluster.run("m2");
+    let (_, operator) = cluster.operator();
     let standings = until(async || {
-        let status = group.status().await?;
+        let status = cluster.status().await?;
         status.members.iter().filter(|member| member.part == "voter").nth(1)?;
         let mut client = OperatorsClient::new(operator.dial(&second).await.ok()?);
         Some(client.watch_standing(StatusRequest {}).await.ok()?.into_inner())
     });
     let mut standings = standings.await;
     standings.message().await.unwrap().unwrap();
-    // From here on nobody is there who could tell the second member of a denial.
-    let (stop, first) = group.tasks.remove(0);
+    // With the first member stopped, the second member can no longer learn of denials.
+    let (stop, first) = cluster.tasks.remove(0);
     stop.send(()).unwrap();
     first.await.unwrap().unwrap();
     let begun = SystemClock.monotonic();
-    let ended = tokio::time::timeout(LIMIT, async { while let Ok(Some(_)) = standings.message().await {} });
+    let ended = tokio::time::timeout(TIMEOUT, async { while let Ok(Some(_)) = standings.message().await {} });
     ended.await.expect("the stream of an operator outlives the minute");
     let readiness = tokio::task::spawn_blocking(move || page(&health, "/readyz")).await.unwrap();
     let (status, why) = readiness.unwrap();
     assert!(status.contains("503") && why.contains("no leader"), "{status}: {why}");
     assert!(SystemClock.monotonic().since(begun) > Duration::from_secs(20), "an election would close all connections");
-    // Whoever comes is told why, and has asked for nothing.
+    // A new client gets an error that says that its command was not executed.
     let session = random_array(&SystemEntropy).unwrap();
     let mut client = Client::new(operator, vec![second.clone()], session);
     let deny =
         Command::Deny(Deny { denied: Some(deny::Denied::Identity("spiffe://acme.example/here/agent/x".into())) });
     let refused = client.execute(deny, Duration::from_secs(10)).await.unwrap_err();
     assert!(matches!(&refused, AskError::NotDone { .. }), "{refused:?}");
-    // Members find each other all the same, and then all is well again.
-    group.run("m1");
-    let (_, operator) = group.operator();
+    // Members can still connect to each other, after which clients are served again.
+    cluster.run("m1");
+    let (_, operator) = cluster.operator();
     until(async || {
         let mut client = OperatorsClient::new(operator.dial(&second).await.ok()?);
         client.status(StatusRequest {}).await.ok()
     })
     .await;
-    group.end().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operators_certificate_is_renewed_when_half_of_its_life_is_over_and_not_before() {
-    let group = Group::new().await;
-    let members = [group.address.clone()];
+async fn an_operators_certificate_is_renewed_only_after_half_its_lifetime() {
+    let cluster = Cluster::new().await;
+    let members = [cluster.address.clone()];
     let serial = |home: &Home| home.identity("").unwrap().certificate().serial.clone();
-    let (home, operator) = group.operator();
+    let (home, operator) = cluster.operator();
     let first = serial(&home);
     renewed(&home, &operator, &members, &SystemClock).await.unwrap();
     assert_eq!(serial(&home), first, "a fresh certificate was renewed");
-    // Whoever goes by a clock that is wrong asks too early, and would ask again and again.
-    let wrong = Ahead(AtomicI64::new(HALF_LIFE_OVER.as_micros().try_into().unwrap()));
+    // A client with a wrong clock requests renewal too early. It is refused, or it would renew endlessly.
+    let wrong = OffsetClock(AtomicI64::new(RENEWAL_DUE.as_micros().try_into().unwrap()));
     let refused = renewed(&home, &operator, &members, &wrong).await.unwrap_err();
     assert!(matches!(&refused, HostError::NoAnswer { last } if last.contains("clock")), "{refused:?}");
     assert_eq!(serial(&home), first);
-    group.set_ahead(HALF_LIFE_OVER);
-    until(async || renewed(&home, &operator, &members, group.clock.as_ref()).await.ok()).await;
+    cluster.set_ahead(RENEWAL_DUE);
+    until(async || renewed(&home, &operator, &members, cluster.clock.as_ref()).await.ok()).await;
     assert_ne!(serial(&home), first);
     let session = random_array(&SystemEntropy).unwrap();
-    let (_, operator) = group.operator();
+    let (_, operator) = cluster.operator();
     let mut client = Client::new(operator, members.to_vec(), session);
-    let asked = client.read(LIMIT, |mut members| async move {
+    let asked = client.read(TIMEOUT, |mut members| async move {
         members.status(StatusRequest {}).await.map(|reply| Ok(reply.into_inner()))
     });
     asked.await.unwrap();
-    group.end().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_a_group_that_was_off_for_days_or_had_its_clocks_ahead_for_days_goes_on() {
-    let mut group = Group::new().await;
-    let (token, [second]) = (group.token().await, free());
-    group.join("m2", &token, &second).await.unwrap();
-    group.run("m2");
+async fn slow_a_cluster_recovers_from_days_offline_and_from_clocks_days_ahead() {
+    let mut cluster = Cluster::new().await;
+    let (token, [second]) = (cluster.token().await, free_addresses());
+    cluster.join("m2", &token, &second).await.unwrap();
+    cluster.run("m2");
     until(async || {
-        let status = group.status().await?;
+        let status = cluster.status().await?;
         status.members.iter().filter(|member| member.part == "voter").nth(1).map(drop)
     })
     .await;
-    // First all certificates are over; then all of them begin in a few days.
+    // In the first pass all certificates have expired; in the second they are not valid for a few more days.
     for ahead in [Duration::from_hours(3 * 24), Duration::ZERO] {
-        group.stop().await;
-        group.set_ahead(ahead);
-        let now = group.clock.wall();
+        cluster.stop().await;
+        cluster.set_ahead(ahead);
+        let now = cluster.clock.wall();
         for name in ["m1", "m2"] {
-            let own = Home::open(&group.path(name)).unwrap().identity(home::OWN).unwrap();
+            let own = Home::open(&cluster.path(name)).unwrap().identity(home::OWN).unwrap();
             assert!(!own.validity().holds_at(now), "{name} has a certificate that is good");
-            group.run(name);
+            cluster.run(name);
         }
-        for address in [&group.address, &second] {
+        for address in [&cluster.address, &second] {
             until(async || {
-                let (home, operator) = group.operator();
-                renewed(&home, &operator, std::slice::from_ref(&group.address), group.clock.as_ref()).await.ok()?;
+                let (home, operator) = cluster.operator();
+                renewed(&home, &operator, std::slice::from_ref(&cluster.address), cluster.clock.as_ref()).await.ok()?;
                 let channel = operator.dial(address).await.ok()?;
                 OperatorsClient::new(channel).status(StatusRequest {}).await.ok()
             })
             .await;
         }
     }
-    group.end().await;
+    cluster.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_issuer_is_certified_beside_the_roots_key() {
-    let group = Group::new().await;
-    let token = group.token().await;
-    let [address] = free();
-    group.join("m2", &token, &address).await.unwrap();
-    let (request, certificate) = (group.path("request.pem"), group.path("issuer.pem"));
-    let member = Home::open(&group.path("m2")).unwrap().identity(home::OWN).unwrap();
+async fn an_issuer_certificate_is_signed_offline_with_the_root_key() {
+    let cluster = Cluster::new().await;
+    let token = cluster.token().await;
+    let [address] = free_addresses();
+    cluster.join("m2", &token, &address).await.unwrap();
+    let (request, certificate) = (cluster.path("request.pem"), cluster.path("issuer.pem"));
+    let member = Home::open(&cluster.path("m2")).unwrap().identity(home::OWN).unwrap();
     let issuer = SpiffeId { role: Role::Issuer, ..member.id().clone() }.to_string();
     let verbs = [
-        Issuer::Request { folder: group.path("m2"), output: request.clone() },
-        Issuer::Sign { issuer, request, root_key: group.path("m1").join(home::ROOT_KEY), output: certificate.clone() },
-        Issuer::Install { folder: group.path("m2"), certificate },
+        Issuer::Request { folder: cluster.path("m2"), output: request.clone() },
+        Issuer::Sign { issuer, request, root_key: cluster.path("m1").join(home::ROOT_KEY), output: certificate.clone() },
+        Issuer::Install { folder: cluster.path("m2"), certificate },
     ];
     for verb in verbs {
-        run_verb(&Verb::Issuer(verb), &group.machine(), &Notify::default()).unwrap();
+        run_verb(&Verb::Issuer(verb), &cluster.machine(), &Notify::default()).unwrap();
     }
-    let home = Home::open(&group.path("m2")).unwrap();
+    let home = Home::open(&cluster.path("m2")).unwrap();
     let (own, issuer) = (home.identity(home::OWN).unwrap(), home::issuer(&home).unwrap().unwrap());
     assert_eq!((issuer.id().subject, issuer.id().role), (own.id().subject, Role::Issuer));
-    group.end().await;
+    cluster.end().await;
 }
 
 fn program(arguments: &[&str]) -> Program {
@@ -500,7 +501,7 @@ fn init(folder: &Path, listen: &str, health: &str) -> Output {
     program(&[&words[..], &more].concat()).output().unwrap()
 }
 
-/// One page: its status line and its text.
+/// Fetches an HTTP page and returns its status line and body.
 fn page(address: &str, path: &str) -> Option<(String, String)> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).ok()?;
@@ -510,7 +511,7 @@ fn page(address: &str, path: &str) -> Option<(String, String)> {
     Some((head.lines().next()?.to_owned(), body.to_owned()))
 }
 
-/// A process that does not outlive its test.
+/// A child process that is killed on drop.
 struct Running(Child);
 
 impl Drop for Running {
@@ -521,10 +522,10 @@ impl Drop for Running {
 }
 
 #[tokio::test]
-async fn the_program_answers_for_its_health_and_ends_when_told() {
+async fn the_program_serves_health_checks_and_exits_on_sigterm() {
     let folder = TempDir::new().unwrap();
     let home = folder.path().join("m1");
-    let [listen, health] = free();
+    let [listen, health] = free_addresses();
     let made = init(&home, &listen, &health);
     assert!(made.status.success(), "{made:?}");
     assert!(String::from_utf8_lossy(&made.stdout).contains("root-key.pem"));
@@ -563,7 +564,7 @@ async fn the_program_answers_for_its_health_and_ends_when_told() {
 }
 
 #[test]
-fn what_is_no_member_does_not_run() {
+fn an_uninitialised_directory_and_invalid_options_are_refused() {
     let folder = TempDir::new().unwrap();
     let run = |path: &Path| program(&["run", path.to_str().unwrap()]).output().unwrap();
     for path in [folder.path().to_owned(), folder.path().join("missing")] {

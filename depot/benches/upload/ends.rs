@@ -1,4 +1,4 @@
-//! What both ends of a bench begin with: identities that know each other, packs to send, and where the depot's end is.
+//! Shared setup of the upload benchmarks: TLS identities that trust each other, packs to send, and the depot's address.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -29,44 +29,44 @@ use strongroom_platform::transport::Dialer;
 
 use crate::{ALPN, BODY_BYTES, DOMAIN, LOOPBACK};
 
-/// Where the depot listens, and at which address it is reached, if that is another one.
+/// The depot's listen address, and the address at which clients reach it if that differs.
 pub(crate) struct Host {
     pub(crate) listens: SocketAddr,
     reached: Option<IpAddr>,
-    /// Whether agents go by BBR.
+    /// Whether agents use BBR congestion control.
     is_bbr: bool,
 }
 
 impl Host {
-    /// This machine.
+    /// A depot on loopback.
     pub(crate) const fn here() -> Self {
         Self { listens: LOOPBACK, reached: None, is_bbr: false }
     }
 
-    /// Behind a link, which brings what is sent to the second address to the first.
+    /// A depot behind a link that forwards traffic from the second address to the first.
     pub(crate) fn far([listens, reached]: &[String; 2]) -> Self {
         let address = |text: &String| text.parse().expect("an address");
         Self { listens: SocketAddr::new(address(listens), 0), reached: Some(address(reached)), is_bbr: false }
     }
 
-    /// The same, for agents that go by BBR.
-    pub(crate) const fn by_bbr(&self) -> Self {
+    /// The same host, with agents that use BBR.
+    pub(crate) const fn using_bbr(&self) -> Self {
         Self { is_bbr: true, ..*self }
     }
 
-    /// What connects an agent.
+    /// Returns an agent's dialer.
     pub(crate) fn dialer(&self, tls: &Tls) -> Dialer {
         let dialer = Dialer::new(tls.client.clone(), Arc::clone(&tls.clock)).expect("a dialer");
         if self.is_bbr { dialer.with_bbr() } else { dialer }
     }
 
-    /// The address of a depot that listens at this one.
-    pub(crate) fn way_to(&self, address: SocketAddr) -> SocketAddr {
+    /// Returns the address at which to reach a depot that listens on `address`.
+    pub(crate) fn reachable_address(&self, address: SocketAddr) -> SocketAddr {
         self.reached.map_or(address, |reached| SocketAddr::new(reached, address.port()))
     }
 }
 
-/// Two ends that know each other.
+/// Client and server TLS configurations that trust each other.
 pub(crate) struct Tls {
     pub(crate) client: rustls::ClientConfig,
     pub(crate) server: rustls::ServerConfig,
@@ -103,7 +103,7 @@ impl Tls {
     }
 }
 
-/// Sealed packs of a source in a folder.
+/// The encrypted packs of a source, in a directory.
 pub(crate) struct Spool {
     pub(crate) source: SourceId,
     pub(crate) files: BTreeMap<PackId, (File, u64, MerkleRoot)>,
@@ -152,7 +152,7 @@ impl Contents for Spool {
     }
 }
 
-/// A new depot in a folder, which is looked through as a depot's daemon does it.
+/// Creates a depot in a directory and runs its recovery scan, as the daemon does.
 pub(crate) fn depot(folder: &Path) -> Depot {
     let disk = Arc::new(RealDisk::create(PathBuf::from(folder)).expect("a folder"));
     let format = DepotFormat { profile: Profile::Blake3, domain: DOMAIN };

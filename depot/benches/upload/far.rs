@@ -1,7 +1,8 @@
-//! A depot behind a link that loses packets, beside what one stream of the kernel's TCP makes of it.
+//! Measures uploads to a depot behind a lossy link, compared with one stream of the kernel's TCP.
 //!
-//! The link is the caller's, who says where its ends are. Transfers by CUBIC are far from filling it, and each is as fast
-//! as it is alone. Chance makes each a sixth faster or slower: many go side by side, each to a depot of its own.
+//! The caller provides the link and its addresses. CUBIC transfers are far from saturating it, so concurrent transfers
+//! are as fast as a single one. Random loss varies each rate by about a sixth, so many transfers run in parallel, each
+//! to its own depot.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,41 +17,42 @@ use tokio::sync::oneshot;
 use crate::ends::{Host, Spool, Tls};
 use crate::{runtime, ship};
 
-/// Packs that are sent, and frames of each: a minute's worth on a link of 100 ms that loses one packet in a hundred.
+/// Packs to send, and frames per pack: about a minute's transfer on a 100 ms link with 1% packet loss.
 const PACKS: usize = 4;
 const BODIES: usize = 2;
-/// Connections that the link carries at once.
+/// Number of concurrent connections over the link.
 const CONNECTIONS: usize = 32;
 
-/// Kilobytes a second of each transfer, by its kind, in so many rounds.
+/// Returns, for each round, the kilobytes per second of each transfer, grouped by kind.
 pub(crate) fn measure(tls: &Tls, host: &Host, folder: &Path, rounds: usize) -> Vec<serde_json::Value> {
     let spool = Arc::new(Spool::fill(&folder.join("far-spool"), SourceId([4; 16]), (PACKS, BODIES)));
     let rate = |took: Duration| u128::from(spool.bytes()) * 1_000_000 / took.as_nanos().max(1);
     let shipped = |way: (&Host, usize), at: usize| rate(ship(tls, &spool, way, &folder.join(format!("far-{at}"))));
     let round = |_| {
         let (tcp, cubic) = std::thread::scope(|threads| {
-            let tcp = threads.spawn(|| side_by_side(CONNECTIONS / 2, &|_| rate(over_tcp(tls, host, spool.bytes()))));
-            let cubic = side_by_side(CONNECTIONS / 2, &|at| shipped((host, 1), at));
+            let tcp = threads.spawn(|| in_parallel(CONNECTIONS / 2, &|_| rate(over_tcp(tls, host, spool.bytes()))));
+            let cubic = in_parallel(CONNECTIONS / 2, &|at| shipped((host, 1), at));
             (tcp.join().expect("transfers"), cubic)
         });
         println!("TLS over TCP {tcp:?} kB/s\nagent to depot {cubic:?} kB/s");
-        let four = side_by_side(CONNECTIONS / 4, &|at| shipped((host, 4), at));
-        // One of these has as much on its way as all of those.
-        let bbr = [shipped((&host.by_bbr(), 1), 0)];
+        let four = in_parallel(CONNECTIONS / 4, &|at| shipped((host, 4), at));
+        // One BBR transfer has as much data in flight as all the CUBIC transfers together.
+        let bbr = [shipped((&host.using_bbr(), 1), 0)];
         println!("on four lanes {four:?} kB/s\nby BBR {bbr:?} kB/s");
         serde_json::json!({ "tcp": tcp, "cubic": cubic, "four": four, "bbr": bbr })
     };
     (0..rounds).map(round).collect()
 }
 
-fn side_by_side(transfers: usize, transfer: &(impl Fn(usize) -> u128 + Sync)) -> Vec<u128> {
+fn in_parallel(transfers: usize, transfer: &(impl Fn(usize) -> u128 + Sync)) -> Vec<u128> {
     std::thread::scope(|threads| {
         let begun: Vec<_> = (0..transfers).map(|at| threads.spawn(move || transfer(at))).collect();
         begun.into_iter().map(|it| it.join().expect("a transfer")).collect()
     })
 }
 
-/// As many bytes over one stream of TLS and TCP, with the kernel's settings, until the other end has all of them.
+/// Times the transfer of `bytes` over one TLS and TCP stream with the kernel's settings, until the receiver has them
+/// all.
 fn over_tcp(tls: &Tls, host: &Host, bytes: u64) -> Duration {
     let (ready, is_ready) = oneshot::channel();
     std::thread::scope(|threads| {
@@ -69,7 +71,7 @@ fn over_tcp(tls: &Tls, host: &Host, bytes: u64) -> Duration {
         runtime().block_on(async {
             let address = is_ready.await.expect("a server");
             let begun = tls.clock.monotonic();
-            let stream = TcpStream::connect(host.way_to(address)).await.expect("a way");
+            let stream = TcpStream::connect(host.reachable_address(address)).await.expect("a way");
             let connector = tokio_rustls::TlsConnector::from(Arc::new(tls.client.clone()));
             let name = ServerName::try_from("strongroom.invalid").expect("a name");
             let mut stream = connector.connect(name, stream).await.expect("a connection");

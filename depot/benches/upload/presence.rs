@@ -1,7 +1,7 @@
-//! How fast a depot with very many packs says which of them are there.
+//! Measures how fast a depot with very many packs reports which packs it has.
 //!
-//! The packs are real ones under many names: as many files of their own would fill the disk of most machines. Half of what is
-//! asked for is there, and in one more round all of it.
+//! The packs are hard links to a few real ones, because as many separate files would fill the disk of most machines.
+//! Half of the requested packs exist, except in an extra last round, in which all do.
 
 use std::path::Path;
 use std::sync::LazyLock;
@@ -16,26 +16,26 @@ use crate::ends::{Host, Spool, Tls};
 use crate::with_depot;
 
 const SOURCE: SourceId = SourceId([5; 16]);
-/// Names that one file gets. The file system allows some more.
-const NAMES: u64 = 60_000;
-/// Questions that are on their way at once.
-const AHEAD: usize = 8;
-/// Questions of a round.
-const ASKED: usize = 250;
+/// Hard links per file, a little below the file system's limit.
+const LINKS_PER_FILE: u64 = 60_000;
+/// Number of pipelined requests.
+const PIPELINE_DEPTH: usize = 8;
+/// Requests per round.
+const REQUESTS_PER_ROUND: usize = 250;
 
-/// Packs that were told of in a second, in so many rounds, and the most memory that this process took, in bytes.
+/// Returns the packs looked up per second in each round, and this process's peak memory in bytes.
 pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> serde_json::Value {
-    let files = usize::try_from(packs.div_ceil(NAMES)).expect("few files");
+    let files = usize::try_from(packs.div_ceil(LINKS_PER_FILE)).expect("few files");
     let spool = Spool::fill(&folder.join("presence-spool"), SOURCE, (files, 0));
     let known: Vec<(PackId, MerkleRoot)> = spool.files.iter().map(|(pack, (.., root))| (*pack, *root)).collect();
-    let root_of = |number: u64| known.get(usize::try_from(number / NAMES).unwrap_or_default()).expect("a pack").1;
+    let root_of = |number: u64| known.get(usize::try_from(number / LINKS_PER_FILE).unwrap_or_default()).expect("a pack").1;
     let (host, place) = (Host::here(), folder.join("presence"));
     for first in 0..=u8::MAX {
         std::fs::create_dir_all(place.join(format!("packs/{first:02x}"))).expect("a folder");
     }
     for number in 0..packs {
-        let (file, _) = known.get(usize::try_from(number / NAMES).expect("few files")).expect("a pack");
-        let (from, to) = (path(&folder.join("presence-spool"), *file), path(&place, named(number)));
+        let (file, _) = known.get(usize::try_from(number / LINKS_PER_FILE).expect("few files")).expect("a pack");
+        let (from, to) = (path(&folder.join("presence-spool"), *file), path(&place, pack_id(number)));
         std::fs::hard_link(from, to).expect("another name");
     }
     let started = tls.clock.monotonic();
@@ -53,11 +53,11 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
             lane.outgoing.write_all(&said).await.expect("a way");
             read_frame(&mut lane.incoming).await.expect("an answer");
             let questions: Vec<Vec<u8>> =
-                (0..ASKED).map(|at| question(round * ASKED + at, (packs, one_in), root_of)).collect();
+                (0..REQUESTS_PER_ROUND).map(|at| question(round * REQUESTS_PER_ROUND + at, (packs, one_in), root_of)).collect();
             let begun = tls.clock.monotonic();
             let (mut sent, mut there) = (0, 0);
-            for heard in 0..ASKED {
-                while sent < (heard + AHEAD).min(ASKED) {
+            for heard in 0..REQUESTS_PER_ROUND {
+                while sent < (heard + PIPELINE_DEPTH).min(REQUESTS_PER_ROUND) {
                     lane.outgoing.write_all(questions.get(sent).expect("a question")).await.expect("a way");
                     lane.outgoing.flush().await.expect("a way");
                     sent += 1;
@@ -68,8 +68,8 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
                 }
             }
             let took = tls.clock.monotonic().since(begun);
-            assert_eq!(there, ASKED * PACKS_NAMED_MAX / one_in, "those that are there are found");
-            let rate = (ASKED * PACKS_NAMED_MAX) as u128 * 1_000_000_000 / took.as_nanos();
+            assert_eq!(there, REQUESTS_PER_ROUND * PACKS_NAMED_MAX / one_in, "those that are there are found");
+            let rate = (REQUESTS_PER_ROUND * PACKS_NAMED_MAX) as u128 * 1_000_000_000 / took.as_nanos();
             println!("{rate} packs a second, where one in {one_in} is there");
             samples.push(rate);
         }
@@ -84,28 +84,28 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
     })
 }
 
-/// A pack's file in a depot.
+/// Returns the path of a pack in a depot.
 fn path(depot: &Path, pack: PackId) -> std::path::PathBuf {
     let [first, ..] = pack.0;
     depot.join(format!("packs/{first:02x}/{pack}.pack"))
 }
 
-/// The name of a pack that is there, or that would be with more of them.
-fn named(number: u64) -> PackId {
+/// Returns the id of pack `number`. The pack exists if `number` is below the pack count.
+fn pack_id(number: u64) -> PackId {
     static IDS: LazyLock<IdFunctions> =
         LazyLock::new(|| IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32])));
     PackId(*IDS.blob(&number.to_le_bytes()).0.first_chunk().expect("a hash is longer"))
 }
 
-/// A frame that asks for packs in no order, one in so many of which is there.
+/// Builds a request frame for scattered packs, of which one in `one_in` exists.
 fn question(number: usize, (packs, one_in): (u64, usize), root_of: impl Fn(u64) -> MerkleRoot) -> Vec<u8> {
     let ask = |at: usize| {
-        // A prime stride comes by each of them once before it comes by one again.
+        // A prime stride visits every pack once before it repeats any.
         let place = (number * PACKS_NAMED_MAX + at) as u64 * 7_368_787 % packs;
         if at.is_multiple_of(one_in) {
-            (named(place), root_of(place))
+            (pack_id(place), root_of(place))
         } else {
-            (named(place + packs), MerkleRoot([0; 32]))
+            (pack_id(place + packs), MerkleRoot([0; 32]))
         }
     };
     let mut asked: Vec<(PackId, MerkleRoot)> = (0..PACKS_NAMED_MAX).map(ask).collect();

@@ -1,7 +1,6 @@
-//! A depot of many sources, taken apart into one for each, as the daemon keeps them.
+//! Splits a repository of many sources into one repository per source, which is the daemon's layout.
 //!
-//! Owns which file goes where. Packs get a second name and are not copied, unless they lie on another volume; the depot that
-//! they come from stays as it is.
+//! Packs are hard-linked, or copied if they are on another volume. The original repository is not modified.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,8 +16,8 @@ use crate::depot::{Depot, DepotError};
 use crate::server::Stores as _;
 use crate::storage::Storage;
 
-/// Takes the depot in a folder apart, into the data of a daemon.
-pub(super) fn take_apart(from: &Path, into: &Path) -> Result<(), DepotError> {
+/// Splits the repository in `from` into the daemon's data directory `into`.
+pub(super) fn split_by_source(from: &Path, into: &Path) -> Result<(), DepotError> {
     let disk = RealDisk::open(from).map_err(BackendError::from)?;
     let backend: Arc<dyn Backend> = Arc::new(DirectoryBackend::new(Arc::new(disk)));
     let depot = Depot::open(Arc::clone(&backend))?;
@@ -51,7 +50,7 @@ fn packs_by_source(backend: &dyn RepositoryReader) -> Result<BTreeMap<SourceId, 
         let len = usize::try_from(stored.bytes).map_or(PackHeader::LEN_MAX, |bytes| bytes.min(PackHeader::LEN_MAX));
         match PackHeader::parse(&backend.read_pack(stored.pack, 0, len)?) {
             Ok(header) => packs.entry(header.identity.source).or_default().push(stored.pack),
-            // Nobody could read it before, either.
+            // The pack was unreadable in the original repository too.
             Err(error) => tracing::warn!(pack = %stored.pack, %error, "a pack belongs to no source and was skipped"),
         }
     }

@@ -1,4 +1,4 @@
-//! What keeps a depot from being made or from running, with the code that people and scripts meet.
+//! Errors in enrolling or running a depot, with their stable codes.
 
 use strongroom_core::error::Code;
 use strongroom_host::HostError;
@@ -7,16 +7,16 @@ use strongroom_host::program::Ending;
 use crate::backend::object::{LocationError, StoreCheckError};
 use crate::depot::DepotError;
 
-/// What a verb of the daemon ends with when it could not do what it was asked.
+/// The error of a failed daemon command.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
-    /// The host has no identity, or can't use it.
+    /// The host's identity is missing or unusable.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// A file of the folder does not say what it should.
+    /// A file in the depot's directory is invalid.
     #[error("the depot's directory can't be used: {what}")]
     Settings {
-        /// What is wrong.
+        /// A description of the problem.
         what: String,
     },
     /// The value of `--store`, or of `store` in `config.toml`, is invalid.
@@ -36,28 +36,28 @@ pub enum DaemonError {
     /// Enrolment was repeated with the opposite of `--fips`.
     #[error("the depot is already enrolled {} --fips, and its receipt key cannot change", if *fips { "with" } else { "without" })]
     ProfileChanged {
-        /// Whether it was enrolled with `--fips`.
+        /// Whether the depot was enrolled with `--fips`.
         fips: bool,
     },
-    /// The address can't be listened at.
+    /// Binding to the address failed.
     #[error("failed to listen on {address}")]
     Listen {
         /// The address.
         address: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The packs of a room can't be taken over.
+    /// Importing a room's packs failed.
     #[error("failed to import the packs")]
     Packs(#[source] DepotError),
-    /// There is no runtime to be had.
+    /// The async runtime failed to start.
     #[error("failed to start the async runtime")]
     Runtime(#[source] std::io::Error),
 }
 
 impl DaemonError {
-    /// The address of the pages on health can't be listened at.
+    /// Builds the error for a failure to listen on `address`.
     pub(super) fn listen(address: Option<&str>, source: std::io::Error) -> Self {
         Self::Listen { address: address.unwrap_or_default().to_owned(), source }
     }

@@ -1,6 +1,6 @@
-//! The coordinator, as a depot asks it.
+//! The depot's client of the coordinator.
 //!
-//! Owns what a depot asks, and what it makes of the answers. Each question may be asked twice without harm.
+//! Builds the depot's requests and interprets the responses. Every request is idempotent.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -38,43 +38,44 @@ use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::Settings;
-use super::replies::{charge, check, confirmed, extended_order, policy, senseless, welcome};
+use super::replies::{charge, check, confirmed, extended_order, policy, invalid_response, welcome};
 use crate::server::{self, Charge, ExtendedSourceOrder, Refusal, SignedReceipt, SourceCheck, SourcePolicy, Welcome};
 
-/// How long a question may take with all its attempts: shorter than an agent waits for the first word.
-const PATIENCE: Duration = Duration::from_secs(8);
-/// Pages of sources at most: far more than one depot holds.
+/// Timeout of a request including its retries. It is shorter than an agent's timeout for the depot's first response.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+/// Maximum number of pages in a listing of sources, far more than one depot needs.
 const PAGES_MAX: usize = 65_536;
 
-/// The members of the coordinator.
-pub(crate) struct Group {
+/// A client of the coordinator's members.
+pub(crate) struct CoordinatorClient {
     members: Members,
-    /// Whether this depot is to keep copies of the group's state, as far as it was told.
+    /// Whether this depot should store backups of the cluster state, according to the latest response.
     keeps_state: AtomicBool,
 }
 
 /// The leader's reply to a heartbeat.
 pub(super) struct HeartbeatAnswer {
-    /// The time until the next one.
+    /// The time until the next heartbeat.
     pub(super) interval: Duration,
-    /// Whether this depot's copies wait for a verification.
+    /// Whether this depot's copies are waiting for verification.
     pub(super) needs_verification: bool,
     /// Changes whenever there are new orders.
     pub(super) orders_version: u64,
 }
 
-impl Group {
+impl CoordinatorClient {
     pub(crate) const fn new(members: Members) -> Self {
         Self { members, keeps_state: AtomicBool::new(false) }
     }
 
-    /// Whether this depot is to keep copies of the group's state, as it was told last.
+    /// Whether this depot should store backups of the cluster state, according to the latest response.
     pub(super) fn keeps_state(&self) -> bool {
         self.keeps_state.load(Ordering::Relaxed)
     }
 
-    /// Has the leader copy the group's state. What comes is believed for nothing before its end.
-    pub(super) async fn copy_state(&self) -> Result<Streaming<BackupPart>, Refusal> {
+    /// Requests a backup of the cluster state from the leader. The data must not be trusted before the stream has
+    /// ended.
+    pub(super) async fn request_state_backup(&self) -> Result<Streaming<BackupPart>, Refusal> {
         self.ask(|mut client| async move {
             let mut parts = client.backup(BackupRequest {}).await?.into_inner();
             Ok(match parts.message().await?.and_then(|part| part.part) {
@@ -86,7 +87,7 @@ impl Group {
         .await
     }
 
-    /// Says where this depot is reached and what it may hold, which its settings may have changed.
+    /// Reports this depot's address and capacity, which may have changed in its settings.
     pub(super) async fn announce(
         &self,
         of: &Settings,
@@ -102,12 +103,12 @@ impl Group {
             address: of.advertise.clone(),
         };
         self.ask(|mut client| async move {
-            Ok(changed(client.open_session(OpenSessionRequest { id: id.to_vec() }).await?.into_inner()))
+            Ok(change_result(client.open_session(OpenSessionRequest { id: id.to_vec() }).await?.into_inner()))
         })
         .await?;
         self.ask(|mut client| {
             let asked = asked.clone();
-            async move { Ok(changed(client.announce(asked).await?.into_inner())) }
+            async move { Ok(change_result(client.announce(asked).await?.into_inner())) }
         })
         .await
     }
@@ -132,9 +133,9 @@ impl Group {
         .await
     }
 
-    /// The sources that are assigned to this depot. For a verification: those that it stores, each with the sequence numbers
-    /// of manifests that it has confirmed.
-    pub(super) async fn list_charges(&self, is_for_verification: bool) -> Result<Vec<(Charge, Vec<u64>)>, Refusal> {
+    /// Lists the sources that are assigned to this depot. With `is_for_verification`, lists the sources that it stores,
+    /// each with the sequence numbers of the manifests that it has confirmed.
+    pub(super) async fn list_assignments(&self, is_for_verification: bool) -> Result<Vec<(Charge, Vec<u64>)>, Refusal> {
         let (mut charges, mut after) = (Vec::new(), Vec::new());
         for _ in 0..PAGES_MAX {
             let asked = GetChargesRequest { after, sends_heartbeats: true, is_for_verification };
@@ -159,10 +160,11 @@ impl Group {
             }
             after = page.next_after;
         }
-        Err(senseless())
+        Err(invalid_response())
     }
 
-    /// All pages of a listing of orders. A coordinator that is too old for it has none.
+    /// Fetches all pages of a listing of orders. The result is empty if the coordinator is too old to support the
+    /// listing.
     async fn list_orders<F>(
         &self,
         get: impl Fn(DepotsClient<Channel>, GetOrdersRequest) -> F + Send + Sync,
@@ -193,7 +195,7 @@ impl Group {
             }
             after = page.next_after;
         }
-        Err(senseless())
+        Err(invalid_response())
     }
 
     async fn ask<T, F>(&self, ask: impl Fn(DepotsClient<Channel>) -> F + Send + Sync) -> Result<T, Refusal>
@@ -201,15 +203,15 @@ impl Group {
         F: Future<Output = Said<T>> + Send,
         T: Send,
     {
-        let asked = self.members.ask(PATIENCE, |channel| ask(DepotsClient::new(channel))).await;
+        let asked = self.members.ask(REQUEST_TIMEOUT, |channel| ask(DepotsClient::new(channel))).await;
         asked.map_err(|unanswered| Refusal::new(unanswered.code(), unanswered.to_string()))
     }
 }
 
 #[async_trait]
-impl server::Group for Group {
+impl server::Group for CoordinatorClient {
     async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
-        let (names, serials) = shown(agent);
+        let (names, serials) = certificate_ids(agent);
         let asked = JudgeUploadRequest {
             source: opening.source.0.to_vec(),
             upload: opening.upload.0.to_vec(),
@@ -232,7 +234,7 @@ impl server::Group for Group {
     }
 
     async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, begins: bool) -> Result<Welcome, Refusal> {
-        let (names, serials) = shown(reader);
+        let (names, serials) = certificate_ids(reader);
         let asked = JudgeReadingRequest { source: source.0.to_vec(), names, serials, begins };
         let judged = self.ask(|mut client| {
             let asked = asked.clone();
@@ -249,7 +251,7 @@ impl server::Group for Group {
     }
 
     async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
-        Ok(self.list_charges(false).await?.into_iter().map(|(charge, _)| charge).collect())
+        Ok(self.list_assignments(false).await?.into_iter().map(|(charge, _)| charge).collect())
     }
 
     async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal> {
@@ -270,7 +272,7 @@ impl server::Group for Group {
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal> {
         self.ask(|mut client| {
             let asked = RegainSnapshotRequest { signed_head: signed_head.to_vec() };
-            async move { Ok(changed(client.regain_snapshot(asked).await?.into_inner())) }
+            async move { Ok(change_result(client.regain_snapshot(asked).await?.into_inner())) }
         })
         .await
     }
@@ -283,7 +285,7 @@ impl server::Group for Group {
                 None => Err(Failure::default()),
             })
         });
-        copies.await?.depots.into_iter().map(|id| id.try_into().map(DepotId).map_err(|_| senseless())).collect()
+        copies.await?.depots.into_iter().map(|id| id.try_into().map(DepotId).map_err(|_| invalid_response())).collect()
     }
 
     async fn report(&self, incident: Incident) {
@@ -323,38 +325,38 @@ impl server::Group for Group {
 
     async fn report_damage(&self, source: SourceId, report: DamageReport) -> Result<(), Refusal> {
         let request = &source_report(source, &report);
-        self.ask(|mut client| async move { Ok(changed(client.report_damage(request.clone()).await?.into_inner())) })
+        self.ask(|mut client| async move { Ok(change_result(client.report_damage(request.clone()).await?.into_inner())) })
             .await
     }
 
     async fn restore_erasures(&self, source: SourceId, entries: &[ErasureEntry]) -> Result<(), Refusal> {
         let request = &source_report(source, &entries);
-        self.ask(|mut client| async move { Ok(changed(client.restore_erasures(request.clone()).await?.into_inner())) })
+        self.ask(|mut client| async move { Ok(change_result(client.restore_erasures(request.clone()).await?.into_inner())) })
             .await
     }
 
     async fn report_inventory(&self, source: SourceId, inventory: SignedInventory) -> Result<(), Refusal> {
         let request = &source_report(source, &inventory);
-        self.ask(|mut client| async move { Ok(changed(client.report_inventory(request.clone()).await?.into_inner())) })
+        self.ask(|mut client| async move { Ok(change_result(client.report_inventory(request.clone()).await?.into_inner())) })
             .await
     }
 
     async fn report_policy(&self, source: SourceId, report: HostReport) -> Result<(), Refusal> {
         let request = &source_report(source, &report);
-        self.ask(|mut client| async move { Ok(changed(client.report_policy(request.clone()).await?.into_inner())) })
+        self.ask(|mut client| async move { Ok(change_result(client.report_policy(request.clone()).await?.into_inner())) })
             .await
     }
 
     async fn report_keys(&self, report: KeyReport) -> Result<(), Refusal> {
         let request = &depots::ReportKeysRequest { report: serde_json::to_vec(&report).unwrap_or_default() };
-        self.ask(|mut client| async move { Ok(changed(client.report_keys(request.clone()).await?.into_inner())) }).await
+        self.ask(|mut client| async move { Ok(change_result(client.report_keys(request.clone()).await?.into_inner())) }).await
     }
 
     async fn report_collection(&self, source: SourceId, report: Report) -> Result<(), Refusal> {
         let report = serde_json::to_vec(&report).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
         self.ask(|mut client| {
             let request = ReportCollectionRequest { source: source.0.to_vec(), report: report.clone() };
-            async move { Ok(changed(client.report_collection(request).await?.into_inner())) }
+            async move { Ok(change_result(client.report_collection(request).await?.into_inner())) }
         })
         .await
     }
@@ -362,7 +364,7 @@ impl server::Group for Group {
     async fn release_copies(&self, source: SourceId, first: u64, last: u64) -> Result<(), Refusal> {
         self.ask(|mut client| async move {
             let request = ReleaseCopiesRequest { source: source.0.to_vec(), first, last };
-            Ok(changed(client.release_copies(request).await?.into_inner()))
+            Ok(change_result(client.release_copies(request).await?.into_inner()))
         })
         .await
     }
@@ -377,13 +379,13 @@ impl server::Group for Group {
         };
         self.ask(|mut client| {
             let asked = asked.clone();
-            async move { Ok(changed(client.register_receipt(asked).await?.into_inner())) }
+            async move { Ok(change_result(client.register_receipt(asked).await?.into_inner())) }
         })
         .await
     }
 }
 
-fn changed(reply: ChangeReply) -> Result<(), Failure> {
+fn change_result(reply: ChangeReply) -> Result<(), Failure> {
     match reply.result {
         Some(change_reply::Result::Done(_)) => Ok(()),
         Some(change_reply::Result::Failure(failure)) => Err(failure),
@@ -391,8 +393,8 @@ fn changed(reply: ChangeReply) -> Result<(), Failure> {
     }
 }
 
-/// What somebody has shown of its certificates: names, and numbers.
-fn shown(peer: &PeerIdentity) -> (Vec<String>, Vec<Vec<u8>>) {
+/// Returns the names and serial numbers of a peer's certificate and of its issuer's.
+fn certificate_ids(peer: &PeerIdentity) -> (Vec<String>, Vec<Vec<u8>>) {
     let names = vec![peer.id.to_string(), peer.issuer.to_string()];
     (names, vec![peer.serial.as_bytes().to_vec(), peer.issuer_serial.as_bytes().to_vec()])
 }

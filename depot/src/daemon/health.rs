@@ -1,6 +1,6 @@
-//! What a depot says of its health.
+//! The depot's health checks and metrics.
 //!
-//! Owns the count of what lies in its folder, which is made anew every few minutes: nothing else knows of all files there.
+//! This module also counts the stored files periodically, because no other component knows of all of them.
 
 mod holdings;
 mod metrics;
@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use holdings::{Holdings, count};
-use metrics::{Facts, put_scrub};
+use metrics::{DepotMetrics, put_scrub};
 use strongroom_host::health::{Health, HealthSlot, Page, certificate_left, put_certificate, put_clock};
 use strongroom_host::{CorrectedClock, Machine, Transport, chain_of};
 use strongroom_platform::clock::pause;
@@ -20,13 +20,13 @@ use super::scrubbing::Progress;
 use crate::server::{Capacity, Server};
 use crate::storage::Storage;
 
-/// How often the files are counted for metrics, and how often for the capacity alone.
-const COUNT_EVERY: Duration = Duration::from_mins(5);
-const COUNT_WITHOUT_METRICS_EVERY: Duration = Duration::from_hours(6);
+/// Intervals between file counts: when metrics are served, and when only the capacity check needs the count.
+const COUNT_INTERVAL: Duration = Duration::from_mins(5);
+const COUNT_INTERVAL_WITHOUT_METRICS: Duration = Duration::from_hours(6);
 
-/// What the pages are made of.
+/// The inputs of the health and metrics pages.
 #[derive(Clone)]
-pub(super) struct Pages {
+pub(super) struct HealthPages {
     pub(super) server: Arc<Server>,
     pub(super) transport: Arc<Transport>,
     pub(super) machine: Machine,
@@ -36,14 +36,14 @@ pub(super) struct Pages {
     pub(super) storage: Storage,
     pub(super) capacity_bytes: u64,
     pub(super) capacity: Arc<Capacity>,
-    /// What was counted last.
+    /// The result of the latest count.
     pub(super) held: Arc<Mutex<Option<Holdings>>>,
 }
 
-impl Pages {
+impl HealthPages {
     /// Counts the files periodically, and serves the depot's health.
     pub(super) async fn keep(self, slot: HealthSlot, listener: Option<TcpListener>) {
-        let interval = if listener.is_some() || slot.is_served() { COUNT_EVERY } else { COUNT_WITHOUT_METRICS_EVERY };
+        let interval = if listener.is_some() || slot.is_served() { COUNT_INTERVAL } else { COUNT_INTERVAL_WITHOUT_METRICS };
         tokio::select! {
             () = slot.serve(self.clone(), listener) => {}
             () = self.keep_counting(interval) => {}
@@ -66,7 +66,7 @@ impl Pages {
     }
 }
 
-impl Health for Pages {
+impl Health for HealthPages {
     async fn alive(&self) -> Result<(), &'static str> {
         Ok(())
     }
@@ -77,7 +77,7 @@ impl Health for Pages {
     }
 
     async fn page(&self) -> Result<Page, &'static str> {
-        let facts = Facts {
+        let facts = DepotMetrics {
             held: *self.held.lock().unwrap_or_else(PoisonError::into_inner),
             capacity_bytes: self.capacity_bytes,
             free_bytes: self.storage.free_bytes(),

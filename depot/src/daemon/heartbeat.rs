@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::Settings;
-use super::group::Group;
-use super::health::Pages;
+use super::group::CoordinatorClient;
+use super::health::HealthPages;
 use super::problems::DepotProblems;
 use super::scrubbing::Progress;
 use crate::server::{Capacity, Server};
@@ -23,9 +23,9 @@ use crate::storage::Storage;
 /// The delay after a heartbeat for which the coordinator gave no interval.
 const RETRY: Duration = Duration::from_secs(3);
 
-/// What heartbeats need.
+/// The heartbeat sender.
 pub(super) struct Heartbeats {
-    group: Arc<Group>,
+    group: Arc<CoordinatorClient>,
     server: Arc<Server>,
     capacity: Arc<Capacity>,
     storage: Storage,
@@ -36,7 +36,7 @@ pub(super) struct Heartbeats {
 }
 
 impl Heartbeats {
-    pub(super) fn new(of: &Pages, group: Arc<Group>, home: &Home, settings: &Settings) -> Self {
+    pub(super) fn new(of: &HealthPages, group: Arc<CoordinatorClient>, home: &Home, settings: &Settings) -> Self {
         Self {
             group,
             server: Arc::clone(&of.server),
@@ -49,7 +49,7 @@ impl Heartbeats {
         }
     }
 
-    /// Never returns.
+    /// Sends heartbeats in a loop. Never returns.
     pub(super) async fn send(mut self) {
         let (mut beat, mut verifying) = (HeartbeatRequest::default(), JoinSet::new());
         // A new leader does not know that this depot was down, and its disk may have been replaced.
@@ -95,11 +95,11 @@ impl Heartbeats {
     }
 }
 
-/// Checks that the depot has all that it confirmed, and returns what to report. Unless the leader has requested it, only the
-/// manifests are listed. It waits out outages of the coordinator and of its object store.
-async fn verify(group: Arc<Group>, server: Arc<Server>, is_requested: bool) -> Option<Verification> {
+/// Checks that the depot still has all the data that it confirmed, and returns the result to report. Unless the leader
+/// requested the check, it only lists the manifests. It retries during outages of the coordinator or the object store.
+async fn verify(group: Arc<CoordinatorClient>, server: Arc<Server>, is_requested: bool) -> Option<Verification> {
     let sources = loop {
-        match group.list_charges(true).await {
+        match group.list_assignments(true).await {
             Ok(sources) => break sources,
             Err(_) => pause(RETRY).await,
         }

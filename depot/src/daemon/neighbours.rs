@@ -1,4 +1,4 @@
-//! Other depots, as they are read over the network.
+//! Reads peer depots over the network.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use crate::depot::Depot;
 use crate::format::DepotFormat;
 use crate::server::{Charge, Holder, Neighbours};
 
-/// Whoever holds a source beside this depot.
-pub(super) struct OverNetwork(pub(super) Arc<DepotDialer>);
+/// Opens the other depots that hold a source as remote repositories.
+pub(super) struct RemotePeers(pub(super) Arc<DepotDialer>);
 
-impl Neighbours for OverNetwork {
+impl Neighbours for RemotePeers {
     fn holders(&self, charge: &Charge) -> Vec<(DepotId, Depot)> {
         let format = DepotFormat { profile: charge.welcome.signer.profile(), domain: charge.welcome.domain };
         let open = |holder: &Holder| {

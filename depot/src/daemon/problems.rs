@@ -1,4 +1,4 @@
-//! The problems that a depot reports in its heartbeats. They follow from the same numbers as its metrics.
+//! The problems that a depot reports in its heartbeats. They are derived from the same values as its metrics.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,29 +11,29 @@ use strongroom_platform::disk::RealDisk;
 use strongroom_platform::tls::Role;
 
 use super::Settings;
-use super::health::Pages;
+use super::health::HealthPages;
 use crate::server::{Done, Possession};
 
 const USED_PERCENT_MAX: u64 = 85;
-/// How far the scrub may be behind, and how long it may take to catch up after an absence.
+/// How far the scrub may be behind schedule, and how long it may take to catch up after downtime.
 const SCRUB_DELAY_MAX: Duration = Duration::from_hours(24);
 const SCRUB_CATCH_UP: Duration = Duration::from_hours(6);
 /// The period over which counters are compared, and the interval of their samples.
 const WINDOW: Duration = Duration::from_hours(1);
 const SAMPLE_INTERVAL: Duration = Duration::from_mins(5);
 const REFUSALS_MAX: u64 = 20;
-/// The unanswered challenges that a short outage may cause.
+/// The number of unanswered challenges that a short outage may cause.
 const UNANSWERED_MAX: u64 = 10;
 
 pub(super) struct DepotProblems {
-    pages: Pages,
+    pages: HealthPages,
     volume: Option<VolumeWatch>,
     scrub_late_since: Option<MonotonicTime>,
     samples: VecDeque<(MonotonicTime, Done)>,
 }
 
 impl DepotProblems {
-    pub(super) fn new(pages: Pages, home: &Home, settings: &Settings) -> Self {
+    pub(super) fn new(pages: HealthPages, home: &Home, settings: &Settings) -> Self {
         let disk = RealDisk::open(settings.data_directory(home.path())).ok();
         let volume = disk.map(|disk| VolumeWatch::new(Arc::new(disk), settings.free_bytes_min));
         Self { pages, volume, scrub_late_since: None, samples: VecDeque::new() }
@@ -75,7 +75,7 @@ impl DepotProblems {
     }
 }
 
-/// The problems that follow from how the counters have grown.
+/// Returns the problems indicated by the growth of the counters since `before`.
 fn of_counters(before: &Done, now: &Done) -> Vec<Problem> {
     let mut found = Vec::new();
     for (code, total) in &now.refusals {

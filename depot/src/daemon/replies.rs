@@ -8,35 +8,35 @@ use strongroom_retention::integrity::ConfirmedPage;
 
 use crate::server::{Charge, ExtendedSourceOrder, Holder, Refusal, SourceCheck, SourceOrder, SourcePolicy, Welcome};
 
-pub(super) fn senseless() -> Refusal {
+pub(super) fn invalid_response() -> Refusal {
     Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
 }
 
-/// What a depot must know of a source.
+/// Converts a source's keys, domain, quota and policy.
 pub fn welcome(told: depots::Welcome) -> Result<Welcome, Refusal> {
-    let key = |bytes: &Vec<u8>| VerifyingKey::read(bytes).map_err(|_| senseless());
+    let key = |bytes: &Vec<u8>| VerifyingKey::read(bytes).map_err(|_| invalid_response());
     let policy = (!told.policy.is_empty()).then(|| serde_json::from_slice(&told.policy));
     let keys = (!told.keys.is_empty()).then(|| serde_json::from_slice(&told.keys));
     Ok(Welcome {
-        keys: keys.transpose().map_err(|_| senseless())?,
-        policy: policy.transpose().map_err(|_| senseless())?,
+        keys: keys.transpose().map_err(|_| invalid_response())?,
+        policy: policy.transpose().map_err(|_| invalid_response())?,
         signer: key(&told.signer)?,
         former_signers: told.former_signers.iter().map(key).collect::<Result<_, _>>()?,
-        domain: DomainId(told.domain.try_into().map_err(|_| senseless())?),
+        domain: DomainId(told.domain.try_into().map_err(|_| invalid_response())?),
         quota_left: (told.quota_bytes > 0).then(|| told.quota_bytes.saturating_sub(told.stored_bytes)),
         run: told.run.try_into().ok().map(RunId),
     })
 }
 
-/// A source that a depot is to hold, and may copy at `bytes_per_s_max`.
+/// Converts the assignment of a source to this depot, which may replicate it at up to `bytes_per_s_max`.
 pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Charge, Refusal> {
     let (signer, domain, former_signers) = (told.signer, told.domain, told.former_signers);
     let holder = |it: depots::Holder| {
-        let depot = DepotId(it.depot.try_into().map_err(|_| senseless())?);
+        let depot = DepotId(it.depot.try_into().map_err(|_| invalid_response())?);
         Ok(Holder { depot, name: it.name, address: it.address })
     };
     Ok(Charge {
-        source: SourceId(told.source.try_into().map_err(|_| senseless())?),
+        source: SourceId(told.source.try_into().map_err(|_| invalid_response())?),
         welcome: welcome(depots::Welcome { signer, domain, former_signers, ..depots::Welcome::default() })?,
         newest: told.newest,
         epoch: told.epoch,
@@ -50,7 +50,7 @@ pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Charge, Refu
     })
 }
 
-/// What a depot is to delete of a source.
+/// Converts a deletion order for a source.
 pub fn order(reply: depots::SourceOrder) -> Result<SourceOrder, Refusal> {
     let (source, welcome, order) = decode(reply)?;
     Ok(SourceOrder { source, welcome, order })
@@ -62,25 +62,25 @@ pub fn extended_order(reply: depots::SourceOrder) -> Result<ExtendedSourceOrder,
     Ok(SourceOrder { source, welcome, order })
 }
 
-/// A source's residency policy, with what the depot is to do about it.
+/// Converts a source's residency policy and the depot's directive under it.
 pub fn policy(reply: depots::SourceOrder) -> Result<SourcePolicy, Refusal> {
     let (source, welcome, directive) = decode(reply)?;
     Ok(SourcePolicy { source, welcome, directive })
 }
 
-/// A source that the depot is to check.
+/// Converts a request to check a source.
 pub fn check(reply: depots::SourceOrder) -> Result<SourceCheck, Refusal> {
     let (source, welcome, state) = decode(reply)?;
     Ok(SourceCheck { source, welcome, state })
 }
 
-/// A page of the snapshots that the depot has confirmed.
+/// Parses a page of the snapshots that the depot has confirmed.
 pub fn confirmed(json: &[u8]) -> Result<ConfirmedPage, Refusal> {
-    serde_json::from_slice(json).map_err(|_| senseless())
+    serde_json::from_slice(json).map_err(|_| invalid_response())
 }
 
 fn decode<T: serde::de::DeserializeOwned>(reply: depots::SourceOrder) -> Result<(SourceId, Welcome, T), Refusal> {
-    let source = SourceId(reply.source.try_into().map_err(|_| senseless())?);
-    let document = serde_json::from_slice(&reply.order).map_err(|_| senseless())?;
-    Ok((source, welcome(reply.welcome.ok_or_else(senseless)?)?, document))
+    let source = SourceId(reply.source.try_into().map_err(|_| invalid_response())?);
+    let document = serde_json::from_slice(&reply.order).map_err(|_| invalid_response())?;
+    Ok((source, welcome(reply.welcome.ok_or_else(invalid_response)?)?, document))
 }

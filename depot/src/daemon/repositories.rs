@@ -1,9 +1,9 @@
 //! The repositories of a depot daemon, in a directory or an object store.
 //!
-//! Each source has a repository of its own under `<domain>/<source>/`, which is created with its first upload. It has its
-//! own keyring, so a stolen agent cannot affect another source, and a restore needs only that one repository.
+//! Each source has its own repository under `<domain>/<source>/`, created by its first upload. Each repository has its
+//! own keyring, so a compromised agent cannot affect another source, and a restore needs only that one repository.
 //!
-//! With [`Layout::Shared`], the sources of one domain use the repository at the top instead, which a room has written.
+//! With [`Layout::Shared`], the sources of one domain instead use the top-level repository, which a room has written.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -32,7 +32,7 @@ pub struct Repositories {
     root: Storage,
     shared: Option<Arc<SharedRepository>>,
     open: Mutex<BTreeMap<SourceId, Depot>>,
-    /// The owner file of a directory that had one when it was opened.
+    /// The contents of the directory's owner file, if it had one when it was opened.
     owner: Option<Vec<u8>>,
 }
 
@@ -41,9 +41,9 @@ pub struct Repositories {
 pub(crate) struct StoredSource {
     pub(crate) source: SourceId,
     pub(crate) depot: Depot,
-    /// Its directory, if it has one; used to bypass the page cache.
+    /// The source's directory, if it is stored locally; used to bypass the page cache.
     pub(crate) local: Option<Arc<DirectoryBackend>>,
-    /// The sequence numbers of its manifests.
+    /// The sequence numbers of the source's manifests.
     pub(crate) sequences: Vec<u64>,
 }
 
@@ -78,7 +78,8 @@ impl Repositories {
         Self { root, shared: None, open: Mutex::new(BTreeMap::new()), owner: None }
     }
 
-    /// Fails if the directory was unmounted or taken over, so that its mount point is never filled as an empty depot.
+    /// Fails if the directory was unmounted or taken over, so that an empty mount point is never treated as an empty
+    /// depot.
     fn require_same_directory(&self) -> Result<(), BackendError> {
         if self.owner.is_none() || owner_of(&self.root)? == self.owner {
             return Ok(());
@@ -95,7 +96,7 @@ impl Repositories {
         &self.root
     }
 
-    /// All sources, each opened again, and the number of directories that cannot be opened, which are logged.
+    /// Reopens every source. Also returns the number of directories that failed to open, which are logged.
     pub(crate) fn all(&self) -> (Vec<StoredSource>, usize) {
         if self.require_same_directory().is_err() {
             return (Vec::new(), 0);

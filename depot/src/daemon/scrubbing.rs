@@ -1,12 +1,12 @@
-//! Every byte is read again within thirty days, or at once on request, and what has rotted is replaced.
+//! Reads every stored byte within thirty days, or immediately on request, and repairs corrupt files.
 //!
 //! ```text
-//!   scrub-request ─► round: which slice is due? ─► slice, of all sources ─► damaged? ─► another's copy
+//!   scrub-request ─► round: which slice is due? ─► read that slice of all sources ─► damaged? ─► copy from a peer
 //!                      └─► scrub.json, metrics
 //! ```
 //!
-//! Owns the two files, each of which has one writer: operators ask by the first, and the depot tells by the second. Where no
-//! other depot has a copy, a damaged file stays as it is and is counted: most of it can still be read.
+//! Each of the two files has one writer: operators write the request, and the depot writes its progress. If no peer has
+//! a copy, a damaged file is counted and left in place, because most of it can still be read.
 
 mod journal;
 mod round;
@@ -30,85 +30,86 @@ use super::repositories::{Repositories, StoredSource};
 use super::{DaemonError, Settings};
 use crate::server::{Damage, Upkeep};
 
-/// How far the round is.
-const ROUND: &str = "scrub.json";
-/// The number of the last request.
-const REQUEST: &str = "scrub-request";
-/// How often it is looked whether anything is due.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// How soon it is tried again to replace what is damaged: each time twice as late.
-const MEND_AGAIN: (Duration, Duration) = (Duration::from_secs(5), Duration::from_mins(10));
+/// The file that stores the progress of the current round.
+const ROUND_FILE: &str = "scrub.json";
+/// The file that stores the number of the latest scrub request.
+const REQUEST_FILE: &str = "scrub-request";
+/// Interval between checks for a due slice or a new request.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The first and the longest delay between repair attempts. The delay doubles after each attempt.
+const REPAIR_BACKOFF: (Duration, Duration) = (Duration::from_secs(5), Duration::from_mins(10));
 
-/// The scrub of a depot, as another process sees it.
+/// A depot's scrub, as seen from another process.
 pub struct Scrub {
     home: Home,
     asked: u64,
-    /// What the depot wrote down last.
+    /// The progress that the depot last saved.
     pub round: Round,
 }
 
 impl Scrub {
-    /// The scrub of a depot, running or not. `path` is its directory, that of its host, or a room's `depot`.
+    /// Opens the scrub state of a depot, which need not be running. `path` is the depot's directory, its host's
+    /// directory, or a room's `depot`.
     pub fn of(path: &Path, now: WallTime) -> Result<Self, DaemonError> {
         let beside = path.ends_with("depot").then(|| path.with_file_name("up").join("depot"));
         let mut candidates = [path.to_owned(), path.join("up/depot"), path.join("depot")].into_iter().chain(beside);
         let home = Home::open(candidates.find(|it| it.join(super::RECEIPT_KEY).exists()).as_deref().unwrap_or(path))?;
         home.settings::<Settings>()?.ok_or_else(|| HostError::NoFolder { path: path.to_owned() })?;
-        let round = Round::read(home.read_if_there(ROUND)?.as_deref(), now);
+        let round = Round::read(home.read_if_there(ROUND_FILE)?.as_deref(), now);
         Ok(Self { asked: request(&home).unwrap_or(round.asked), home, round })
     }
 
-    /// Asks that everything be read again, as fast as the disk allows. A depot that is off does so when it is started.
+    /// Requests a full scrub at the disk's full speed. A stopped depot begins it at its next start.
     pub fn ask(&mut self) -> Result<(), DaemonError> {
         self.asked = self.asked.max(self.round.asked).wrapping_add(1);
-        Ok(self.home.write(REQUEST, &self.asked.to_string())?)
+        Ok(self.home.write(REQUEST_FILE, &self.asked.to_string())?)
     }
 
-    /// Whether a request waits to be taken up.
+    /// Whether a request is pending that the depot has not started.
     pub const fn is_asked(&self) -> bool {
         self.asked != self.round.asked
     }
 }
 
 fn request(home: &Home) -> Option<u64> {
-    home.read_if_there(REQUEST).ok()??.trim().parse().ok()
+    home.read_if_there(REQUEST_FILE).ok()??.trim().parse().ok()
 }
 
-/// What a scrub shows of itself.
+/// The scrub's status, for metrics and heartbeats.
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
     pub(super) round: Round,
-    /// Bytes of packs that this process has found sound.
+    /// Bytes of packs that this process has found intact.
     pub(super) bytes: u64,
-    /// The damaged files that the coordinator has not recorded as the damage of a snapshot.
+    /// The number of damaged files that the coordinator has not recorded as damage to a snapshot.
     pub(super) unrecorded: u64,
 }
 
-/// Reads everything again, round after round.
+/// Scrubs all files in repeated rounds.
 pub(super) struct Scrubber<'a> {
     home: &'a Home,
     sources: Arc<Repositories>,
     upkeep: &'a Upkeep,
     round: Round,
-    /// What is to be replaced.
+    /// The files that need repair, by source.
     damaged: BTreeMap<SourceId, Damage>,
     /// The sources whose damage the coordinator has not recorded.
     unrecorded: BTreeSet<SourceId>,
-    /// Folders that could not be looked through. Each counts as a damaged file.
-    closed: usize,
-    /// Slices that were read while damage hid some files.
-    hidden: BTreeSet<u8>,
-    /// Slices that are read before any other.
-    again: BTreeSet<u8>,
+    /// Number of directories that failed to open. Each counts as a damaged file.
+    unopened: usize,
+    /// Slices that were scrubbed while a damaged keyring, manifest or directory hid some of their files.
+    incomplete_slices: BTreeSet<u8>,
+    /// Slices to scrub again before any other.
+    rescan: BTreeSet<u8>,
     journal: JournalScrub,
-    shown: watch::Sender<Progress>,
+    status: watch::Sender<Progress>,
 }
 
 impl<'a> Scrubber<'a> {
     pub(super) fn new(home: &'a Home, sources: Arc<Repositories>, upkeep: &'a Upkeep, now: WallTime) -> Self {
-        let round = Round::read(home.read_if_there(ROUND).ok().flatten().as_deref(), now);
-        let shown = watch::Sender::new(Progress { round: round.clone(), bytes: 0, unrecorded: 0 });
-        let (hidden, again) = (BTreeSet::new(), round.suspects.clone());
+        let round = Round::read(home.read_if_there(ROUND_FILE).ok().flatten().as_deref(), now);
+        let status = watch::Sender::new(Progress { round: round.clone(), bytes: 0, unrecorded: 0 });
+        let (incomplete_slices, rescan) = (BTreeSet::new(), round.suspects.clone());
         Self {
             home,
             sources,
@@ -116,34 +117,34 @@ impl<'a> Scrubber<'a> {
             round,
             damaged: BTreeMap::new(),
             unrecorded: BTreeSet::new(),
-            closed: 0,
-            hidden,
-            again,
+            unopened: 0,
+            incomplete_slices,
+            rescan,
             journal: JournalScrub::default(),
-            shown,
+            status,
         }
     }
 
     pub(super) fn progress(&self) -> watch::Receiver<Progress> {
-        self.shown.subscribe()
+        self.status.subscribe()
     }
 
-    /// Goes on for as long as the depot runs.
-    pub(super) async fn keep_sound(mut self, clock: &dyn Clock) {
-        let (mut tried, mut again_after) = (clock.monotonic(), MEND_AGAIN.0);
+    /// Scrubs and repairs for as long as the depot runs.
+    pub(super) async fn scrub_forever(mut self, clock: &dyn Clock) {
+        let (mut tried, mut retry_delay) = (clock.monotonic(), REPAIR_BACKOFF.0);
         loop {
             if self.damaged_files() == 0 && !self.journal.is_pending() {
-                (tried, again_after) = (clock.monotonic(), MEND_AGAIN.0);
-            } else if clock.monotonic().since(tried) >= again_after {
-                self.mend().await;
+                (tried, retry_delay) = (clock.monotonic(), REPAIR_BACKOFF.0);
+            } else if clock.monotonic().since(tried) >= retry_delay {
+                self.repair().await;
                 self.scrub_journals().await;
-                (tried, again_after) = (clock.monotonic(), (again_after * 2).min(MEND_AGAIN.1));
+                (tried, retry_delay) = (clock.monotonic(), (retry_delay * 2).min(REPAIR_BACKOFF.1));
             }
             let home = self.home.clone();
             let asked = beside(move || request(&home)).await.unwrap_or_default();
             let due = self.round.due(asked, clock.wall());
-            self.tell().await;
-            if let Some(slice) = self.again.pop_first() {
+            self.publish_status().await;
+            if let Some(slice) = self.rescan.pop_first() {
                 self.read(slice).await;
             } else if let Some(slice) = due {
                 let known = self.damaged_files();
@@ -154,53 +155,54 @@ impl<'a> Scrubber<'a> {
                     self.upkeep.server.recheck_damage();
                 }
                 if self.damaged_files() > known {
-                    self.mend().await;
+                    self.repair().await;
                 }
             } else {
-                pause(LOOK_EVERY).await;
+                pause(POLL_INTERVAL).await;
             }
         }
     }
 
     fn damaged_files(&self) -> usize {
-        self.closed + self.damaged.values().map(Damage::files).sum::<usize>()
+        self.unopened + self.damaged.values().map(Damage::files).sum::<usize>()
     }
 
-    /// Those of them that hide others: manifests are checked by the keyring, and name the packs.
+    /// Counts the damaged files that hide other files: the keyring verifies the manifests, and the manifests list the
+    /// packs.
     fn hiding_files(&self) -> usize {
         self.damaged_files() - self.damaged.values().map(|damage| damage.packs.len()).sum::<usize>()
     }
 
-    /// Has what was hidden read again, if fewer files hide others than before.
-    fn uncover(&mut self, hiding_before: usize) {
+    /// Queues the incompletely scrubbed slices again if the number of files that hide others has fallen.
+    fn requeue_incomplete_slices(&mut self, hiding_before: usize) {
         if self.hiding_files() < hiding_before {
-            self.again.append(&mut self.hidden);
+            self.rescan.append(&mut self.incomplete_slices);
         }
     }
 
-    /// The folders that can be looked through.
+    /// Reopens all sources, and returns those that opened successfully.
     async fn open(&mut self) -> Vec<StoredSource> {
         let sources = Arc::clone(&self.sources);
-        let (all, closed) = beside(move || sources.all()).await.unwrap_or_else(|_| (Vec::new(), 1));
-        self.closed = closed;
-        self.damaged.retain(|source, _| closed > 0 || all.iter().any(|folder| folder.source == *source));
+        let (all, unopened) = beside(move || sources.all()).await.unwrap_or_else(|_| (Vec::new(), 1));
+        self.unopened = unopened;
+        self.damaged.retain(|source, _| unopened > 0 || all.iter().any(|folder| folder.source == *source));
         all
     }
 
-    /// Reads a slice of all sources.
+    /// Scrubs one slice of all sources.
     async fn read(&mut self, slice: u8) {
         let hiding = self.hiding_files();
         for folder in self.open().await {
             let damage = self.damaged.entry(folder.source).or_default();
             match slice::read(&folder, slice, self.round.is_hurried, damage).await {
-                Some(bytes) => self.shown.send_modify(|shown| shown.bytes = shown.bytes.saturating_add(bytes)),
-                None => self.closed += 1,
+                Some(bytes) => self.status.send_modify(|status| status.bytes = status.bytes.saturating_add(bytes)),
+                None => self.unopened += 1,
             }
         }
         self.damaged.retain(|_, damage| damage.files() > 0);
-        self.uncover(hiding);
+        self.requeue_incomplete_slices(hiding);
         if self.hiding_files() > 0 {
-            self.hidden.insert(slice);
+            self.incomplete_slices.insert(slice);
         }
         if slice == journal::SLICE {
             self.journal.is_due = true;
@@ -228,13 +230,13 @@ impl<'a> Scrubber<'a> {
     fn unrecorded_files(&self) -> usize {
         let files =
             |(source, it): (_, &Damage)| if self.unrecorded.contains(source) { it.files() } else { it.keyring.into() };
-        self.closed + self.damaged.iter().map(files).sum::<usize>()
+        self.unopened + self.damaged.iter().map(files).sum::<usize>()
     }
 
-    /// Has sound copies take the place of what is damaged. What the group no longer wants here stays damaged.
-    async fn mend(&mut self) {
+    /// Replaces damaged files with intact copies. Sources that are no longer assigned to this depot are not repaired.
+    async fn repair(&mut self) {
         let hiding = self.hiding_files();
-        if self.closed > 0 {
+        if self.unopened > 0 {
             self.open().await;
         }
         self.record().await;
@@ -273,22 +275,22 @@ impl<'a> Scrubber<'a> {
             }
         }
         self.damaged.retain(|_, damage| damage.files() > 0);
-        self.uncover(hiding);
+        self.requeue_incomplete_slices(hiding);
     }
 
-    /// Shows how things stand, and writes it down, if that is news.
-    async fn tell(&mut self) {
+    /// Publishes the scrub's status, and saves the progress if it has changed.
+    async fn publish_status(&mut self) {
         let [found, unrecorded] =
             [self.damaged_files(), self.unrecorded_files()].map(|files| (files + self.journal.damaged_files()) as u64);
-        self.shown.send_modify(|shown| shown.unrecorded = unrecorded);
-        let Self { round, damaged, hidden, again, .. } = self;
-        // Nothing is called well before all that is in doubt was read.
-        round.damaged = if again.is_empty() { found } else { found.max(round.damaged) };
-        round.suspects = damaged.values().flat_map(slice::of_damage).chain(hidden.union(again).copied()).collect();
+        self.status.send_modify(|status| status.unrecorded = unrecorded);
+        let Self { round, damaged, incomplete_slices, rescan, .. } = self;
+        // The damage count does not fall until all suspect slices have been scrubbed again.
+        round.damaged = if rescan.is_empty() { found } else { found.max(round.damaged) };
+        round.suspects = damaged.values().flat_map(slice::of_damage).chain(incomplete_slices.union(rescan).copied()).collect();
         round.suspects.extend(self.journal.is_pending().then_some(journal::SLICE));
-        if self.shown.send_if_modified(|shown| std::mem::replace(&mut shown.round, round.clone()) != *round) {
+        if self.status.send_if_modified(|status| std::mem::replace(&mut status.round, round.clone()) != *round) {
             let (home, text) = (self.home.clone(), serde_json::to_string(round));
-            if !matches!(beside(move || text.map(|text| home.write(ROUND, &text))).await, Ok(Ok(Ok(())))) {
+            if !matches!(beside(move || text.map(|text| home.write(ROUND_FILE, &text))).await, Ok(Ok(Ok(())))) {
                 tracing::warn!("failed to save the scrub's progress");
             }
         }

@@ -70,13 +70,13 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Enough for manifests, and for whoever has to look after a full volume.
+/// The default leaves enough space for manifests, and for an operator to deal with a full volume.
 const fn free_bytes_min() -> u64 {
     5 << 30
 }
 
 impl Settings {
-    /// Settings of this version.
+    /// Creates settings in the current format version, with defaults for the optional fields.
     pub fn new(name: String, (listen, advertise): (String, String), capacity_bytes: u64, members: Vec<String>) -> Self {
         let (free_bytes_min, source_bytes_max) = (free_bytes_min(), None);
         Self {
@@ -96,17 +96,17 @@ impl Settings {
         }
     }
 
-    /// The profile of the key that signs receipts.
+    /// The cipher suite of the key that signs receipts.
     pub const fn profile(&self) -> Profile {
         if self.fips { Profile::Fips } else { Profile::Blake3 }
     }
 
-    /// The directory of the repositories, for the depot in `home` if it has no object store.
+    /// Returns the directory of the repositories of the depot in `home`, which applies if it has no object store.
     pub fn data_directory(&self, home: &Path) -> PathBuf {
         home.join(self.directory.as_deref().unwrap_or(Path::new("data")))
     }
 
-    /// How much may come.
+    /// Returns the limits on incoming data.
     pub const fn limits(&self) -> Limits {
         Limits { free_bytes_min: self.free_bytes_min, source_bytes_max: self.source_bytes_max }
     }
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_an_unknown_key_is_an_error() {
+    fn settings_round_trip_and_an_unknown_key_is_an_error() {
         let addresses = ("0.0.0.0:7500".to_owned(), "vault.example:7500".to_owned());
         let settings = Settings::new("vault".into(), addresses, 1 << 40, vec!["m1.example:7411".into()]);
         let text = to_text(&settings).unwrap();

@@ -1,11 +1,11 @@
-//! Copies of the group's own state, for the day when all coordinators are gone.
+//! Stores backups of the cluster state, for recovery after the loss of all coordinators.
 //!
 //! ```text
-//!   DIR/group/states/<group id>/<epoch>-<entry>.state      `coordinator recover --depot DIR` finds the newest
+//!   DIR/group/states/<cluster id>/<epoch>-<entry>.state      `coordinator recover --depot DIR` finds the newest
 //! ```
 //!
-//! Owns when a copy is taken, and how many are kept. The group says which depots are to keep any. A copy is read to its end
-//! before it gets its name; what its rows are worth, only a coordinator can tell.
+//! This module decides when a backup is taken and how many are kept. The coordinator chooses the depots that keep them.
+//! A backup is read in full before it gets its final name, but only a coordinator can validate its rows.
 
 use std::io;
 use std::path::Path;
@@ -20,42 +20,42 @@ use strongroom_platform::clock::{Clock, pause};
 use strongroom_platform::disk::{Disk, DiskError, RealDisk};
 use strongroom_proto::operators::v1::backup_part::Part;
 
-use super::group::Group;
+use super::group::CoordinatorClient;
 use crate::backend::{BackendError, DirectoryBackend, Sequential, StateName, StateStore as _};
 use crate::server::Refusal;
 
-/// The folder, within that of the depot.
+/// The directory of the backups, relative to the depot's directory.
 pub const FOLDER: &str = "group";
-/// A copy on its way.
-const ARRIVING: &str = "arriving";
-/// When the newest was taken, by this host's clock.
-const FILE: &str = "state-kept";
-/// How old the newest copy gets.
-const EVERY: Duration = Duration::from_hours(1);
-/// Copies that are kept of one group: those of a day.
-const KEPT: usize = 24;
-/// How often it is looked whether one is due, and how soon it is tried again.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// The temporary file of a backup that is being received.
+const INCOMING_FILE: &str = "arriving";
+/// The file that stores the time of the newest backup, by this host's clock.
+const LAST_BACKUP_FILE: &str = "state-kept";
+/// Interval between backups.
+const BACKUP_INTERVAL: Duration = Duration::from_hours(1);
+/// Number of backups kept per cluster: one day's worth.
+const BACKUPS_KEPT: usize = 24;
+/// The interval between checks for a due backup, and the delay after a failed backup.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_mins(1);
-/// How long the leader may take for the next piece: it copies its database before the first.
-const PIECE_TIME_MAX: Duration = Duration::from_mins(5);
+/// Timeout for the leader's next chunk. The leader copies its database before it sends the first chunk.
+const CHUNK_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// Takes a copy each hour, as long as the group wants this depot to.
-pub(super) async fn keep_states(home: &Home, group: &Arc<Group>, free_bytes_min: u64, clock: &dyn Clock) {
+/// Takes a backup every hour, while the coordinator wants this depot to keep backups.
+pub(super) async fn back_up_cluster_state(home: &Home, group: &Arc<CoordinatorClient>, free_bytes_min: u64, clock: &dyn Clock) {
     loop {
-        pause(LOOK_EVERY).await;
-        if !group.keeps_state() || !is_due(home.read_if_there(FILE).ok().flatten().as_deref(), clock.wall()) {
+        pause(POLL_INTERVAL).await;
+        if !group.keeps_state() || !is_due(home.read_if_there(LAST_BACKUP_FILE).ok().flatten().as_deref(), clock.wall()) {
             continue;
         }
         match take(&home.path().join(FOLDER), group, free_bytes_min).await {
             Ok(state) => {
                 tracing::info!(%state, "stored a cluster state backup");
-                if let Err(error) = home.write(FILE, &clock.wall().0.to_string()) {
+                if let Err(error) = home.write(LAST_BACKUP_FILE, &clock.wall().0.to_string()) {
                     tracing::warn!(
                         error = chain_of(&error),
                         "failed to save the time of the last cluster state backup"
                     );
-                    pause(EVERY).await;
+                    pause(BACKUP_INTERVAL).await;
                 }
             }
             Err(refusal) => {
@@ -66,78 +66,78 @@ pub(super) async fn keep_states(home: &Home, group: &Arc<Group>, free_bytes_min:
     }
 }
 
-/// Whether the newest copy is old, or from a time that has not come yet.
+/// Whether the newest backup is missing, too old, or dated in the future.
 fn is_due(taken: Option<&str>, now: WallTime) -> bool {
     let taken = taken.and_then(|text| text.trim().parse().ok()).map(WallTime);
     let age = taken.and_then(|taken| u64::try_from(now.0.saturating_sub(taken.0)).ok());
-    age.is_none_or(|age| Duration::from_micros(age) >= EVERY)
+    age.is_none_or(|age| Duration::from_micros(age) >= BACKUP_INTERVAL)
 }
 
-async fn take(folder: &Path, group: &Group, free_bytes_min: u64) -> Result<StateName, Refusal> {
+async fn take(folder: &Path, group: &CoordinatorClient, free_bytes_min: u64) -> Result<StateName, Refusal> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(folder).and_then(RealDisk::for_its_owner)?);
-    let keeper = Keeper { backend: DirectoryBackend::new(Arc::clone(&disk)), disk, free_bytes_min };
-    let mut arriving = keeper.begin()?;
-    let mut parts = group.copy_state().await?;
-    let broke_off = |what: String| Refusal::new(Code::NoLeader, format!("the state backup was interrupted: {what}"));
+    let backups = BackupStore { backend: DirectoryBackend::new(Arc::clone(&disk)), disk, free_bytes_min };
+    let mut arriving = backups.begin()?;
+    let mut parts = group.request_state_backup().await?;
+    let interrupted = |what: String| Refusal::new(Code::NoLeader, format!("the state backup was interrupted: {what}"));
     loop {
-        match tokio::time::timeout(PIECE_TIME_MAX, parts.message()).await {
+        match tokio::time::timeout(CHUNK_TIMEOUT, parts.message()).await {
             Ok(Ok(Some(part))) => match part.part {
                 Some(Part::Piece(piece)) => {
-                    keeper.require_room()?;
+                    backups.require_free_space()?;
                     arriving.write_all(&piece)?;
                 }
-                Some(Part::Failure(failure)) => return Err(broke_off(failure.message)),
-                None => return Err(broke_off("it contains an unknown message".to_owned())),
+                Some(Part::Failure(failure)) => return Err(interrupted(failure.message)),
+                None => return Err(interrupted("it contains an unknown message".to_owned())),
             },
             Ok(Ok(None)) => break,
-            Ok(Err(status)) => return Err(broke_off(status.message().to_owned())),
-            Err(_) => return Err(broke_off("the leader stopped responding".to_owned())),
+            Ok(Err(status)) => return Err(interrupted(status.message().to_owned())),
+            Err(_) => return Err(interrupted("the leader stopped responding".to_owned())),
         }
     }
     arriving.sync()?;
     drop(arriving);
-    let kept = tokio::task::spawn_blocking(move || keeper.keep()).await;
+    let kept = tokio::task::spawn_blocking(move || backups.keep()).await;
     kept.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "an internal error prevented storing the state backup")))
 }
 
-/// The copies in one folder.
-struct Keeper {
+/// The state backups in one directory.
+struct BackupStore {
     disk: Arc<dyn Disk>,
     backend: DirectoryBackend,
     free_bytes_min: u64,
 }
 
-impl Keeper {
-    /// An empty file for what comes, in the place of what is left of an earlier one.
+impl BackupStore {
+    /// Creates an empty temporary file, replacing any that an earlier attempt left behind.
     fn begin(&self) -> Result<Box<dyn strongroom_platform::disk::DiskFile>, Refusal> {
-        match self.disk.remove(ARRIVING) {
-            Ok(()) | Err(DiskError::NotFound { .. }) => Ok(self.disk.create_new(ARRIVING)?),
+        match self.disk.remove(INCOMING_FILE) {
+            Ok(()) | Err(DiskError::NotFound { .. }) => Ok(self.disk.create_new(INCOMING_FILE)?),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Packs need the space more.
-    fn require_room(&self) -> Result<(), Refusal> {
+    /// Fails if the volume is low on space, because packs have priority.
+    fn require_free_space(&self) -> Result<(), Refusal> {
         let has_room = self.disk.free_space().map_or(true, |free| free > self.free_bytes_min);
         has_room.then_some(()).ok_or_else(|| Refusal::new(Code::NoSpace, "the volume has no more space for it"))
     }
 
-    /// Gives what has arrived its name, if it is whole, and removes the oldest copies beyond those that are kept.
+    /// Gives the received backup its final name if it is complete, and removes the oldest backups beyond the limit.
     fn keep(&self) -> Result<StateName, Refusal> {
-        let file = self.disk.open_read(ARRIVING)?;
+        let file = self.disk.open_read(INCOMING_FILE)?;
         let read_at = |at, bytes: &mut [u8]| file.read_at(at, bytes).map_err(io::Error::other);
         let read = read_to_end(Sequential::new(file.len()?, read_at));
         let KeptState { cluster, epoch, index } =
             read.map_err(|error| Refusal::new(Code::StateBackupDamaged, chain_of(&error)))?;
         let state = StateName { cluster, epoch, index };
-        match self.backend.adopt_state(ARRIVING, state) {
-            // As of one entry there is one state.
+        match self.backend.adopt_state(INCOMING_FILE, state) {
+            // Backups taken at the same log entry contain the same state.
             Ok(()) | Err(BackendError::StateExists { .. }) => {}
             Err(error) => return Err(error.into()),
         }
         let all = self.backend.list_states()?.items;
         let ours: Vec<StateName> = all.iter().map(|it| it.state).filter(|it| it.cluster == cluster).collect();
-        for old in ours.iter().take(ours.len().saturating_sub(KEPT)) {
+        for old in ours.iter().take(ours.len().saturating_sub(BACKUPS_KEPT)) {
             self.backend.drop_state(*old)?;
         }
         Ok(state)
@@ -159,31 +159,31 @@ mod tests {
         file
     }
 
-    fn arrive(keeper: &Keeper, bytes: &[u8]) -> Result<StateName, Refusal> {
-        let mut arriving = keeper.begin().unwrap();
+    fn arrive(backups: &BackupStore, bytes: &[u8]) -> Result<StateName, Refusal> {
+        let mut arriving = backups.begin().unwrap();
         arriving.write_all(bytes).unwrap();
         arriving.sync().unwrap();
-        keeper.keep()
+        backups.keep()
     }
 
     #[test]
-    fn the_newest_copies_are_kept_and_none_that_is_not_whole() {
+    fn only_the_newest_complete_backups_are_kept() {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-        let keeper =
-            Keeper { backend: DirectoryBackend::new(Arc::clone(&disk)), disk: Arc::clone(&disk), free_bytes_min: 0 };
+        let backups =
+            BackupStore { backend: DirectoryBackend::new(Arc::clone(&disk)), disk: Arc::clone(&disk), free_bytes_min: 0 };
         for index in 0..30 {
-            assert_eq!(arrive(&keeper, &state(index)).unwrap().index, index);
+            assert_eq!(arrive(&backups, &state(index)).unwrap().index, index);
         }
-        arrive(&keeper, &state(29)).unwrap();
+        arrive(&backups, &state(29)).unwrap();
         let cut = state(30);
-        assert_eq!(arrive(&keeper, &cut[..cut.len() - 1]).unwrap_err().code, Code::StateBackupDamaged);
-        let kept: Vec<u64> = keeper.backend.list_states().unwrap().items.iter().map(|it| it.state.index).collect();
+        assert_eq!(arrive(&backups, &cut[..cut.len() - 1]).unwrap_err().code, Code::StateBackupDamaged);
+        let kept: Vec<u64> = backups.backend.list_states().unwrap().items.iter().map(|it| it.state.index).collect();
         assert_eq!(kept, (6..30).collect::<Vec<_>>());
     }
 
     #[test]
-    fn a_copy_is_due_after_an_hour_and_where_the_clock_was_put_back() {
-        let hour = i64::try_from(EVERY.as_micros()).unwrap();
+    fn a_backup_is_due_after_an_hour_or_if_the_clock_was_set_back() {
+        let hour = i64::try_from(BACKUP_INTERVAL.as_micros()).unwrap();
         let now = WallTime(10 * hour);
         assert!(is_due(None, now) && is_due(Some("?"), now));
         assert!(is_due(Some(&(9 * hour).to_string()), now) && is_due(Some(&(11 * hour).to_string()), now));

@@ -1,4 +1,4 @@
-//! Enrolment and start, as far as they need no coordinator.
+//! Tests of enrolment and startup that need no coordinator.
 
 use clap::Parser as _;
 use strongroom_core::error::Code;
@@ -15,7 +15,7 @@ fn machine() -> Machine {
     Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SimEntropy::from_seed(1)) }
 }
 
-/// Settings that name no coordinator.
+/// Returns settings without any coordinator address.
 fn settings() -> Settings {
     let address = "127.0.0.1:0".to_owned();
     Settings::new("vault".into(), (address.clone(), address), 1 << 40, Vec::new())
@@ -81,7 +81,7 @@ fn identity(machine: &Machine) -> (Identity, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fips_rooms_depot_is_furnished_without_copying_and_starts_after_a_rename() {
+async fn a_fips_rooms_depot_is_set_up_without_copying_and_starts_after_a_rename() {
     let (room, machine) = (tempfile::tempdir().unwrap(), machine());
     let packs = room.path().join("depot");
     Domain::new(Profile::Fips, 1).depot(Arc::new(RealDisk::create(&packs).unwrap())).unwrap();

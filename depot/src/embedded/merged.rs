@@ -16,7 +16,7 @@ use crate::backend::{
 use crate::storage::Storage;
 use crate::{DepotError, DepotFormat};
 
-/// The repositories that existed when it was opened.
+/// A read-only view of the repositories that existed when the view was opened.
 pub(super) struct MergedRepositories {
     sources: BTreeMap<SourceId, Arc<dyn Backend>>,
     format: Vec<u8>,

@@ -1,7 +1,7 @@
-//! Packs and manifests on their way into a depot's files.
+//! Writes incoming packs and manifests to a depot's storage.
 //!
-//! Owns what is written where, and the checks before anything gets its name: a pack must be what its header and its root
-//! say, and of the source that it is brought for; a manifest must be signed, and may not come before what it needs.
+//! Each object is checked before it gets its final name. A pack must match its header and its root, and belong to the
+//! upload's source. A manifest must be signed, and the files that it needs must already be stored.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::backend::{BackendError, PackSink};
 use crate::depot::{Depot, DepotError};
 use crate::verify::scrub_pack;
 
-/// Parts that a source may leave behind.
+/// Maximum number of partial packs that are kept for a source.
 const PARTS_MAX: usize = 64;
 
 impl From<DiskError> for Refusal {
@@ -61,9 +61,9 @@ impl From<Unfit> for Refusal {
 pub(super) struct Budget {
     limits: Limits,
     capacity: Arc<Capacity>,
-    /// The bytes that the source has here; counted only if the depot limits them.
+    /// The bytes that the source uses in this depot; counted only if the depot limits them.
     pub(super) held: u64,
-    /// What the quota of its policy still allows, if it has one.
+    /// The bytes left under the quota of the source's backup policy, if it has a quota.
     pub(super) quota_left: Option<u64>,
 }
 
@@ -96,17 +96,17 @@ impl Budget {
     }
 }
 
-/// What is arriving of one upload.
+/// The objects that one upload is receiving.
 pub(super) struct Arrivals {
     depot: Depot,
     source: SourceId,
     budget: Budget,
-    /// Whether there may be parts of packs that did not arrive as a whole.
+    /// Whether partial packs may exist.
     has_parts: bool,
-    under_way: BTreeMap<Intake, Arrival>,
+    in_progress: BTreeMap<Intake, Arrival>,
 }
 
-/// An object whose bytes are coming in, or have come.
+/// An object that is being received, or has been received and is not stored yet.
 pub(super) enum Arrival {
     Pack(Box<PackArrival>),
     Manifest { sequence: u64, bytes: Vec<u8> },
@@ -118,12 +118,12 @@ pub(super) struct PackArrival {
     bytes: u64,
     sink: Box<dyn PackSink>,
     check: PackCheck,
-    /// Whether its first bytes were here already.
+    /// Whether the transfer resumed from a partial pack.
     is_resumed: bool,
 }
 
 impl Arrivals {
-    /// None yet. What uploads before have left is looked through.
+    /// Starts with no objects, and limits the number of partial packs that earlier uploads left behind.
     pub(super) fn new(depot: Depot, source: SourceId, site: &Site) -> Self {
         let parts = depot.backend().limit_parts(source, PARTS_MAX).unwrap_or_else(|error| {
             tracing::warn!(%source, %error, "failed to remove incomplete packs");
@@ -135,22 +135,22 @@ impl Arrivals {
             source,
             budget: Budget { held, ..Budget::of(site) },
             has_parts: parts > 0,
-            under_way: BTreeMap::new(),
+            in_progress: BTreeMap::new(),
         }
     }
 
-    /// The same, which accepts only so many bytes, if a number is given.
+    /// Limits the upload to `quota_left` bytes, if given.
     pub(super) fn within(self, quota_left: Option<u64>) -> Self {
         Self { budget: Budget { quota_left, ..self.budget }, ..self }
     }
 
-    /// What there is of packs, each of which is to end with a root. One that ends with another has rotted, or is another: it
-    /// counts as nothing, and [`PackArrival::keep`] tells which.
-    pub(super) fn look(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
+    /// Looks up packs by id and expected root. A stored pack with a different root is corrupt or is a different pack.
+    /// It is reported as absent, and [`PackArrival::keep`] distinguishes the two cases.
+    pub(super) fn look_up(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
         Presence { backend: self.depot.backend().as_ref(), source: self.source, has_parts: self.has_parts }.of(packs)
     }
 
-    /// Makes room for an object, whose first `kept` bytes are here.
+    /// Starts receiving an object whose first `kept` bytes are already stored, and reserves space for a pack.
     pub(super) fn begin(&mut self, intake: Intake, object: Object, bytes: u64, kept: u64) -> Result<(), Refusal> {
         let arrival = match object {
             Object::Manifest(sequence) => Arrival::Manifest { sequence, bytes: Vec::new() },
@@ -162,28 +162,28 @@ impl Arrivals {
                 self.budget.quota_left = self.budget.quota_left.map(|left| left.saturating_sub(bytes));
                 self.has_parts = true;
                 if kept > 0
-                    && let Err(refusal) = self.recall(pack, kept, &mut check)
+                    && let Err(refusal) = self.check_stored_prefix(pack, kept, &mut check)
                 {
-                    self.forget_part(pack);
+                    self.discard_part(pack);
                     return Err(Refusal::new(Code::Busy, format!("a partly uploaded pack is unusable: {refusal}")));
                 }
                 let sink = self.depot.backend().receive_pack(self.source, pack, kept)?;
                 Arrival::Pack(Box::new(PackArrival { pack, bytes, sink, check, is_resumed: kept > 0 }))
             }
         };
-        self.under_way.insert(intake, arrival);
+        self.in_progress.insert(intake, arrival);
         Ok(())
     }
 
-    /// Leaves nothing of a part that is not what it should be: it would be in the way for good.
-    fn forget_part(&self, pack: PackId) {
+    /// Discards an invalid partial pack, which would otherwise block every later upload of that pack.
+    fn discard_part(&self, pack: PackId) {
         drop(self.depot.backend().receive_pack(self.source, pack, 0));
     }
 
-    /// Looks through what is here of a pack, as if it came now.
-    fn recall(&self, pack: PackId, kept: u64, check: &mut PackCheck) -> Result<(), Refusal> {
+    /// Feeds the stored prefix of a pack to `check`, as if it had just been received.
+    fn check_stored_prefix(&self, pack: PackId, kept: u64, check: &mut PackCheck) -> Result<(), Refusal> {
         let part = self.depot.backend().open_part(self.source, pack)?.ok_or(BackendError::NoPack { pack })?;
-        // What the system remembers may not be what the disk has, if a sync of it has failed.
+        // After a failed sync, the page cache may differ from the disk.
         part.forget();
         let mut at = 0;
         while at < kept {
@@ -196,20 +196,21 @@ impl Arrivals {
         Ok(())
     }
 
-    /// Appends bytes.
+    /// Appends bytes to an object.
     pub(super) fn write(&mut self, intake: Intake, piece: &[u8]) -> Result<(), Refusal> {
-        match self.under_way.get_mut(&intake) {
+        match self.in_progress.get_mut(&intake) {
             Some(Arrival::Pack(arrival)) => {
                 if let Err(unfit) = arrival.check.feed(piece) {
                     let pack = arrival.pack;
-                    self.under_way.remove(&intake);
-                    self.forget_part(pack);
+                    self.in_progress.remove(&intake);
+                    self.discard_part(pack);
                     return Err(unfit.into());
                 }
                 let written = arrival.sink.write(piece);
                 if written.is_err() {
-                    // Its last byte may have come already, and the check has seen all of them: it must not get its name.
-                    self.under_way.remove(&intake);
+                    // This may have been the last piece, and the check has seen every byte, so the pack must not be
+                    // committed.
+                    self.in_progress.remove(&intake);
                 }
                 Ok(written?)
             }
@@ -221,14 +222,14 @@ impl Arrivals {
         }
     }
 
-    /// Hands out what has arrived, or is given up.
+    /// Removes and returns an object that is complete or abandoned.
     pub(super) fn take(&mut self, intake: Intake) -> Option<Arrival> {
-        self.under_way.remove(&intake)
+        self.in_progress.remove(&intake)
     }
 }
 
 impl PackArrival {
-    /// Makes a pack durable under its name if it has this root, in the place of whatever is there. Of any other nothing is kept.
+    /// Stores the pack durably, replacing any existing file, if it has the expected root. Otherwise discards it.
     pub(super) fn replace(self, depot: &Depot, source: SourceId, root: MerkleRoot) -> Result<(), Refusal> {
         let Self { pack, sink, check, .. } = self;
         if !matches!(check.finish(), Ok(found) if found == root) {
@@ -239,8 +240,8 @@ impl PackArrival {
         Ok(sink.commit_replacing()?)
     }
 
-    /// Makes a pack durable under its name. One that is there already must be the same, or have rotted. Of one that is not
-    /// what it should be nothing is kept: its first bytes may have been damaged here, and it may come again.
+    /// Stores the pack durably under its final name. An existing file must be identical or corrupt. An invalid pack is
+    /// discarded entirely: its first bytes may have been corrupted on this depot, and the agent may send it again.
     pub(super) fn keep(self, depot: &Depot, source: SourceId) -> Result<MerkleRoot, Refusal> {
         let Self { pack, bytes, sink, check, is_resumed } = self;
         let root = match check.finish() {
@@ -257,7 +258,7 @@ impl PackArrival {
             Err(BackendError::PackExists { .. }) => {
                 let another =
                     || Refusal::new(Code::Damaged, format!("pack {pack} already exists with different contents"));
-                // What can't be read at the moment may be sound.
+                // A pack that is temporarily unreadable may still be intact.
                 let found = scrub_pack(depot.backend().as_ref(), pack, None);
                 if found.map_err(|error| Refusal::new(Code::Busy, error.to_string()))?.is_none() {
                     let stored = identify(depot.backend().open_pack(pack)?.as_ref())?;
@@ -276,7 +277,7 @@ impl PackArrival {
     }
 }
 
-/// The root by which a manifest here names a pack. All of them are read for it.
+/// Returns the root that a stored manifest lists for a pack. It may read all of the source's manifests.
 fn named_root(depot: &Depot, source: SourceId, pack: PackId) -> Result<Option<MerkleRoot>, DepotError> {
     for (_, read) in depot.read_manifests(source, depot.sequences(source)?) {
         let manifest = match read {
@@ -290,7 +291,8 @@ fn named_root(depot: &Depot, source: SourceId, pack: PackId) -> Result<Option<Me
     Ok(None)
 }
 
-/// Reads a manifest, which must be signed by one of its source's keys and stand at its place.
+/// Parses a manifest, which must be signed by one of the source's keys and have the expected source and sequence
+/// number.
 pub(super) fn verify_manifest(
     signers: &[VerifyingKey],
     (source, sequence): (SourceId, u64),
@@ -305,8 +307,8 @@ pub(super) fn verify_manifest(
     Ok(manifest)
 }
 
-/// Checks a manifest that has arrived. It gets its name only when all that its snapshot needs is here: its own packs, and
-/// the manifest before it, for which the same holds.
+/// Checks a received manifest. It may be stored only when everything that its snapshot needs is stored: its own packs
+/// and, for an increment, the previous manifest, which passed the same check.
 pub(super) fn check_manifest(
     depot: &Depot,
     signers: &[VerifyingKey],
@@ -332,12 +334,12 @@ pub(super) fn check_manifest(
     Ok(manifest)
 }
 
-/// Bytes of all packs of a source. One whose packs can't be listed is taken to have none: nothing can be brought then.
+/// Returns the total size of a source's packs, or 0 if they can't be listed. Uploads fail in that case anyway.
 pub(super) fn bytes_of(depot: &Depot) -> u64 {
     depot.backend().list_packs().map(|packs| packs.items.iter().map(|pack| pack.bytes).sum()).unwrap_or_default()
 }
 
-/// Whether a manifest is here, and so all that its snapshot needs.
+/// Whether a manifest is stored, which implies that all files that its snapshot needs are too.
 pub(super) fn has_manifest(depot: &Depot, source: SourceId, sequence: u64) -> Result<bool, BackendError> {
     match depot.backend().read_manifest(source, sequence) {
         Ok(_) => Ok(true),

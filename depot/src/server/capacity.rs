@@ -1,11 +1,11 @@
 //! Enforces a depot's capacity, and reports its free space.
 //!
-//! The used bytes are counted from time to time, and each accepted pack is added in between.
+//! The used bytes are recounted periodically, and each accepted pack is added in between.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The capacity and the use of a depot. The default has no limit.
+/// A depot's capacity and usage. The default has no limit.
 #[derive(Debug)]
 pub struct Capacity {
     limit: u64,
@@ -21,22 +21,22 @@ impl Default for Capacity {
 }
 
 impl Capacity {
-    /// An empty depot with a capacity.
+    /// Creates the tracker for an empty depot with a capacity of `limit` bytes.
     pub const fn new(limit: u64) -> Self {
         Self { limit, used: AtomicU64::new(0), refused: AtomicU64::new(0) }
     }
 
-    /// Sets the used bytes to what was counted.
+    /// Sets the used bytes to the result of a count.
     pub fn set_used(&self, bytes: u64) {
         self.used.store(bytes, Relaxed);
     }
 
-    /// The used share of the capacity.
+    /// Returns the used percentage of the capacity.
     pub(crate) fn used_percent(&self) -> u64 {
         self.used.load(Relaxed).saturating_mul(100) / self.limit.max(1)
     }
 
-    /// Adds a pack's bytes to the used ones, if they fit.
+    /// Adds a pack's bytes to the usage if they fit, and returns whether they did.
     pub(super) fn reserve(&self, bytes: u64) -> bool {
         let add = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.limit);
         let fits = self.used.fetch_update(Relaxed, Relaxed, add).is_ok();
@@ -53,7 +53,8 @@ impl Capacity {
         self.refused.store(bytes, Relaxed);
     }
 
-    /// The bytes that it can accept, given the usable space of its volume; 0 while a refused pack still does not fit.
+    /// Returns the bytes that the depot can accept, given its volume's usable space; 0 while a refused pack still does
+    /// not fit.
     pub fn free_bytes(&self, on_volume: Option<u64>) -> u64 {
         let free = self.limit.saturating_sub(self.used.load(Relaxed)).min(on_volume.unwrap_or(u64::MAX));
         if free < self.refused.load(Relaxed) { 0 } else { free }

@@ -1,13 +1,14 @@
-//! Whether other depots still have what they have signed for.
+//! Challenges peer depots to prove that they still have the packs for which they signed receipts.
 //!
 //! ```text
-//!   the newest snapshot, and one drawn at random ─► one of its packs ─► the group: who has signed for it?
-//!                                                     ─► of each: the same manifest? the same bytes, at a place drawn at random?
+//!   the newest snapshot and a random one ─► one pack of each ─► ask the coordinator which depots have a receipt
+//!                                             ─► compare each depot's manifest, and its bytes at a random offset
 //! ```
 //!
-//! Owns the draw and the comparison. It finds a depot that signed and stored nothing, was rolled back, or shows another history,
-//! and not one that gets the bytes elsewhere in time. Where bytes differ, this depot reads its own copy to the end before it says who
-//! is wrong. It changes nothing: what is found goes into the audit log, for people to act upon.
+//! A challenge detects a depot that signed without storing, was rolled back, or serves a different history. It does not
+//! detect a depot that fetches the bytes from elsewhere in time. If the bytes differ, this depot verifies its own copy
+//! in full before it blames the peer. A challenge changes no data: findings go to the audit log for operators to act
+//! on.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,28 +21,28 @@ use strongroom_core::manifest::PackRef;
 use strongroom_core::seal::VerifyingKey;
 
 use super::arrivals::verify_manifest;
-use super::{Charge, Refusal, Server, beside, is_passing};
+use super::{Charge, Refusal, Server, beside, is_transient};
 use crate::depot::Depot;
 use crate::verify::scrub_pack;
 
-/// Bytes that are asked for at once.
-const ASKED_BYTES: u64 = 64 << 10;
-/// Snapshots that are looked through for one that brought a pack: where nothing changed, none did.
-const PASSED_OVER_MAX: usize = 64;
+/// Number of bytes that a challenge requests.
+const CHALLENGE_BYTES: u64 = 64 << 10;
+/// Maximum number of snapshots searched for one that added a pack. A snapshot of unchanged data adds none.
+const SEARCH_DEPTH_MAX: usize = 64;
 
-/// What came of asking a depot.
+/// The result of a challenge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Possession {
-    /// It has the bytes.
+    /// The depot returned the correct bytes.
     Kept,
-    /// It does not give what it has signed for.
+    /// The depot did not return the data for which it signed a receipt.
     Lost,
-    /// It did not answer.
+    /// The depot did not respond.
     Silent,
 }
 
 impl Possession {
-    /// The word for it in metrics.
+    /// Returns the label value used in metrics.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Kept => "kept",
@@ -51,13 +52,14 @@ impl Possession {
     }
 }
 
-/// Whether nobody answered, or somebody who may answer later, or who is told by the group not to.
-const fn is_silence(code: Code) -> bool {
-    is_passing(code) || matches!(code, Code::DepotUnreachable | Code::GroupRefused)
+/// Whether an error counts as no response: the peer is unreachable, may respond later, or was denied by the
+/// coordinator.
+const fn is_no_response(code: Code) -> bool {
+    is_transient(code) || matches!(code, Code::DepotUnreachable | Code::GroupRefused)
 }
 
 impl Server {
-    /// Asks the others for some bytes of a source. Nobody is asked for what it has not signed for.
+    /// Challenges peer depots for bytes of a source. A peer is challenged only for packs for which it has a receipt.
     pub async fn challenge(
         &self,
         charge: &Charge,
@@ -70,12 +72,12 @@ impl Server {
             None => Ok(Vec::new()),
         });
         for challenge in drawn.await?? {
-            // First the group, then the depot: one that signs in between is not taken for a liar.
+            // Query the coordinator before the peer, so that a peer that signs in between is not wrongly accused.
             let signers = self.site.group.signers_of(challenge.pack.pack).await?;
             for (depot, other) in others.iter().filter(|(depot, _)| signers.contains(depot)).cloned() {
                 let asked = challenge.clone();
-                let answered = beside(move || asked.put_to(&other)).await??;
-                self.tally.challenged(depot, answered.unwrap_or(Possession::Lost));
+                let answered = beside(move || asked.send_to(&other)).await??;
+                self.counters.count_challenge(depot, answered.unwrap_or(Possession::Lost));
                 if let Err(kind) = answered {
                     let (pack, found) = (challenge.pack.pack, kind.word());
                     tracing::error!(
@@ -94,7 +96,7 @@ impl Server {
     }
 }
 
-/// What others are asked for, out of what is here.
+/// A challenge for peers, chosen from this depot's own copy.
 #[derive(Clone)]
 struct Challenge {
     here: Depot,
@@ -106,7 +108,8 @@ struct Challenge {
 }
 
 impl Challenge {
-    /// One for the newest snapshot that brought packs, which is the first that a depot lacks when it was rolled back, and one for any.
+    /// Chooses one challenge for the newest snapshot that added packs, which a rolled-back depot loses first, and one
+    /// for a random snapshot.
     fn draw(
         here: &Depot,
         source: SourceId,
@@ -115,17 +118,17 @@ impl Challenge {
     ) -> Result<Vec<Self>, Refusal> {
         let (mut places, mut drawn, forgotten) =
             (here.sequences(source)?, Vec::new(), here.tombstones(source)?.forgotten);
-        // Another depot may delete the packs of a forgotten snapshot before this one knows.
+        // A peer may delete the packs of a forgotten snapshot before this depot learns that it was collected.
         places.retain(|sequence| !forgotten.contains(*sequence));
-        let Some(any) = one_of(&places, entropy)? else { return Ok(drawn) };
+        let Some(any) = choose_random(&places, entropy)? else { return Ok(drawn) };
         for newest in BTreeSet::from([any, places.last().copied().unwrap_or(any)]) {
-            for sequence in places.iter().rev().copied().filter(|place| *place <= newest).take(PASSED_OVER_MAX) {
+            for sequence in places.iter().rev().copied().filter(|place| *place <= newest).take(SEARCH_DEPTH_MAX) {
                 let place = (source, sequence);
                 let read = here.backend().read_manifest(source, sequence)?;
-                // The scrub looks after one that has rotted.
+                // A corrupt manifest is left to the scrub.
                 let Ok(manifest) = verify_manifest(signers, place, &read) else { continue };
-                if let Some(pack) = one_of(&manifest.head().packs_added, entropy)? {
-                    let offset = below(pack.bytes.saturating_sub(ASKED_BYTES) + 1, entropy)?;
+                if let Some(pack) = choose_random(&manifest.head().packs_added, entropy)? {
+                    let offset = random_below(pack.bytes.saturating_sub(CHALLENGE_BYTES) + 1, entropy)?;
                     drawn.push(Self {
                         here: here.clone(),
                         signers: signers.to_vec(),
@@ -141,18 +144,19 @@ impl Challenge {
         Ok(drawn)
     }
 
-    /// What came of asking a depot, or what it was caught at. Fails where the copy here is no measure.
-    fn put_to(&self, other: &Depot) -> Result<Result<Possession, IncidentKind>, Refusal> {
+    /// Sends the challenge to a peer, and returns the result or the kind of incident. Fails if this depot's own copy is
+    /// corrupt or unreadable.
+    fn send_to(&self, other: &Depot) -> Result<Result<Possession, IncidentKind>, Refusal> {
         let ((source, sequence), PackRef { pack, bytes, root }) = (self.place, self.pack);
         let is_it =
             |given: &[u8]| verify_manifest(&self.signers, self.place, given).is_ok_and(|it| it.hash() == self.head);
         match other.backend().read_manifest(source, sequence) {
             Ok(given) if !is_it(&given) => return Ok(Err(IncidentKind::FalseCopy)),
-            Err(error) if is_silence(error.code()) => return Ok(Ok(Possession::Silent)),
-            // Receipts are for packs: the manifest may still be on its way.
+            Err(error) if is_no_response(error.code()) => return Ok(Ok(Possession::Silent)),
+            // Receipts cover only packs, so the manifest may still be in transit.
             _ => {}
         }
-        let len = usize::try_from(bytes.min(ASKED_BYTES)).unwrap_or_default();
+        let len = usize::try_from(bytes.min(CHALLENGE_BYTES)).unwrap_or_default();
         let own = self.here.backend().read_pack(pack, self.offset, len)?;
         Ok(match other.backend().read_pack(pack, self.offset, len) {
             Ok(given) if given == own => Ok(Possession::Kept),
@@ -160,19 +164,19 @@ impl Challenge {
                 Some(finding) => return Err(Refusal::new(Code::Damaged, finding.to_string())),
                 None => Err(IncidentKind::FalseCopy),
             },
-            Err(error) if is_silence(error.code()) => Ok(Possession::Silent),
+            Err(error) if is_no_response(error.code()) => Ok(Possession::Silent),
             Err(_) => Err(IncidentKind::MissingCopy),
         })
     }
 }
 
-/// A random number below a bound; zero where that is.
-fn below(bound: u64, entropy: &dyn Entropy) -> Result<u64, Refusal> {
+/// Returns a random number below `bound`, or 0 if `bound` is 0.
+fn random_below(bound: u64, entropy: &dyn Entropy) -> Result<u64, Refusal> {
     let drawn = random_array(entropy).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
     Ok(u64::from_be_bytes(drawn) % bound.max(1))
 }
 
-/// One of some things, at random.
-pub(super) fn one_of<T: Clone>(all: &[T], entropy: &dyn Entropy) -> Result<Option<T>, Refusal> {
-    Ok(usize::try_from(below(all.len() as u64, entropy)?).ok().and_then(|at| all.get(at)).cloned())
+/// Returns a random element of `all`.
+pub(super) fn choose_random<T: Clone>(all: &[T], entropy: &dyn Entropy) -> Result<Option<T>, Refusal> {
+    Ok(usize::try_from(random_below(all.len() as u64, entropy)?).ok().and_then(|at| all.get(at)).cloned())
 }

@@ -28,7 +28,7 @@ use crate::integrity::{Check, Checked};
 
 /// The shortest interval between routine checks of a source.
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(30);
-/// Routine checks take at most one part in this many of the time, and so do repeated checks of one damaged copy.
+/// Routine checks take at most 1/`TIME_SHARE` of the time, and so do repeated checks of one damaged copy.
 const TIME_SHARE: u32 = 100;
 /// The first and the longest delay between attempts to repair a copy.
 const RETRY_MIN: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ const RETRY_MAX: Duration = Duration::from_mins(10);
 pub struct SourceCheck {
     /// The source.
     pub source: SourceId,
-    /// Its keys and domain.
+    /// The source's keys and domain.
     pub welcome: Welcome,
     /// What the coordinator has recorded about this copy.
     pub state: CopyState,
@@ -55,9 +55,9 @@ pub(super) struct Checks {
 #[derive(Clone, Copy)]
 struct LatestCheck {
     ended: MonotonicTime,
-    /// The delay before the snapshots with recorded damage are read again, and its end.
+    /// The delay before the snapshots with recorded damage are read again, and the time at which it ends.
     retry: Option<(Duration, MonotonicTime)>,
-    /// The snapshots that lacked a file in the latest routine check. If they become fewer, files have come back.
+    /// Number of snapshots that lacked a file in the latest routine check. A decrease means that files have reappeared.
     listed: Option<u64>,
     failure: Option<Code>,
 }
@@ -106,7 +106,7 @@ impl Server {
 
     async fn find_damage(&self, order: &SourceCheck, read: Sequences, suspects: &Damage) -> Result<Checked, Refusal> {
         let SourceCheck { source, ref welcome, .. } = *order;
-        // The files are listed second, so a snapshot that arrives in between is not missed.
+        // The files are listed after this request, so a snapshot that arrives in between is not reported as missing.
         let confirmed = self.site.confirmed(source, Extent::All).await?;
         let is_suspect = |it: &&Confirmed| {
             suspects.manifests.contains(&it.sequence)
@@ -122,7 +122,7 @@ impl Server {
         Ok(checked.await??)
     }
 
-    /// Has all recorded damage checked again now, because files may have been repaired.
+    /// Schedules an immediate recheck of all recorded damage, because files may have been repaired.
     pub fn recheck_damage(&self) {
         locked(&self.checks.latest).values_mut().for_each(|latest| latest.retry = None);
         self.checks.wake.notify_one();
@@ -195,7 +195,7 @@ impl Upkeep {
             }
             let failure =
                 result.inspect_err(|refusal| tracing::warn!(%source, %refusal, "failed to check a copy")).err();
-            // An outage of the coordinator is no problem of this depot.
+            // An outage of the coordinator is not a problem of this depot.
             let failure = failure.map(|it| it.code).filter(|code| !matches!(code, Code::NoLeader | Code::GroupUnknown));
             locked(&self.server.checks.latest)
                 .insert(source, LatestCheck { ended: clock.monotonic(), retry, listed, failure });

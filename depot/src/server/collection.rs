@@ -1,10 +1,11 @@
-//! Carries out the coordinator's orders to delete, behind two fences.
+//! Executes the coordinator's deletion orders, subject to two fences.
 //!
-//! - **Reads.** Nothing of a source is deleted while an operator reads it here.
-//! - **Uploads.** A pack that no manifest names is an orphan only once a backup that started after the pack was seen has
-//!   committed, and the trash period has passed. A whole copy is removed in the writer's place, which an agent takes over.
-//!   A surplus copy stays until its receipted packs without a manifest are orphans too: the coordinator releases only the
-//!   receipts of committed snapshots, and a later commit would count the others.
+//! - **Reads.** No file of a source is deleted while an operator reads that source from this depot.
+//! - **Uploads.** A pack that no manifest lists is an orphan only once a backup that started after the pack was seen
+//!   has committed, and the trash period has passed. The removal of a whole copy holds the source's writer slot, and an
+//!   agent's upload preempts it. A surplus copy stays until its packs that have a receipt but no manifest are orphans
+//!   too: the coordinator releases only the receipts of committed snapshots, and a later commit would count the
+//!   remaining receipts.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,23 +29,23 @@ use crate::Depot;
 use crate::backend::{BackendError, Deletion, StoredPack};
 use crate::gc::{Collector, Swept};
 
-/// The snapshots whose copies are released with one request.
-const RELEASED_AT_ONCE: u64 = 16;
-/// How often Object Locks are renewed. The shortest lasts a day.
+/// Number of snapshots whose copies are released in one request.
+const RELEASE_BATCH_SIZE: u64 = 16;
+/// Interval between renewals of Object Locks. The shortest lock lasts a day.
 const RENEWAL_INTERVAL: Duration = Duration::from_hours(12);
 
-/// An order, with the source that it is about.
+/// An order, with the source to which it applies.
 #[derive(Clone, Debug)]
 pub struct SourceOrder<O = Order> {
     /// The source.
     pub source: SourceId,
-    /// Its keys and domain.
+    /// The source's keys and domain.
     pub welcome: Welcome,
     /// The order.
     pub order: O,
 }
 
-/// An [`ExtendedOrder`], with the source that it is about.
+/// An [`ExtendedOrder`], with the source to which it applies.
 pub type ExtendedSourceOrder = SourceOrder<ExtendedOrder>;
 
 impl From<SourceOrder> for ExtendedSourceOrder {
@@ -60,7 +61,7 @@ impl ExtendedSourceOrder {
     }
 }
 
-/// The reads in progress, and what earlier passes have seen. After a restart, the waiting periods begin again.
+/// The reads in progress, and the findings of earlier passes. After a restart, the waiting periods begin again.
 #[derive(Default)]
 pub(super) struct Collections {
     readers: Mutex<BTreeMap<SourceId, usize>>,
@@ -74,14 +75,14 @@ struct Progress {
     /// The version and role of the order that was last carried out, and when.
     finished: Option<(u64, Role, MonotonicTime)>,
     renewed: Option<MonotonicTime>,
-    /// For each pack without a manifest, a cluster time at which it was here already.
+    /// For each pack without a manifest, a cluster time at which the pack already existed.
     unnamed: BTreeMap<PackId, Option<u64>>,
     surplus_since_ms: Option<u64>,
     /// Whether the last order came from a cluster that does not prune manifests.
     keeps_manifests: bool,
 }
 
-/// A read in progress, until it is dropped.
+/// Marks a read as in progress until the guard is dropped.
 pub struct ReadGuard(Arc<Collections>, SourceId);
 
 impl Drop for ReadGuard {
@@ -95,7 +96,7 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Collections {
-    /// Has a source's order carried out again, even if it is unchanged.
+    /// Makes the next pass execute a source's order again, even if it is unchanged.
     pub(super) fn repeat(&self, source: SourceId) {
         locked(&self.progress).entry(source).or_default().finished = None;
     }
@@ -105,7 +106,7 @@ impl Collections {
         locked(&self.progress).get(&source).is_some_and(|it| it.keeps_manifests)
     }
 
-    /// Whether a whole copy may be removed: nobody reads it, and no agent is adding to its journal.
+    /// Whether a whole copy may be removed: it has no reader, and no agent is adding to its journal.
     pub(super) fn is_unused(&self, source: SourceId) -> bool {
         self.is_unread(source) && self.journals.count(source) == 0
     }
@@ -116,9 +117,9 @@ impl Collections {
 }
 
 impl Progress {
-    /// The packs without a manifest that no upload will ever commit.
+    /// Returns the packs without a manifest that no upload will ever commit.
     fn orphans(&mut self, unnamed: Vec<StoredPack>, order: &Order) -> Vec<StoredPack> {
-        // This order is older than the listing, so only a pack that an earlier pass has seen gets its time.
+        // This order is older than the listing, so its time is recorded only for packs that an earlier pass has seen.
         let since = |it: &StoredPack| (it.pack, self.unnamed.get(&it.pack).map(|ms| ms.unwrap_or(order.cluster_ms)));
         self.unnamed = unnamed.iter().map(since).collect();
         let is_due = |ms: u64| {
@@ -137,19 +138,19 @@ impl Progress {
 }
 
 impl Server {
-    /// Keeps garbage collection away from a source while it is read.
+    /// Blocks garbage collection of a source until the returned guard is dropped.
     pub fn begin_read(&self, source: SourceId) -> ReadGuard {
         *locked(&self.collections.readers).entry(source).or_default() += 1;
         ReadGuard(Arc::clone(&self.collections), source)
     }
 
-    /// Has the depot ask for its orders now.
+    /// Makes the depot fetch its orders immediately.
     pub fn wake(&self) {
         self.gaps.notify_one();
         self.checks.wake.notify_one();
     }
 
-    /// Carries out an order if that is due, and reports the result. Returns `false` if it should be tried again soon.
+    /// Executes an order if it is due, and reports the result. Returns `false` if it should be retried soon.
     pub async fn collect(&self, ordered: SourceOrder) -> bool {
         self.execute_order(ordered.into()).await
     }
@@ -172,7 +173,7 @@ impl Server {
             is_surplus
         };
         if order.role == Role::Surplus && !order.unabsorbed().is_empty() {
-            // A substitute may have nothing but segments. The replicas learn of it from its inventory.
+            // A substitute depot may hold only segments. The replicas learn of it from its inventory.
             self.examined.forget(source);
         }
         let mut report = Report { version: order.version, ..Report::default() };
@@ -207,7 +208,7 @@ impl Server {
         true
     }
 
-    /// Returns `None` if the depot has nothing of the source.
+    /// Runs one pass of an order. Returns `None` if the depot has no data of the source.
     async fn carry_out(&self, ordered: ExtendedSourceOrder, is_surplus: bool) -> Result<Option<Swept>, Refusal> {
         let (source, is_removal) = (ordered.source, is_surplus || ordered.order.role == Role::Erased);
         let (site, collections, runtime) = (Arc::clone(&self.site), Arc::clone(&self.collections), Handle::current());
@@ -220,8 +221,8 @@ impl Server {
             (_, None) => return Ok(None),
         };
         let swept = if is_removal {
-            self.as_writer(source, 0, move |mut leave| {
-                pass.remove(&depot, || leave.try_recv() == Err(TryRecvError::Empty))
+            self.as_writer(source, 0, move |mut cancelled| {
+                pass.remove(&depot, || cancelled.try_recv() == Err(TryRecvError::Empty))
             })
             .await
         } else {
@@ -231,21 +232,21 @@ impl Server {
     }
 }
 
-/// A store that denies a deletion is not out of service: the depot lacks a permission, which must be reported.
+/// Converts a deletion error. A denied deletion is not an outage: the depot lacks a permission, which must be reported.
 pub(super) fn not_deleted(error: BackendError) -> Refusal {
     if error.code() == Code::DepotRefused { Refusal::new(Code::DepotRefused, chain_of(&error)) } else { error.into() }
 }
 
-/// Has the coordinator stop counting this depot's copies of all snapshots, the newest first.
+/// Makes the coordinator stop counting this depot's copies of all snapshots, newest first.
 pub(super) fn release_all(site: &Site, runtime: &Handle, source: SourceId, newest: u64) -> Result<(), Refusal> {
-    for batch in (0..newest.div_ceil(RELEASED_AT_ONCE)).rev() {
-        let (first, last) = (batch * RELEASED_AT_ONCE + 1, newest.min((batch + 1) * RELEASED_AT_ONCE));
+    for batch in (0..newest.div_ceil(RELEASE_BATCH_SIZE)).rev() {
+        let (first, last) = (batch * RELEASE_BATCH_SIZE + 1, newest.min((batch + 1) * RELEASE_BATCH_SIZE));
         threads::wait_for(runtime, site.group.release_copies(source, first, last))?;
     }
     Ok(())
 }
 
-/// One order while it is carried out.
+/// One execution of an order.
 struct Pass {
     site: Arc<Site>,
     collections: Arc<Collections>,
@@ -268,7 +269,7 @@ impl Pass {
         Ok(depot)
     }
 
-    /// Delete markers may hide a whole repository.
+    /// Deletes hidden object versions, because delete markers may hide a whole repository.
     fn erase_hidden(&self) -> Result<Option<Swept>, Refusal> {
         Ok(
             match self
@@ -294,7 +295,7 @@ impl Pass {
         garbage.collected.extend(self.with_progress(|progress| progress.orphans(garbage.orphans, order)));
         let now = self.site.clock.monotonic();
         if self.with_progress(|progress| progress.renewed.is_none_or(|at| now.since(at) >= RENEWAL_INTERVAL)) {
-            // The locks of a surplus copy must run out.
+            // The locks of a surplus copy must be allowed to expire.
             if order.role != Role::Surplus {
                 collector.renew_all_locks(order, self.site.clock.wall())?;
             }
@@ -327,7 +328,7 @@ impl Pass {
         collector.remove_all(order.role, &mut may_go_on).map_err(not_deleted)
     }
 
-    /// Whether this depot has signed for a pack whose snapshot may still be committed.
+    /// Whether this depot has signed a receipt for a pack whose snapshot may still be committed.
     fn awaits_commit(&self, collector: &Collector<'_>) -> Result<bool, Refusal> {
         let mut receipted = Vec::new();
         for stored in collector.unnamed()? {

@@ -10,7 +10,7 @@ use super::{Refusal, Site};
 use crate::depot::Depot;
 
 impl Site {
-    /// Confirms manifests that are stored here. A failure is logged and no more: the manifests are durable either way.
+    /// Confirms stored manifests. A failure is only logged, because the manifests are durable either way.
     pub(super) async fn confirm_manifests(&self, depot: &Depot, source: SourceId, epoch: u64, sequences: &[u64]) {
         if let Err(refusal) = self.register_manifests(depot, source, epoch, sequences).await {
             tracing::info!(%source, %refusal, "failed to confirm manifests; the coordinator will request them again");
@@ -33,15 +33,16 @@ impl Site {
         for sequences in sequences.chunks(PACKS_NAMED_MAX) {
             let mut entries: Vec<_> = sequences.iter().map(|sequence| manifest_entry(source, *sequence)).collect();
             entries.sort_unstable();
-            self.group.register_manifests(self.word_for(depot, (source, epoch), entries)?).await?;
+            self.group.register_manifests(self.sign_receipt(depot, (source, epoch), entries)?).await?;
         }
         Ok(())
     }
 }
 
-/// The sequence numbers to confirm, of those that are `stored`, when the coordinator lacks `unconfirmed`.
+/// Returns the sequence numbers in `stored` to confirm, given those that the coordinator lists as `unconfirmed`.
 ///
-/// The declaration that this depot confirms manifests comes last, so that it never stops counting for older snapshots.
+/// The declaration that this depot confirms manifests comes last, so that the depot never stops counting as a copy of
+/// older snapshots.
 pub(super) fn requested(stored: &[u64], unconfirmed: &[u64]) -> Vec<u64> {
     if unconfirmed.contains(&CONFIRMS_MANIFESTS) {
         return stored.iter().copied().chain([CONFIRMS_MANIFESTS]).collect();

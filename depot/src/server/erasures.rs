@@ -1,4 +1,4 @@
-//! Returns the erasures and withdrawals that this depot stores to a cluster that has lost them.
+//! Restores the erasures and withdrawals that this depot stores to a cluster that has lost them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use strongroom_retention::order::Role;
 
 use super::{Charge, ExtendedSourceOrder, Refusal, Server, Welcome, beside};
 
-/// The entries in one request. Each is a command.
+/// Maximum number of entries in one request. Each entry becomes one command.
 const ENTRIES_PER_REQUEST: usize = 16;
 
-/// Compares the stored lists with the cluster's, at the start and whenever one of those changes.
+/// Compares the stored erasure lists with the cluster's, at startup and whenever one of the cluster's lists changes.
 #[derive(Default)]
 pub(super) struct ErasureRecovery {
-    /// The cluster's lists that were found to lack nothing.
+    /// The cluster's lists that were found to be complete.
     complete: BTreeMap<SourceId, ErasureList>,
 }
 

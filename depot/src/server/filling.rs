@@ -1,13 +1,13 @@
-//! What this depot lacks of a source, copied from others.
+//! Replicates missing snapshots from peer depots, and repairs damaged files.
 //!
 //! ```text
-//!   charge: the chain as the group has it ─► manifests that are lacking, the oldest first, each as the group committed it
-//!             of each: its packs, each with the root that the manifest says ─► signed for ─► the manifest gets its name
+//!   assignment: the committed chain ─► missing manifests, oldest first, each checked against the committed head
+//!     for each manifest: copy its packs and check their roots ─► sign a receipt ─► store the manifest
 //! ```
 //!
-//! Owns how copies are made and gaps are closed, and asks nothing of agents. Another depot is believed for nothing: a manifest
-//! is proven before anything is done about it, and a pack before it gets a name or takes the place of a damaged one. Whoever
-//! gives something else is passed over, and reported. An agent that comes meanwhile goes first.
+//! Replication needs no agent. Peers are not trusted: a manifest is verified before it is used, and a pack before it is
+//! stored or replaces a damaged one. A peer that returns wrong data is skipped and reported. An agent's upload preempts
+//! replication.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
@@ -29,7 +29,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 use super::arrivals::{Arrival, Arrivals, has_manifest, is_prunable, verify_manifest};
 use super::confirmation::requested;
-use super::keyrings::{Files, KeptKeyring, keep_keyring, read_keyring};
+use super::keyrings::{KeyringState, StoredKeyring, store_keyring, read_keyring};
 use super::retention::extend_for_snapshot;
 use super::{Charge, Refusal, Server, Site};
 use crate::backend::{BackendError, StoredPack};
@@ -37,86 +37,87 @@ use crate::depot::Depot;
 use crate::gc::Collector;
 use crate::verify::scrub_pack;
 
-/// What is asked of another depot at once: enough that its distance costs little.
+/// Size of one read from a peer, large enough to amortise the network latency.
 const READ_BYTES: usize = 8 << 20;
 
-/// What was copied.
+/// The result of replicating a source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Filled {
-    /// Snapshots that this depot lacked.
+    /// Number of missing snapshots that were copied.
     pub snapshots: u64,
-    /// Bytes of packs that came.
+    /// Bytes of packs that were copied.
     pub bytes: u64,
 }
 
-/// What has rotted of a source, or is gone.
+/// The corrupt or missing files of a source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Damage {
-    /// Packs, as manifests name them.
+    /// Packs, as their manifests list them.
     pub packs: Vec<PackRef>,
-    /// Manifests, by their places in the chain.
+    /// Manifests, by sequence number.
     pub manifests: BTreeSet<u64>,
-    /// Whether its keyring has, or the spare of that.
+    /// Whether the keyring or its spare is corrupt or missing.
     pub keyring: bool,
 }
 
 impl Damage {
-    /// How many files that are.
+    /// Returns the number of damaged files.
     pub fn files(&self) -> usize {
         self.packs.len() + self.manifests.len() + usize::from(self.keyring)
     }
 }
 
 impl Server {
-    /// Resolves when an upload has found that earlier snapshots are lacking here.
+    /// Resolves when an upload has found that earlier snapshots are missing from this depot.
     pub async fn gap_found(&self) {
         self.gaps.notified().await;
     }
 
-    /// Copies what is lacking of a source from others, which hold it. Busy where somebody writes, or comes to.
+    /// Replicates a source's missing snapshots from `others`. Fails with `Busy` if another writer is active or preempts
+    /// it.
     pub async fn fill(&self, charge: Charge, others: Vec<(DepotId, Depot)>) -> Result<Filled, Refusal> {
         let keeps_manifests = self.collections.keeps_manifests(charge.source);
-        self.copy(charge, others, move |filling| filling.fill(keeps_manifests)).await
+        self.copy(charge, others, move |replicator| replicator.replicate(keeps_manifests)).await
     }
 
-    /// Puts copies of others in the place of what is damaged or gone. Gives what nobody has.
+    /// Replaces corrupt or missing files with copies from `others`. Returns the damage that no peer could repair.
     pub async fn mend(&self, charge: Charge, others: Vec<(DepotId, Depot)>, damage: Damage) -> Result<Damage, Refusal> {
-        self.copy(charge, others, move |filling| filling.mend(damage)).await
+        self.copy(charge, others, move |replicator| replicator.repair(damage)).await
     }
 
     async fn copy<T: Send + 'static>(
         &self,
         charge: Charge,
         others: Vec<(DepotId, Depot)>,
-        copy: impl FnOnce(Filling) -> Result<T, Refusal> + Send + 'static,
+        copy: impl FnOnce(Replicator) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
         self.check_storage(charge.source, None)?;
         let (site, runtime, Charge { source, epoch, .. }) = (Arc::clone(&self.site), Handle::current(), charge.clone());
         let collected = Sequences::default();
-        let work = move |leave| copy(Filling { site, runtime, charge, others, leave, last_copied: None, collected });
+        let work = move |cancelled| copy(Replicator { site, runtime, charge, others, cancelled, last_copied: None, collected });
         self.as_writer(source, epoch, work).await
     }
 }
 
-struct Filling {
+struct Replicator {
     site: Arc<Site>,
     runtime: Handle,
     charge: Charge,
     others: Vec<(DepotId, Depot)>,
-    leave: oneshot::Receiver<()>,
+    cancelled: oneshot::Receiver<()>,
     /// The sequence number of the manifest that this run stored last.
     last_copied: Option<u64>,
     /// The snapshots of which only the manifests are kept.
     collected: Sequences,
 }
 
-impl Filling {
+impl Replicator {
     fn depot(&self) -> Result<Depot, Refusal> {
         let Charge { source, welcome, .. } = &self.charge;
         Ok(self.site.stores.of(*source, welcome.domain, welcome.signer.profile())?)
     }
 
-    fn fill(mut self, keeps_manifests: bool) -> Result<Filled, Refusal> {
+    fn replicate(mut self, keeps_manifests: bool) -> Result<Filled, Refusal> {
         let (depot, source) = (self.depot()?, self.charge.source);
         let here = depot.sequences(source)?;
         let lacking = Sequences::range(1, self.charge.newest).without(&here.iter().copied().collect());
@@ -128,11 +129,11 @@ impl Filling {
         let pruned = if keeps_manifests { Sequences::default() } else { tombstones.prunable() };
         let mut lacking: Vec<u64> = lacking.without(&pruned).numbers().collect();
         self.collected = tombstones.collected;
-        // The only depot of a source would otherwise ask for a lost manifest for ever.
+        // The only depot of a source would otherwise request a lost manifest for ever.
         lacking.retain(|sequence| !self.others.is_empty() || !self.collected.contains(*sequence));
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         if self.charge.is_uncounted {
-            self.sign_anew(&depot, &mut arrivals, &here)?;
+            self.verify_and_sign_stored(&depot, &mut arrivals, &here)?;
         }
         self.confirm(&depot, &requested(&here, &self.charge.unconfirmed));
         if !lacking.is_empty() {
@@ -152,8 +153,8 @@ impl Filling {
         Ok(filled)
     }
 
-    /// Signs again for what is here already, once every byte of it is seen to be right.
-    fn sign_anew(&mut self, depot: &Depot, arrivals: &mut Arrivals, here: &[u64]) -> Result<(), Refusal> {
+    /// Signs new receipts for the stored packs, after verifying every byte of them.
+    fn verify_and_sign_stored(&mut self, depot: &Depot, arrivals: &mut Arrivals, here: &[u64]) -> Result<(), Refusal> {
         let uncollected: Vec<&u64> = here.iter().filter(|it| !self.collected.contains(**it)).collect();
         for sequence in uncollected {
             let (source, signers) = (self.charge.source, self.charge.welcome.signers());
@@ -165,10 +166,10 @@ impl Filling {
             let Some(manifest) = sound else { continue };
             let mut packs = Vec::new();
             for pack in &manifest.head().packs_added {
-                match self.copy_pack(depot, arrivals, pack, is_sound) {
+                match self.copy_pack(depot, arrivals, pack, is_intact) {
                     Ok(_) => packs.push((pack.pack, pack.root)),
                     Err(refusal) if refusal.may_pass() => return Err(refusal),
-                    // The scrub looks after it.
+                    // A damaged pack is left to the scrub.
                     Err(_) => {}
                 }
             }
@@ -177,12 +178,12 @@ impl Filling {
         Ok(())
     }
 
-    fn mend(mut self, damage: Damage) -> Result<Damage, Refusal> {
+    fn repair(mut self, damage: Damage) -> Result<Damage, Refusal> {
         let (depot, source) = (self.depot()?, self.charge.source);
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         let mut left = Damage::default();
         if damage.keyring
-            && let Err(refusal) = self.mend_keyring(&depot)
+            && let Err(refusal) = self.repair_keyring(&depot)
         {
             tracing::error!(%source, %refusal, finding = "depot_damaged", "failed to repair a keyring");
             left.keyring = true;
@@ -193,7 +194,7 @@ impl Filling {
             }
         }
         for pack in self.still_needed(&depot, damage.packs)? {
-            match self.copy_pack(&depot, &mut arrivals, &pack, is_sound) {
+            match self.copy_pack(&depot, &mut arrivals, &pack, is_intact) {
                 Ok(_) => {}
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
                 Err(_) => left.packs.push(pack),
@@ -210,43 +211,43 @@ impl Filling {
             let stored: Vec<_> = packs.iter().map(|it| StoredPack { pack: it.pack, bytes: it.bytes }).collect();
             let garbage =
                 Collector { depot, source, signers: &signers }.survey(&stored, &collected, self.charge.newest)?;
-            // The pack of a pruned manifest is named by none.
+            // No manifest lists the packs of a pruned manifest, so they appear as orphans.
             packs.retain(|pack| garbage.collected.iter().chain(&garbage.orphans).all(|it| it.pack != pack.pack));
         }
         Ok(packs)
     }
 
-    fn mend_keyring(&mut self, depot: &Depot) -> Result<(), Refusal> {
-        match KeptKeyring::read(depot)? {
-            Some(kept) if kept.files == Files::Rotten => keep_keyring(depot, &kept.keyring)?,
+    fn repair_keyring(&mut self, depot: &Depot) -> Result<(), Refusal> {
+        match StoredKeyring::read(depot)? {
+            Some(kept) if kept.files == KeyringState::KeyringCorrupt => store_keyring(depot, &kept.keyring)?,
             Some(kept) if !kept.is_damaged() => {}
             _ => self.copy_keyring(depot)?,
         }
-        let sound = KeptKeyring::read(depot)?.filter(|kept| !kept.is_damaged());
+        let sound = StoredKeyring::read(depot)?.filter(|kept| !kept.is_damaged());
         sound.map(drop).ok_or_else(|| Refusal::new(Code::Damaged, "no other depot has the complete keyring"))
     }
 
-    /// Puts the manifest that the group has committed in the place of one that has rotted, if anybody gives it.
+    /// Replaces a corrupt manifest with the committed one, if a peer can supply it.
     fn repair_manifest(&mut self, depot: &Depot, sequence: u64) -> Result<Option<VerifiedManifest>, Refusal> {
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
         depot.backend().repair_manifest(self.charge.source, sequence, &bytes)?;
         Ok(Some(manifest))
     }
 
-    /// Lets the group know that a depot gave something else than it has committed.
-    fn report(&self, liar: DepotId) {
-        let incident = Incident::of_depot(IncidentKind::FalseCopy, liar, self.charge.source);
+    /// Reports that a peer returned data that differs from what the cluster committed.
+    fn report(&self, peer: DepotId) {
+        let incident = Incident::of_depot(IncidentKind::FalseCopy, peer, self.charge.source);
         threads::wait_for(&self.runtime, self.site.group.report(incident));
     }
 
-    /// Refuses to go on once an agent wants to write.
-    fn require_place(&mut self) -> Result<(), Refusal> {
-        let may_stay = self.leave.try_recv() == Err(TryRecvError::Empty);
+    /// Fails once an agent's upload has preempted this writer.
+    fn require_writer_slot(&mut self) -> Result<(), Refusal> {
+        let may_stay = self.cancelled.try_recv() == Err(TryRecvError::Empty);
         may_stay.then_some(()).ok_or_else(|| Refusal::new(Code::Busy, "an agent is uploading packs of the source"))
     }
 
-    /// Copies a snapshot with its packs, and gives how many bytes these had. Nothing if nobody has all of it, or if it needs one
-    /// that nobody has: a later one may stand alone.
+    /// Copies a snapshot with its packs, and returns the bytes copied. Returns `None` if no peer has the complete
+    /// snapshot or an earlier one that it needs. A later snapshot may still be independent of it.
     fn copy_snapshot(&mut self, depot: &Depot, arrivals: &mut Arrivals, sequence: u64) -> Result<Option<u64>, Refusal> {
         let source = self.charge.source;
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
@@ -261,7 +262,7 @@ impl Filling {
         }
         let mut copied = 0;
         for pack in &head.packs_added {
-            // What has its name was checked before it got it.
+            // A stored pack was verified before it got its final name.
             copied += match self.copy_pack(depot, arrivals, pack, |_, _| true) {
                 Err(refusal) if !refusal.may_pass() => return Ok(None),
                 copied => copied?,
@@ -269,7 +270,7 @@ impl Filling {
         }
         self.sign(depot, head.packs_added.iter().map(|pack| (pack.pack, pack.root)).collect())?;
         if sequence < self.charge.newest && self.last_copied == sequence.checked_sub(1) {
-            // The older packs were just extended for the previous manifest, and will be again for the newest.
+            // The locks of older packs were just extended for the previous manifest, and will be again for the newest.
             depot.backend().extend_retention(&head.packs_added.iter().map(|pack| pack.pack).collect::<Vec<_>>())?;
         } else {
             extend_for_snapshot(depot, head)?;
@@ -280,7 +281,7 @@ impl Filling {
         Ok(Some(copied))
     }
 
-    /// The manifest that the group has committed at a place, from whoever gives it.
+    /// Fetches the manifest committed at `sequence` from the first peer that has it.
     fn find_manifest(&mut self, sequence: u64) -> Result<Option<(VerifiedManifest, Vec<u8>)>, Refusal> {
         let Charge { source, welcome, .. } = &self.charge;
         for (id, other) in &self.others {
@@ -321,7 +322,8 @@ impl Filling {
         Ok(None)
     }
 
-    /// Takes the keyring that has all that others have. Where two contradict each other, nothing is taken.
+    /// Stores the peer keyring that contains all the other peers' keys. Stores nothing if two keyrings contradict each
+    /// other.
     fn copy_keyring(&mut self, depot: &Depot) -> Result<(), Refusal> {
         let mut known: Option<Keyring> = None;
         for (id, other) in &self.others {
@@ -339,24 +341,24 @@ impl Filling {
                 _ => Some(keyring),
             };
         }
-        // The one that is here may lack the epoch of what is to come.
-        let ungiven = || Refusal::new(Code::Busy, "no other depot can supply the source's keyring");
-        keep_keyring(depot, &known.ok_or_else(ungiven)?)
+        // The local keyring is not enough: it may lack the epoch of the snapshots to be copied.
+        let unavailable = || Refusal::new(Code::Busy, "no other depot can supply the source's keyring");
+        store_keyring(depot, &known.ok_or_else(unavailable)?)
     }
 
-    /// Sees to it that a pack is here and is the one that a manifest names; gives the bytes that were copied for it.
+    /// Ensures that the pack listed in a manifest is stored, and returns the bytes copied for it.
     fn copy_pack(
         &mut self,
         depot: &Depot,
         arrivals: &mut Arrivals,
         pack: &PackRef,
-        is_sound: impl Fn(&Depot, &PackRef) -> bool,
+        is_intact: impl Fn(&Depot, &PackRef) -> bool,
     ) -> Result<u64, Refusal> {
-        if matches!(arrivals.look(&[(pack.pack, pack.root)])[..], [Ok(Found::Whole(_))]) && is_sound(depot, pack) {
+        if matches!(arrivals.look_up(&[(pack.pack, pack.root)])[..], [Ok(Found::Whole(_))]) && is_intact(depot, pack) {
             return Ok(0);
         }
         for (id, other) in self.others.clone() {
-            self.require_place()?;
+            self.require_writer_slot()?;
             match self.copy_from(&other, depot, arrivals, pack) {
                 Ok(()) => return Ok(pack.bytes),
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
@@ -388,7 +390,7 @@ impl Filling {
         pack: &PackRef,
     ) -> Result<(), Refusal> {
         let given = other.backend().open_pack(pack.pack);
-        // A depot that can't be reached has no right to hold up the others.
+        // An unreachable peer must not prevent trying the other peers.
         let given = given.map_err(|error| Refusal::new(Code::DepotUnreachable, error.to_string()))?;
         if !matches!(given.bytes(), Ok(bytes) if bytes == pack.bytes) {
             return Err(Refusal::new(Code::Damaged, "its pack has a different length"));
@@ -396,11 +398,11 @@ impl Filling {
         let intake = Intake(0);
         arrivals.begin(intake, Object::Pack(pack.pack), pack.bytes, 0)?;
         let (mut at, began) = (0, self.site.clock.monotonic());
-        // At a low rate, shorter reads keep an agent from waiting for its turn.
+        // At a low rate, shorter reads let an agent's upload preempt replication sooner.
         let rate = NonZeroU64::new(self.charge.bytes_per_s_max);
         let step = rate.map_or(u64::MAX, |rate| rate.get().max(DATA_BYTES_MAX as u64));
         while at < pack.bytes {
-            self.require_place()?;
+            self.require_writer_slot()?;
             let len = usize::try_from(step.min(pack.bytes - at)).map_or(READ_BYTES, |left| left.min(READ_BYTES));
             let mut read = vec![0; len];
             given.read_at(at, &mut read).map_err(|error| Refusal::new(Code::DepotUnreachable, error.to_string()))?;
@@ -426,11 +428,11 @@ impl Filling {
     }
 
     fn sign(&self, depot: &Depot, packs: Vec<(PackId, MerkleRoot)>) -> Result<(), Refusal> {
-        self.site.sign_for(&self.runtime, depot, (self.charge.source, self.charge.epoch), packs)
+        self.site.sign_and_register(&self.runtime, depot, (self.charge.source, self.charge.epoch), packs)
     }
 }
 
-/// Whether a pack that is here is the one that is meant, to its last byte.
-fn is_sound(depot: &Depot, pack: &PackRef) -> bool {
+/// Whether a stored pack matches the expected root, checked by reading every byte.
+fn is_intact(depot: &Depot, pack: &PackRef) -> bool {
     matches!(scrub_pack(depot.backend().as_ref(), pack.pack, Some(pack.root)), Ok(None))
 }

@@ -1,7 +1,7 @@
-//! Applies the signed keyring of a key domain to the keyrings that a depot stores. No pack is touched.
+//! Applies the signed keyring of a key domain to the keyrings that a depot stores. No pack is modified.
 //!
-//! The first signed keyring is taken from the coordinator, which has made its publisher prove that they hold a key. Every
-//! later one must have the same authority.
+//! The first signed keyring is trusted because it comes from the coordinator, which has made its publisher prove
+//! possession of a key. Every later keyring must have the same authority.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub use strongroom_repository::key_revision::KeyRevision;
 use super::{Refusal, Server, SourcePolicy, Stores, beside};
 use crate::Depot;
 
-/// The repositories that are rewritten at once. Each waits for the disk or the object store.
+/// Number of repositories rewritten concurrently. Each rewrite waits for the disk or the object store.
 const WORKERS: usize = 8;
 
 impl Server {

@@ -1,11 +1,12 @@
-//! The keyring of a source, and its spare.
+//! Stores a source's keyring and its spare copy, and decides which of the two is valid.
 //!
-//! Owns which keyring counts here. One wrong digit in it makes all packs beside it unreadable, and whoever has no key can't
-//! tell by looking. So each lies here twice: as readers want it, and as a spare behind its digest, which is written first.
-//! The spare mends the keyring; a keyring gets a new spare only when somebody brings the same. No
-//! key that was here is given up for what somebody else brings, unless that is a later signed revision.
+//! One wrong digit in a keyring makes all of the source's packs unreadable, and that can't be detected without a key.
+//! Each keyring is therefore stored twice: in the format that readers expect, and as a spare that is prefixed with its
+//! digest and written first. The spare repairs the keyring. A keyring gets a new spare only when an agent or peer
+//! supplies an identical keyring. A received keyring never removes a stored key, unless it is a later signed revision.
 //!
-//! In a shared repository the two files hold all sources: an uploaded keyring is merged in, and a reader gets one source's part.
+//! In a shared repository the two files hold all sources: an uploaded keyring is merged in, and a reader gets one
+//! source's part.
 
 use std::sync::Mutex;
 
@@ -22,32 +23,33 @@ use crate::backend::{BackendError, keyring_path};
 use crate::depot::{Depot, DepotError};
 use crate::shared::SourceView;
 
-/// Keeps uploads and key changes of one source apart, by the first byte of its id.
+/// Striped locks, indexed by the first byte of the source id, that serialise a source's keyring uploads and key
+/// changes.
 static STRIPES: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
 
-/// What the two files come to.
+/// The effective keyring, and the state of its two files.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct KeptKeyring {
+pub(crate) struct StoredKeyring {
     pub(crate) keyring: Keyring,
-    pub(crate) files: Files,
+    pub(crate) files: KeyringState,
 }
 
-/// How the two files are.
+/// The state of the keyring file and its spare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Files {
-    /// They say the same.
-    Sound,
-    /// The keyring was put here by a room or by hand, and has no spare yet.
-    Unguarded,
-    /// The keyring has rotted or is gone, and the spare counts.
-    Rotten,
-    /// The spare has rotted, and so may the keyring have.
-    Unproven,
+pub(crate) enum KeyringState {
+    /// Both files contain the same keyring.
+    Intact,
+    /// The keyring was written by a room or by hand, and has no matching spare yet.
+    NoSpare,
+    /// The keyring file is corrupt or missing, so the spare is used.
+    KeyringCorrupt,
+    /// The spare is corrupt, so the keyring file can't be verified and may be corrupt too.
+    SpareCorrupt,
 }
 
-impl KeptKeyring {
-    /// Nothing where no keyring was brought; an error where neither file can be used.
-    /// Of a shared repository, only the part of the view's source.
+impl StoredKeyring {
+    /// Reads the keyring. Returns `None` if none was stored, and an error if neither file is usable. For a shared
+    /// repository, returns only the part of the view's source.
     pub(crate) fn read(depot: &Depot) -> Result<Option<Self>, DepotError> {
         let Some(view) = depot.view() else { return Self::read_files(depot) };
         let _lock = view.lock_keyring()?;
@@ -68,15 +70,15 @@ impl KeptKeyring {
         let json =
             stored.split_first_chunk().filter(|(said, json)| **said == digest(depot, json)).map(|(_, json)| json);
         if let Some(keyring) = json.and_then(|json| shared_if_equal(depot, json)) {
-            return Ok(Some(Self { keyring, files: Files::Sound }));
+            return Ok(Some(Self { keyring, files: KeyringState::Intact }));
         }
         let spare = json.and_then(|json| Keyring::from_json(json).ok());
         let (keyring, files) = match (spare, depot.read_keyring()) {
             (_, Err(DepotError::Backend(error))) if is_request_failure(&error) => return Err(error.into()),
-            (Some(spare), Ok(Some(keyring))) if spare == keyring => (keyring, Files::Sound),
-            (Some(spare), Ok(Some(keyring))) if spare.grows_into(&keyring) => (keyring, Files::Unguarded),
-            (Some(spare), _) => (spare, Files::Rotten),
-            (None, Ok(Some(keyring))) => (keyring, if has_spare { Files::Unproven } else { Files::Unguarded }),
+            (Some(spare), Ok(Some(keyring))) if spare == keyring => (keyring, KeyringState::Intact),
+            (Some(spare), Ok(Some(keyring))) if spare.grows_into(&keyring) => (keyring, KeyringState::NoSpare),
+            (Some(spare), _) => (spare, KeyringState::KeyringCorrupt),
+            (None, Ok(Some(keyring))) => (keyring, if has_spare { KeyringState::SpareCorrupt } else { KeyringState::NoSpare }),
             (None, Ok(None)) => return Ok(None),
             (None, Err(error)) => return Err(error),
         };
@@ -84,7 +86,7 @@ impl KeptKeyring {
     }
 
     pub(crate) const fn is_damaged(&self) -> bool {
-        matches!(self.files, Files::Rotten | Files::Unproven)
+        matches!(self.files, KeyringState::KeyringCorrupt | KeyringState::SpareCorrupt)
     }
 }
 
@@ -103,7 +105,7 @@ fn digest(depot: &Depot, json: &[u8]) -> [u8; 32] {
     labelled_hash(depot.profile(), "spare keyring", json)
 }
 
-/// Reads a keyring that came, which must be that of a source in this depot and of no other.
+/// Parses a received keyring, which must belong to this repository and to `source` alone.
 pub(super) fn read_keyring(
     depot: &Depot,
     signers: &[VerifyingKey],
@@ -120,19 +122,20 @@ pub(super) fn read_keyring(
     is_its.then_some(keyring).ok_or_else(another)
 }
 
-/// Measures a keyring as it is written, with more white space than it may have arrived with.
+/// Checks a keyring's size in its stored form, which may have more white space than the received form.
 fn require_size(keyring: &Keyring) -> Result<(), Refusal> {
     let fits = keyring.to_json().map_err(DepotError::from)?.len() as u64 <= KEYRING_FILE_BYTES_MAX;
     fits.then_some(()).ok_or_else(|| Refusal::new(Code::Damaged, "a keyring is too large"))
 }
 
 /// Stores a source's keyring from an agent or a peer.
-pub(crate) fn keep_keyring(depot: &Depot, keyring: &Keyring) -> Result<(), Refusal> {
-    keep_keyring_under(depot, keyring, None)
+pub(crate) fn store_keyring(depot: &Depot, keyring: &Keyring) -> Result<(), Refusal> {
+    store_keyring_with_revision(depot, keyring, None)
 }
 
-/// The same, and applies the coordinator's newest revision, so that an outdated agent can't bring back a revoked key.
-pub(super) fn keep_keyring_under(
+/// Like `store_keyring`, but also applies the coordinator's newest revision, so that an outdated agent can't bring back
+/// a revoked key.
+pub(super) fn store_keyring_with_revision(
     depot: &Depot,
     keyring: &Keyring,
     revision: Option<&KeyRevision>,
@@ -146,9 +149,10 @@ pub(super) fn keep_keyring_under(
     })
 }
 
-/// What is stored may only grow, so a stolen agent can't remove the keys of earlier snapshots. Nor can it lock the real
-/// agent out by adding some: a keyring that brings nothing new changes nothing.
-fn merge(depot: &Depot, kept: &KeptKeyring, keyring: &Keyring) -> Result<Option<Keyring>, Refusal> {
+/// Merges a received keyring into the stored one, which may only grow, so a compromised agent can't remove the keys of
+/// earlier snapshots. Nor can it lock the real agent out by adding keys: a keyring with nothing new is accepted and
+/// changes nothing.
+fn merge(depot: &Depot, kept: &StoredKeyring, keyring: &Keyring) -> Result<Option<Keyring>, Refusal> {
     let before = &kept.keyring;
     if depot.view().is_some() || before.revision() > 0 || keyring.revision() > 0 {
         let is_corrupt = before.revision() > 0 && !before.has_valid_signature();
@@ -158,9 +162,9 @@ fn merge(depot: &Depot, kept: &KeptKeyring, keyring: &Keyring) -> Result<Option<
         return repaired.as_ref().unwrap_or(before).merged_with(keyring).map(Some).ok_or_else(contradicts);
     }
     match (keyring.grows_into(before), before.grows_into(keyring)) {
-        (true, _) if matches!(kept.files, Files::Sound | Files::Rotten) => Ok(Some(before.clone())),
+        (true, _) if matches!(kept.files, KeyringState::Intact | KeyringState::KeyringCorrupt) => Ok(Some(before.clone())),
         (_, true) => Ok(Some(keyring.clone())),
-        // A keyring without a valid spare gets one only when somebody brings the same.
+        // A keyring without a valid spare gets one only when an agent or peer supplies an identical keyring.
         (true, false) => Ok(None),
         (false, false) => {
             Err(Refusal::new(Code::GroupRefused, "the keyring lacks keys that this depot has for the source"))
@@ -168,17 +172,17 @@ fn merge(depot: &Depot, kept: &KeptKeyring, keyring: &Keyring) -> Result<Option<
     }
 }
 
-/// Replaces a repository's whole keyring with what `next` makes of it, and repairs its two files. `source` is the one
-/// whose repository it is.
+/// Replaces a repository's whole keyring with the result of `next`, and repairs its two files. `source` is the source
+/// that owns the repository.
 pub(super) fn change(
     depot: &Depot,
     source: Option<SourceId>,
-    next: impl FnOnce(Option<&KeptKeyring>) -> Result<Option<Keyring>, Refusal>,
+    next: impl FnOnce(Option<&StoredKeyring>) -> Result<Option<Keyring>, Refusal>,
 ) -> Result<(), Refusal> {
     let stripe = source.and_then(|source| STRIPES.get(usize::from(*source.0.first()?)));
     let _own = stripe.map(locked);
     let _shared = depot.view().map(SourceView::lock_keyring).transpose()?;
-    let before = KeptKeyring::read_files(depot).map_err(|error| match error {
+    let before = StoredKeyring::read_files(depot).map_err(|error| match error {
         DepotError::Keyring(KeyringError::NotAKeyring | KeyringError::Damaged { .. }) => {
             let what = format!(
                 "{} is corrupt and has no intact spare: move it elsewhere, and the agent supplies a new one",
@@ -188,11 +192,11 @@ pub(super) fn change(
         }
         error => error.into(),
     })?;
-    if before.as_ref().is_some_and(KeptKeyring::is_damaged) {
+    if before.as_ref().is_some_and(StoredKeyring::is_damaged) {
         tracing::warn!("a keyring and its spare differ");
     }
     match next(before.as_ref())? {
-        Some(keyring) if before.is_none_or(|kept| kept.files != Files::Sound || kept.keyring != keyring) => {
+        Some(keyring) if before.is_none_or(|kept| kept.files != KeyringState::Intact || kept.keyring != keyring) => {
             write(depot, keyring)
         }
         _ => Ok(()),

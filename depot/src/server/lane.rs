@@ -1,6 +1,6 @@
-//! One connection, from its first frame to its end.
+//! Serves one connection, from its first frame until it closes.
 //!
-//! Owns the two streams. Frames go to the upload as fast as it takes them; what the upload says goes out beside that.
+//! Incoming frames are forwarded as fast as the upload accepts them, and the upload's replies are written concurrently.
 
 use std::io;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 
-use super::upload::Said;
-use super::{Refusal, Server, Welcome, beside, is_passing};
+use super::upload::UploadMessage;
+use super::{Refusal, Server, Welcome, beside, is_transient};
 
-/// How long an agent may take to say what it wants.
-pub(super) const OPENING_TIME_MAX: Duration = Duration::from_secs(10);
-/// How often it is asked whether an agent still may bring what it brings: whoever is denied is out within a minute.
-pub(super) const JUDGED_EVERY: Duration = Duration::from_secs(30);
-/// Frames that may wait for an agent to read them: more is owed only to one that asks and does not listen.
+/// Timeout for a connection's opening frame, and for authorising it.
+pub(super) const OPENING_TIMEOUT: Duration = Duration::from_secs(10);
+/// Interval between authorisation checks of a connection, so that a denied peer is disconnected within a minute.
+pub(super) const AUTHORISATION_INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum number of queued reply frames. Only an agent that sends requests without reading the replies exceeds it.
 pub(super) const REPLIES_MAX: usize = 256;
 
 impl Server {
-    /// Serves a connection to its end. Its first frame says what it is for.
+    /// Serves a connection until it closes. The first frame determines its purpose.
     pub async fn serve(self: Arc<Self>, mut connection: Connection) {
-        match tokio::time::timeout(OPENING_TIME_MAX, read_frame(&mut connection.incoming)).await {
+        match tokio::time::timeout(OPENING_TIMEOUT, read_frame(&mut connection.incoming)).await {
             Ok(Ok(Some((head, content)))) if Question::is_one(head) => {
                 self.serve_reader(connection, head, &content).await;
             }
@@ -45,45 +45,45 @@ impl Server {
     }
 
     async fn serve_agent(self: Arc<Self>, connection: Connection, head: FrameHead, content: Vec<u8>) {
-        let _connected = self.tally.connected();
+        let _connected = self.counters.track_connection();
         let Ok(ToDepot::Open(opening)) = ToDepot::decode(head, content) else {
             return self
                 .refuse(connection, None, Refusal::new(Code::Internal, "a stream must begin with its purpose"))
                 .await;
         };
-        match tokio::time::timeout(OPENING_TIME_MAX, self.open(&connection.peer, opening)).await {
-            Ok(Ok(events)) => self.carry(connection, opening, events).await,
+        match tokio::time::timeout(OPENING_TIMEOUT, self.open(&connection.peer, opening)).await {
+            Ok(Ok(events)) => self.relay(connection, opening, events).await,
             Ok(Err(refusal)) => self.refuse(connection, Some(opening.source), refusal).await,
             Err(_) => {}
         }
     }
 
     /// Asks the coordinator whether an upload is allowed, and checks its residency here.
-    pub(super) async fn judge(&self, peer: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
+    pub(super) async fn authorise(&self, peer: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
         let welcome = self.site.group.judge(peer, opening).await?;
         self.check_storage(opening.source, Some(&welcome)).map(|()| welcome)
     }
 
-    /// Has what a connection is for judged.
-    async fn open(self: &Arc<Self>, peer: &PeerIdentity, opening: Opening) -> Result<mpsc::Sender<Said>, Refusal> {
-        let welcome = self.judge(peer, &opening).await?;
-        // It may be the first of its domain, whose folder is looked through.
+    /// Authorises the connection's upload, and returns the upload's event sender.
+    async fn open(self: &Arc<Self>, peer: &PeerIdentity, opening: Opening) -> Result<mpsc::Sender<UploadMessage>, Refusal> {
+        let welcome = self.authorise(peer, &opening).await?;
+        // The first upload opens the repository and scans its directory, which blocks.
         let (server, agent) = (Arc::clone(self), peer.clone());
         beside(move || server.upload(agent, &opening, welcome)).await?
     }
 
-    /// Brings frames to an upload and back, until either end is done with it.
-    async fn carry(&self, mut connection: Connection, opening: Opening, events: mpsc::Sender<Said>) {
+    /// Relays frames between the connection and the upload until either side ends.
+    async fn relay(&self, mut connection: Connection, opening: Opening, events: mpsc::Sender<UploadMessage>) {
         let Connection { peer, incoming, outgoing, .. } = &mut connection;
         let lane = self.next_lane();
         let (replies, said) = mpsc::channel(REPLIES_MAX);
-        if events.send(Said::Joined(lane, replies)).await.is_err() {
+        if events.send(UploadMessage::Joined(lane, replies)).await.is_err() {
             return;
         }
-        let hearing = async {
-            while let Some(frame) = hear(incoming).await? {
-                if events.send(Said::Event(Event::Heard(lane, frame))).await.is_err() {
-                    // The upload is over. What it said last is still on its way out.
+        let reading = async {
+            while let Some(frame) = read_agent_frame(incoming).await? {
+                if events.send(UploadMessage::Event(Event::Heard(lane, frame))).await.is_err() {
+                    // The upload has ended, but its last replies are still being written.
                     std::future::pending::<()>().await;
                 }
             }
@@ -91,39 +91,41 @@ impl Server {
         };
         let end = tokio::select! {
             biased;
-            spoken = speak(outgoing, said) => if spoken.is_ok() { End::HungUp } else { End::Gone },
-            refusal = self.until_unwelcome(peer, || self.judge(peer, &opening)) => refusal.map_or(End::Gone, End::Refused),
-            heard = hearing => End::after(heard),
+            written = write_replies(outgoing, said) => if written.is_ok() { LaneEnd::HungUp } else { LaneEnd::Gone },
+            refusal = self.until_unauthorised(peer, || self.authorise(peer, &opening)) => {
+                refusal.map_or(LaneEnd::Gone, LaneEnd::Refused)
+            }
+            heard = reading => LaneEnd::after(heard),
         };
-        drop(events.send(Said::Event(Event::Lost(lane))).await);
+        drop(events.send(UploadMessage::Event(Event::Lost(lane))).await);
         match end {
-            End::HungUp => close_in_order(connection.incoming, connection.outgoing).await,
-            End::Refused(refusal) => self.refuse(connection, Some(opening.source), refusal).await,
-            End::Gone => {}
+            LaneEnd::HungUp => close_in_order(connection.incoming, connection.outgoing).await,
+            LaneEnd::Refused(refusal) => self.refuse(connection, Some(opening.source), refusal).await,
+            LaneEnd::Gone => {}
         }
     }
 
-    /// Resolves when the group has taken somebody's right away, or without a refusal when its certificate is over: that happens
-    /// to everybody, who comes back with the next one.
-    pub(super) async fn until_unwelcome<J>(&self, peer: &PeerIdentity, judge: impl Fn() -> J) -> Option<Refusal>
+    /// Resolves with a refusal when the coordinator revokes the peer's authorisation, or with `None` when the peer's
+    /// certificate expires. Expiry is routine: the peer reconnects with its renewed certificate.
+    pub(super) async fn until_unauthorised<J>(&self, peer: &PeerIdentity, authorise: impl Fn() -> J) -> Option<Refusal>
     where
         J: Future<Output = Result<Welcome, Refusal>>,
     {
         loop {
-            pause(JUDGED_EVERY).await;
+            pause(AUTHORISATION_INTERVAL).await;
             if !peer.validity.holds_at(self.site.clock.wall()) {
                 tracing::info!(peer = %peer.id, "a connection ends with its certificate");
                 return None;
             }
-            match judge().await {
+            match authorise().await {
                 Err(refusal) if !refusal.may_pass() => return Some(refusal),
-                // A group that does not answer takes no right away.
+                // An unreachable coordinator does not revoke the authorisation.
                 _ => {}
             }
         }
     }
 
-    /// Tells the agent and the group why a lane ends.
+    /// Sends a refusal to the agent, reports it to the coordinator, and closes the connection.
     pub(super) async fn refuse(
         &self,
         connection: Connection,
@@ -132,27 +134,27 @@ impl Server {
     ) {
         let Connection { peer, incoming, mut outgoing, .. } = connection;
         tracing::info!(agent = %peer.id, %code, what, "an upload was refused");
-        self.tally.refused(code.number());
+        self.counters.count_refusal(code.number());
         let mut refusal = Vec::new();
-        ToAgent::Refused { code: code.number(), may_retry: is_passing(code), message: what }.encode(&mut refusal);
-        drop(tokio::time::timeout(OPENING_TIME_MAX, outgoing.write_all(&refusal)).await);
-        // Its connection counts against it until then, which bounds the reports that are under way.
+        ToAgent::Refused { code: code.number(), may_retry: is_transient(code), message: what }.encode(&mut refusal);
+        drop(tokio::time::timeout(OPENING_TIMEOUT, outgoing.write_all(&refusal)).await);
+        // The connection counts against the peer's limit until the report is done, which bounds concurrent reports.
         self.site.report(IncidentKind::RefusedUpload, &peer, source, code).await;
         close_in_order(incoming, outgoing).await;
     }
 }
 
-/// How a lane of an upload ends.
-enum End {
-    /// The upload has said its last word on it.
+/// How an upload connection ends.
+enum LaneEnd {
+    /// The upload has sent its last reply on this connection.
     HungUp,
-    /// The agent is still to be told.
+    /// The connection is refused, and the refusal has yet to be sent.
     Refused(Refusal),
-    /// Nothing is left to say.
+    /// The connection ends without a further reply.
     Gone,
 }
 
-impl End {
+impl LaneEnd {
     fn after(heard: io::Result<()>) -> Self {
         match heard {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -167,13 +169,13 @@ impl End {
     }
 }
 
-async fn hear(incoming: &mut Incoming) -> io::Result<Option<ToDepot>> {
+async fn read_agent_frame(incoming: &mut Incoming) -> io::Result<Option<ToDepot>> {
     let Some((head, content)) = read_frame(incoming).await? else { return Ok(None) };
     ToDepot::decode(head, content).map(Some).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
-/// Writes what the upload says, until it has nothing more to say on this lane.
-async fn speak(outgoing: &mut Outgoing, mut said: mpsc::Receiver<ToAgent>) -> io::Result<()> {
+/// Writes the upload's replies until the upload closes this connection's channel.
+async fn write_replies(outgoing: &mut Outgoing, mut said: mpsc::Receiver<ToAgent>) -> io::Result<()> {
     let mut bytes = Vec::new();
     while let Some(frame) = said.recv().await {
         bytes.clear();

@@ -1,7 +1,7 @@
-//! Which packs of a source are here.
+//! Looks up which packs of a source are stored in this depot.
 //!
-//! Owns the looking. An agent may let go of a pack that is said to be here, so that is only ever said by the pack's own file.
-//! That one is not here may be said from memory: at worst it is sent once more.
+//! An agent may delete a pack that is reported as present, so presence is always confirmed from the pack's own file.
+//! Absence may be reported from memory: at worst the pack is sent again.
 
 use std::thread;
 
@@ -12,25 +12,26 @@ use strongroom_core::upload::{DATA_BYTES_MAX, Found};
 use super::Refusal;
 use crate::backend::{Backend, BackendError, PackSource};
 
-/// What is kept of a pack that did not arrive is a whole number of these. The last bytes may not have reached the disk.
+/// The resumable length of a partial pack is a multiple of this size, because its last bytes may not have reached the
+/// disk.
 const PART_BYTES: u64 = 4 * DATA_BYTES_MAX as u64;
-/// From so many packs on, threads share a question, and the disk is not asked for those that are ruled out.
-pub(super) const MANY: usize = 256;
+/// A lookup of at least this many packs is split across threads, and skips the disk for packs known to be absent.
+pub(super) const BULK_LOOKUP_MIN: usize = 256;
 const THREADS_MAX: usize = 8;
 
-/// Where packs of a source are looked for.
+/// A lookup of one source's packs in a backend.
 #[derive(Clone, Copy)]
 pub(super) struct Presence<'a> {
     pub(super) backend: &'a dyn Backend,
     pub(super) source: SourceId,
-    /// Whether there may be parts of packs that did not arrive as a whole.
+    /// Whether partial packs may exist.
     pub(super) has_parts: bool,
 }
 
 impl Presence<'_> {
-    /// What there is of packs, each of which is to end with a root, in their order.
+    /// Looks up each pack by id and expected root, and returns the results in the same order.
     pub(super) fn of(self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
-        if packs.len() < MANY {
+        if packs.len() < BULK_LOOKUP_MIN {
             return packs.iter().map(|(pack, root)| self.of_pack(*pack, *root)).collect();
         }
         let threads = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
@@ -41,7 +42,7 @@ impl Presence<'_> {
             let others: Vec<_> = shares.map(begin).collect();
             let mut found = self.of_share(own);
             for (share, other) in others {
-                // One that there is no thread for, or that died, is stood in for.
+                // If a thread failed to start or panicked, this thread does its share.
                 found.extend(other.ok().and_then(|other| other.join().ok()).unwrap_or_else(|| self.of_share(share)));
             }
             found
@@ -49,10 +50,10 @@ impl Presence<'_> {
     }
 
     fn of_share(self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
-        let look = |&(pack, root)| {
+        let look_up = |&(pack, root)| {
             if self.backend.is_known_absent(pack) { self.of_part(pack) } else { self.of_pack(pack, root) }
         };
-        packs.iter().map(look).collect()
+        packs.iter().map(look_up).collect()
     }
 
     fn of_pack(self, pack: PackId, root: MerkleRoot) -> Result<Found, Refusal> {
@@ -74,7 +75,7 @@ impl Presence<'_> {
     }
 }
 
-/// Whose a stored pack is, and the root that it ends with. A pack that has its name is whole.
+/// Returns a stored pack's source and trailing root. A pack under its final name is always complete.
 pub(super) fn identify(stored: &dyn PackSource) -> Result<Option<(SourceId, MerkleRoot)>, BackendError> {
     let bytes = stored.bytes()?;
     let Some(end) = bytes.checked_sub(ROOT_LEN as u64) else { return Ok(None) };

@@ -1,8 +1,8 @@
-//! What others read of a source.
+//! Serves reads of a source's files.
 //!
-//! Pipelined requests are read from storage concurrently, and answered in their order.
-//! The group says who may read, when a reading begins and from
-//! time to time while it lasts. What goes out is sealed, and nothing of it is opened here.
+//! Pipelined requests are read from storage concurrently, and answered in order. The coordinator authorises a reader
+//! when the read begins, and periodically while it lasts. Data is sent in its encrypted form, and is never decrypted
+//! here.
 
 use std::io;
 use std::sync::Arc;
@@ -21,24 +21,25 @@ use strongroom_proto::uploads::read_frame;
 use strongroom_residency::Countries;
 use tokio::io::AsyncWriteExt;
 
-use super::keyrings::KeptKeyring;
-use super::lane::OPENING_TIME_MAX;
+use super::keyrings::StoredKeyring;
+use super::lane::OPENING_TIMEOUT;
 use super::segments::handover::ACKNOWLEDGEMENT;
 use super::{Refusal, Server, beside};
 use crate::backend::{BackendError, PackSource, RepositoryReader};
 use crate::depot::{Depot, DepotError};
 
-/// Bytes that are read at a time, a whole number of frames. Each read from an object store is a request.
+/// Size of one read from storage, a whole number of frames. Each read from an object store is a request.
 const READ_BYTES: usize = 8 * DATA_BYTES_MAX;
 
-/// The requests of one reader that are read from storage at once.
+/// Maximum number of one reader's requests that are read from storage concurrently.
 const CONCURRENT_READS: usize = 32;
-/// A longer range of a pack is read when it is sent. This bounds the memory of waiting responses.
+/// Largest range of a pack that is read ahead. A longer range is read as it is sent, which bounds the memory of queued
+/// responses.
 const READ_AHEAD_BYTES_MAX: u32 = 256 << 10;
 
-/// A file that is open.
+/// An open file.
 enum File {
-    /// Its bytes from an offset on, as far as they were requested.
+    /// An offset, and the requested bytes from that offset.
     Buffered(u64, Vec<u8>),
     Pack(Box<dyn PackSource>),
 }
@@ -77,7 +78,7 @@ impl Request {
     }
 }
 
-/// A response that waits for those before it.
+/// A response that is queued behind earlier responses.
 enum Response {
     Frame(Answer),
     Segments(Vec<StoredSegment>),
@@ -86,19 +87,19 @@ enum Response {
 }
 
 impl Server {
-    /// Answers a reader until it has no more questions.
+    /// Serves a reader's requests until it closes the stream.
     pub(super) async fn serve_reader(&self, connection: Connection, head: FrameHead, content: &[u8]) {
         let Connection { peer, mut incoming, mut outgoing, .. } = connection;
-        let admitted = tokio::time::timeout(OPENING_TIME_MAX, self.admit(&peer, head, content)).await;
+        let admitted = tokio::time::timeout(OPENING_TIMEOUT, self.admit(&peer, head, content)).await;
         let (source, depot) = match admitted {
             Ok(Ok(admitted)) => admitted,
             Ok(Err(refusal)) => {
                 tracing::info!(reader = %peer.id, code = %refusal.code, what = refusal.what, "a reading was refused");
-                // That nothing is here is no fault of whoever asks.
+                // Requesting a source that this depot lacks is not an incident.
                 if refusal.code != Code::NotFound {
                     self.site.report(IncidentKind::RefusedReading, &peer, None, refusal.code).await;
                 }
-                drop(say(&mut outgoing, &refused(&refusal)).await);
+                drop(write_answer(&mut outgoing, &refused(&refusal)).await);
                 close_in_order(incoming, outgoing).await;
                 return;
             }
@@ -106,16 +107,16 @@ impl Server {
         };
         let Ok(_place) = Arc::clone(&self.readers).try_acquire_owned() else {
             let refusal = Refusal::new(Code::Busy, "the limit of concurrent readers is reached");
-            drop(say(&mut outgoing, &refused(&refusal)).await);
+            drop(write_answer(&mut outgoing, &refused(&refusal)).await);
             close_in_order(incoming, outgoing).await;
             return;
         };
-        // Other depots copy only what is retained, and have more depots to choose from.
+        // Peer depots need no read guard: they copy only retained data, and can choose another depot.
         let _reading = (peer.id.role != Role::Depot).then(|| self.begin_read(source));
         let answered = tokio::select! {
             biased;
             answered = answer_all(self, &peer, source, &depot, &mut incoming, &mut outgoing) => answered,
-            refusal = self.until_unwelcome(&peer, || self.site.group.judge_reading(&peer, source, false)) => {
+            refusal = self.until_unauthorised(&peer, || self.site.group.judge_reading(&peer, source, false)) => {
                 Err(refusal.map_or_else(|| io::Error::other("its certificate has expired"), io::Error::other))
             }
         };
@@ -145,11 +146,11 @@ impl Server {
 }
 
 fn refused(Refusal { code, what }: &Refusal) -> Answer {
-    let may_retry = super::is_passing(*code);
+    let may_retry = super::is_transient(*code);
     Answer::Refused { code: code.number(), may_retry, message: what.clone() }
 }
 
-async fn say(outgoing: &mut Outgoing, answer: &Answer) -> io::Result<()> {
+async fn write_answer(outgoing: &mut Outgoing, answer: &Answer) -> io::Result<()> {
     let mut bytes = Vec::new();
     answer.encode(&mut bytes);
     outgoing.write_all(&bytes).await?;
@@ -164,12 +165,12 @@ async fn answer_all(
     incoming: &mut Incoming,
     outgoing: &mut Outgoing,
 ) -> io::Result<()> {
-    say(outgoing, &Answer::Ready).await?;
+    write_answer(outgoing, &Answer::Ready).await?;
     let mut journal_read = None;
     let mut responses = responses(depot.clone(), source, incoming);
     while let Some(response) = responses.next().await {
         let sent = match response? {
-            Ok(Response::Frame(answer)) => say(outgoing, &answer).await.map(Ok)?,
+            Ok(Response::Frame(answer)) => write_answer(outgoing, &answer).await.map(Ok)?,
             Ok(Response::Segments(page)) => {
                 // A peer that copies segments may have no other depot to get them from.
                 journal_read.get_or_insert_with(|| server.begin_read(source));
@@ -187,14 +188,14 @@ async fn answer_all(
             Err(refusal) => Err(refusal),
         };
         if let Err(refusal) = sent {
-            say(outgoing, &refused(&refusal)).await?;
+            write_answer(outgoing, &refused(&refusal)).await?;
             return Err(io::Error::other(refusal));
         }
     }
     Ok(())
 }
 
-/// The responses to a reader's requests, in their order. The outer error is that of the connection.
+/// Streams the responses to a reader's requests, in order. The outer error is a connection error.
 fn responses(
     depot: Depot,
     source: SourceId,
@@ -246,12 +247,12 @@ fn packs(backend: &dyn RepositoryReader, after: Option<PackId>) -> Result<Answer
     Ok(Answer::Packs(listed.filter(|(pack, _)| Some(*pack) > after).take(LISTED_MAX).collect()))
 }
 
-/// A file and its length; nothing if it is not there.
+/// Opens a file and returns it with its length, or `None` if it does not exist.
 fn open(depot: &Depot, source: SourceId, part: Part) -> Result<Option<(File, u64)>, DepotError> {
     let backend = depot.backend();
     let whole = match part {
         Part::Format => backend.read_format()?,
-        Part::Keyring => KeptKeyring::read(depot)?.map(|kept| kept.keyring.to_json()).transpose()?,
+        Part::Keyring => StoredKeyring::read(depot)?.map(|kept| kept.keyring.to_json()).transpose()?,
         Part::Manifest(sequence) => match backend.read_manifest(source, sequence) {
             Err(BackendError::NoManifest { .. }) => None,
             read => Some(read?),
@@ -270,14 +271,14 @@ fn open(depot: &Depot, source: SourceId, part: Part) -> Result<Option<(File, u64
     }))
 }
 
-/// Says how long a file is, and sends what was asked for of it.
+/// Sends a file's length, followed by the requested range.
 async fn send(
     mut file: File,
     len: u64,
     (offset, bytes): (u64, u32),
     outgoing: &mut Outgoing,
 ) -> io::Result<Result<(), Refusal>> {
-    say(outgoing, &Answer::Found(Some(len))).await?;
+    write_answer(outgoing, &Answer::Found(Some(len))).await?;
     let end = offset.saturating_add(bytes.into()).min(len);
     let mut at = offset;
     while at < end {
@@ -295,7 +296,7 @@ async fn send(
             Err(refusal) => return Ok(Err(refusal)),
         };
         for frame in piece.chunks(DATA_BYTES_MAX) {
-            say(outgoing, &Answer::Piece(frame.to_vec())).await?;
+            write_answer(outgoing, &Answer::Piece(frame.to_vec())).await?;
         }
         at += size as u64;
     }

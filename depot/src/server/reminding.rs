@@ -28,52 +28,53 @@ use super::presence::identify;
 use super::{Charge, Refusal, Server, Site};
 use crate::depot::Depot;
 
-/// How soon a snapshot's packs are signed for again, if the group still lacks the word for some.
-const SIGNED_AGAIN: Duration = Duration::from_hours(1);
+/// Minimum interval between receipts for a snapshot's packs, while the coordinator still lacks a receipt for some of
+/// them.
+const RECEIPT_INTERVAL: Duration = Duration::from_hours(1);
 
-/// When packs of which snapshots were signed for last.
+/// When a receipt was last signed for each snapshot's packs.
 #[derive(Default)]
-pub(super) struct Reminders(Mutex<BTreeMap<(SourceId, u64), MonotonicTime>>);
+pub(super) struct ReceiptThrottle(Mutex<BTreeMap<(SourceId, u64), MonotonicTime>>);
 
-impl Reminders {
-    /// Whether it is time to sign for a snapshot's packs; notes it.
+impl ReceiptThrottle {
+    /// Whether a receipt for a snapshot's packs is due. If so, records the current time.
     fn is_due(&self, snapshot: (SourceId, u64), now: MonotonicTime) -> bool {
         let mut signed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        signed.retain(|_, at| now.since(*at) < SIGNED_AGAIN);
+        signed.retain(|_, at| now.since(*at) < RECEIPT_INTERVAL);
         let is_due = !signed.contains_key(&snapshot);
         signed.entry(snapshot).or_insert(now);
         is_due
     }
 }
 
-/// What came of comparing a source's chain with that of the group.
+/// The result of comparing a source's stored chain with the cluster's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reminded {
-    /// The place of the newest snapshot that the group knows.
+    /// The sequence number of the newest snapshot that the cluster knows.
     pub newest: u64,
-    /// Whether it had lost some that are here.
+    /// Whether any lost snapshots were registered again.
     pub has_regained: bool,
 }
 
 impl Server {
-    /// Brings snapshots back that the group lacks and that are here, and signs for packs for which it lacks this depot's word.
+    /// Registers stored snapshots that the cluster lacks, and signs the receipts that it is missing from this depot.
     pub async fn remind(&self, charge: &Charge) -> Result<Reminded, Refusal> {
-        let (site, reminders) = (Arc::clone(&self.site), Arc::clone(&self.reminders));
+        let (site, receipt_throttle) = (Arc::clone(&self.site), Arc::clone(&self.receipt_throttle));
         let (charge, runtime) = (charge.clone(), Handle::current());
-        let reminder = Reminder { site, reminders, charge, runtime };
-        let looked = threads::beside(move || reminder.remind()).await;
+        let reregistration = Reregistration { site, receipt_throttle, charge, runtime };
+        let looked = threads::beside(move || reregistration.remind()).await;
         looked.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "an internal error prevented checking a source")))
     }
 }
 
-struct Reminder {
+struct Reregistration {
     site: Arc<Site>,
-    reminders: Arc<Reminders>,
+    receipt_throttle: Arc<ReceiptThrottle>,
     charge: Charge,
     runtime: Handle,
 }
 
-impl Reminder {
+impl Reregistration {
     fn remind(self) -> Result<Reminded, Refusal> {
         let Charge { source, ref welcome, newest, ref unsigned, .. } = self.charge;
         let mut reminded = Reminded { newest, has_regained: false };
@@ -83,7 +84,7 @@ impl Reminder {
         let here = depot.sequences(source)?;
         let now = self.site.clock.monotonic();
         for sequence in here.iter().filter(|sequence| unsigned.contains(sequence)) {
-            if self.reminders.is_due((source, *sequence), now) {
+            if self.receipt_throttle.is_due((source, *sequence), now) {
                 self.sign(&depot, *sequence)?;
             }
         }
@@ -91,7 +92,8 @@ impl Reminder {
         for sequence in here.iter().skip(behind) {
             let gap = Sequences::range(reminded.newest.saturating_add(1), sequence.saturating_sub(1));
             if !gap.is_empty() {
-                // The cluster can skip pruned snapshots, up to the full one that follows them, and no other gap.
+                // The cluster accepts only one kind of gap: pruned snapshots, up to the full snapshot that follows
+                // them.
                 let tombstones = depot.tombstones(source)?;
                 if !gap.without(&tombstones.prunable()).is_empty() {
                     break;
@@ -100,10 +102,10 @@ impl Reminder {
                     continue;
                 }
             }
-            match self.bring(&depot, *sequence)? {
-                Known::Already => {}
-                Known::Again => reminded.has_regained = true,
-                Known::Not => break,
+            match self.register_again(&depot, *sequence)? {
+                Registration::AlreadyKnown => {}
+                Registration::Restored => reminded.has_regained = true,
+                Registration::Refused => break,
             }
             reminded.newest = *sequence;
         }
@@ -119,20 +121,20 @@ impl Reminder {
         Ok(reminded)
     }
 
-    /// Has the group take a snapshot back.
-    fn bring(&self, depot: &Depot, sequence: u64) -> Result<Known, Refusal> {
+    /// Registers one snapshot with the cluster again.
+    fn register_again(&self, depot: &Depot, sequence: u64) -> Result<Registration, Refusal> {
         let Charge { source, ref welcome, .. } = self.charge;
         let bytes = depot.backend().read_manifest(source, sequence)?;
         let manifest = verify_manifest(&welcome.signers(), (source, sequence), &bytes)?;
         let group = &self.site.group;
         match threads::wait_for(&self.runtime, group.is_committed(source, sequence, manifest.hash())) {
-            // It was committed since the group was asked what is to be here.
-            Ok(true) => return Ok(Known::Already),
+            // The snapshot was committed after the assignment was fetched.
+            Ok(true) => return Ok(Registration::AlreadyKnown),
             Err(refusal) if refusal.may_pass() => return Err(refusal),
             Ok(false) | Err(_) => {}
         }
-        // The receipt comes first: once the head is back, the agent can commit, and unassigned depots are no longer asked.
-        // A depot that was marked as lost signs during replication, after it has verified its packs.
+        // The receipt comes first: once the head is registered, the agent can commit, and unassigned depots are no
+        // longer queried. A depot that was marked as lost signs during replication, after it has verified its packs.
         if !self.charge.is_uncounted {
             match self.sign(depot, sequence) {
                 Ok(()) => {}
@@ -146,17 +148,17 @@ impl Reminder {
         match threads::wait_for(&self.runtime, group.regain(signed_head)) {
             Ok(()) => {
                 tracing::warn!(%source, sequence, "a snapshot that the cluster had lost was registered again");
-                Ok(Known::Again)
+                Ok(Registration::Restored)
             }
             Err(refusal) if refusal.may_pass() => Err(refusal),
             Err(refusal) => {
                 tracing::info!(%source, sequence, %refusal, "the cluster refused to register a lost snapshot again");
-                Ok(Known::Not)
+                Ok(Registration::Refused)
             }
         }
     }
 
-    /// Signs for those packs of a snapshot that are here.
+    /// Signs a receipt for the packs of a snapshot that are stored here.
     fn sign(&self, depot: &Depot, sequence: u64) -> Result<(), Refusal> {
         let Charge { source, epoch, .. } = self.charge;
         let manifest = depot.read_manifest_alone(source, sequence)?;
@@ -167,13 +169,13 @@ impl Reminder {
                 held.push((pack.pack, pack.root));
             }
         }
-        self.site.sign_for(&self.runtime, depot, (source, epoch), held)
+        self.site.sign_and_register(&self.runtime, depot, (source, epoch), held)
     }
 }
 
-/// Whether the group knows a snapshot.
-enum Known {
-    Already,
-    Again,
-    Not,
+/// The outcome of registering a snapshot again.
+enum Registration {
+    AlreadyKnown,
+    Restored,
+    Refused,
 }

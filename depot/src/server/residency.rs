@@ -1,7 +1,7 @@
 //! The depot's own check of residency, its inventories, and the removal of copies that a policy forbids.
 //!
-//! Inventories and removals run in the writer's place, so no upload is under way meanwhile. A forbidden copy is deleted only
-//! after the log has released it, which requires complete compliant copies of every snapshot.
+//! Inventories and removals hold the source's writer slot, so no upload runs meanwhile. A forbidden copy is deleted
+//! only after the cluster has committed its release, which requires complete compliant copies of every snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -24,17 +24,17 @@ use super::collection::{locked, not_deleted, release_all};
 use super::{Refusal, Server, Welcome};
 use crate::gc::{Collector, Swept};
 
-/// How long after a failed deletion it is tried again.
+/// Delay before a failed removal is retried.
 const REMOVAL_INTERVAL: Duration = Duration::from_hours(1);
 
-/// A source's policy, and what the coordinator wants this depot to do about it.
+/// A source's residency policy, and the coordinator's directive for this depot.
 #[derive(Clone, Debug)]
 pub struct SourcePolicy {
     /// The source.
     pub source: SourceId,
-    /// Its keys, domain and policy.
+    /// The source's keys, domain and policy.
     pub welcome: Welcome,
-    /// What is to be done.
+    /// The actions that the coordinator requests.
     pub directive: Directive,
 }
 
@@ -43,7 +43,7 @@ pub struct SourcePolicy {
 pub(super) struct Examined(Mutex<BTreeMap<SourceId, Examination>>);
 
 impl Examined {
-    /// Has a copy that the coordinator does not list examined again.
+    /// Makes the next pass examine the source again, if the coordinator does not list its copy.
     pub(super) fn forget(&self, source: SourceId) {
         locked(&self.0).remove(&source);
     }
@@ -53,7 +53,7 @@ impl Examined {
 struct Examination {
     at: MonotonicTime,
     was_allowed: bool,
-    /// When the removal of a copy that was released, and is still there, is tried again.
+    /// When to retry the removal of a released copy that still exists.
     retry_at: Option<MonotonicTime>,
     locked_until: Option<WallTime>,
 }
@@ -73,7 +73,7 @@ fn require(ruling: Ruling<'_>, what: impl FnOnce() -> String) -> Result<(), Refu
 }
 
 impl Server {
-    /// Refuses data that this depot may not store. Without a reply of the coordinator, the last known policy applies.
+    /// Refuses data that this depot may not store. Without a reply from the coordinator, the last known policy applies.
     pub(super) fn check_storage(&self, source: SourceId, welcome: Option<&Welcome>) -> Result<(), Refusal> {
         let local = self.policies.update(source, welcome.and_then(|it| it.policy.as_ref()))?;
         require(local.own_storage(self.site.id), || "a copy in this depot".to_owned())
@@ -92,7 +92,7 @@ impl Server {
             let depot = DepotId(reader.id.subject.0);
             return require(local?.residency.depot(depot, None), || format!("a copy in depot {depot}"));
         }
-        // A corrupt file must not prevent a restore.
+        // A corrupt policy file must not prevent a restore.
         let offered = || welcome.policy.as_ref().and_then(|it| it.copy.residency().ok()).unwrap_or_default();
         let residency: Residency = local.map_or_else(|_| offered(), |local| local.residency);
         require(residency.reader(countries), || match strongroom_residency::rules::listed(countries) {
@@ -101,8 +101,8 @@ impl Server {
         })
     }
 
-    /// Takes over a source's policy, removes a forbidden copy, and sends an inventory if one is due. Returns `false` if it
-    /// should be tried again soon.
+    /// Applies a source's policy, removes a forbidden copy, and sends an inventory if one is due. Returns `false` if it
+    /// should be retried soon.
     pub async fn follow_policy(&self, policy: SourcePolicy) -> bool {
         let SourcePolicy { source, directive, .. } = policy;
         let local = match self.policies.update(source, policy.welcome.policy.as_ref()) {
@@ -174,7 +174,8 @@ impl Server {
         }
     }
 
-    /// Removes the copy if `removes`, and then sends an inventory. `known_lock` is what an earlier removal has found.
+    /// Removes the copy if `removes`, and then sends an inventory. `known_lock` is the lock expiry that an earlier
+    /// removal found.
     async fn examine(
         &self,
         policy: SourcePolicy,
@@ -183,12 +184,12 @@ impl Server {
     ) -> Result<Inventory, Refusal> {
         let SourcePolicy { source, welcome, directive } = policy;
         let (site, collections, runtime) = (Arc::clone(&self.site), Arc::clone(&self.collections), Handle::current());
-        let looked = self.as_writer(source, 0, move |mut leave| {
+        let looked = self.as_writer(source, 0, move |mut cancelled| {
             let Some(depot) = &site.stores.find(source, welcome.domain, welcome.signer.profile())? else {
                 return Ok((Inventory::default(), Ok(())));
             };
             let collector = Collector { depot, source, signers: &welcome.signers() };
-            let mut may_go_on = || leave.try_recv() == Err(TryRecvError::Empty) && collections.is_unused(source);
+            let mut may_go_on = || cancelled.try_recv() == Err(TryRecvError::Empty) && collections.is_unused(source);
             let mut remove = || {
                 let is_known = collector.inventory()?.newest <= directive.newest;
                 let swept = if is_known

@@ -26,23 +26,24 @@ use tokio::io::AsyncWriteExt as _;
 use super::arrivals::{Budget, bytes_of};
 use super::collection::locked;
 use super::key_updates::{read_revision, rewrite};
-use super::tally::Tally;
+use super::tally::Counters;
 use super::{Refusal, Server, Site, Welcome, beside};
 use crate::Depot;
 
-/// The upload id that stands for a source's journal.
+/// The upload id that represents a source's journal.
 const JOURNAL_UPLOAD: UploadId = UploadId([0; 16]);
 /// The timeout for an agent's next frame.
 const FRAME_TIMEOUT: Duration = Duration::from_mins(1);
-/// The connections of one source. Each holds a segment in memory, and a broken one lingers until it times out.
+/// Maximum number of connections per source. Each holds a segment in memory, and a broken one lingers until it times
+/// out.
 const CONNECTIONS_MAX: usize = 4;
 /// How long the usage of a source with a quota is cached.
 const USAGE_MAX_AGE: Duration = Duration::from_mins(10);
 
-/// The bytes that a source has in this depot.
+/// The bytes that a source uses in this depot.
 #[derive(Clone, Copy)]
 struct Usage {
-    /// `None` after a deletion.
+    /// When the usage was counted; `None` after a deletion.
     counted: Option<MonotonicTime>,
     segments: u64,
     packs: u64,
@@ -71,7 +72,7 @@ impl JournalWriters {
         locked(&self.0).get(&source).map_or(0, |state| Arc::strong_count(state) - 1)
     }
 
-    /// Marks the cached usage as too high after a deletion.
+    /// Marks the cached usage as stale after a deletion.
     pub(super) fn invalidate(&self, source: SourceId) {
         if let Some(usage) = &mut locked(&self.state(source)).usage {
             usage.counted = None;
@@ -80,7 +81,7 @@ impl JournalWriters {
 }
 
 impl Server {
-    /// How far each source's journal has arrived here since the start, for the heartbeat.
+    /// Returns the newest journal position stored for each source since startup, for the heartbeat.
     pub(crate) fn journal_tips(&self) -> Vec<JournalTip> {
         let journals = locked(&self.collections.journals.0);
         let tips = journals.iter().filter_map(|(source, state)| Some((source, locked(state).tip?)));
@@ -89,7 +90,7 @@ impl Server {
 
     /// Serves a connection that uploads segments.
     pub(super) async fn serve_journal(&self, mut connection: Connection, source: SourceId) {
-        let _connected = self.tally.connected();
+        let _connected = self.counters.track_connection();
         match self.receive_journal(&mut connection, source).await {
             Ok(()) => close_in_order(connection.incoming, connection.outgoing).await,
             Err(refusal) => self.refuse(connection, Some(source), refusal).await,
@@ -99,22 +100,24 @@ impl Server {
     async fn receive_journal(&self, connection: &mut Connection, source: SourceId) -> Result<(), Refusal> {
         let Connection { peer, incoming, outgoing, .. } = connection;
         let opening = Opening { source, upload: JOURNAL_UPLOAD, epoch: 0, base: 0 };
-        let welcome = self.judge(peer, &opening).await?;
+        let welcome = self.authorise(peer, &opening).await?;
         let state = self.collections.journals.state(source);
         if self.collections.journals.count(source) > CONNECTIONS_MAX {
             return Err(Refusal::new(Code::Busy, "too many connections are uploading the source's journal"));
         }
-        let (site, tally) = (Arc::clone(&self.site), Arc::clone(&self.tally));
+        let (site, counters) = (Arc::clone(&self.site), Arc::clone(&self.counters));
         let opened = beside(move || {
             let depot = site.stores.of(source, welcome.domain, welcome.signer.profile());
             depot
-                .map(|depot| Arc::new(SegmentStore { site, tally, depot, source, welcome, state }))
+                .map(|depot| Arc::new(SegmentStore { site, counters, depot, source, welcome, state }))
                 .inspect(|store| store.update_keyring())
         });
         let store = opened.await??;
         tokio::select! {
             biased;
-            refusal = self.until_unwelcome(peer, || self.judge(peer, &opening)) => refusal.map_or(Ok(()), Err),
+            refusal = self.until_unauthorised(peer, || self.authorise(peer, &opening)) => {
+                refusal.map_or(Ok(()), Err)
+            }
             served = serve_requests(&store, incoming, outgoing) => served,
         }
     }
@@ -171,7 +174,7 @@ async fn receive_file(incoming: &mut Incoming, len: usize) -> Result<Vec<u8>, Re
 /// Handles the requests of one authorised connection, and returns the frames of each reply. It blocks on the storage.
 struct SegmentStore {
     site: Arc<Site>,
-    tally: Arc<Tally>,
+    counters: Arc<Counters>,
     depot: Depot,
     source: SourceId,
     welcome: Welcome,
@@ -179,7 +182,8 @@ struct SegmentStore {
 }
 
 impl SegmentStore {
-    /// Segments may use a new epoch before the depot's own pass has applied it. That pass also reports a failure.
+    /// Applies the newest key revision, because segments may use a new epoch before the depot's background pass has
+    /// applied it. A failure is left for that pass to report.
     fn update_keyring(&self) {
         let Some(revision) = self.welcome.keys.as_ref().and_then(|it| read_revision(self.source, it)) else { return };
         let (number, applied) = (revision.keyring.revision(), locked(&self.state).key_revision);
@@ -206,7 +210,7 @@ impl SegmentStore {
     /// Stores a segment that the current agent has signed.
     fn put(&self, bytes: &[u8]) -> Result<Vec<u8>, Refusal> {
         let (source, len) = (self.source, bytes.len() as u64);
-        self.tally.took_in(bytes.len());
+        self.counters.count_bytes(bytes.len());
         let segment = Segment::verify(bytes, std::slice::from_ref(&self.welcome.signer))
             .map_err(|error| Refusal::new(Code::Damaged, chain_of(&error)))?;
         let name = SegmentName::of(segment.head());
@@ -238,7 +242,8 @@ impl SegmentStore {
         Ok(())
     }
 
-    /// Applies the limits of packs. The coordinator's count of the quota has no segments, so they are added here.
+    /// Reserves space under the same limits as packs. The coordinator's quota usage excludes segments, so they are
+    /// added here.
     fn reserve(&self, bytes: u64) -> Result<(), Refusal> {
         let mut budget = Budget::of(&self.site);
         if self.welcome.quota_left.is_some() || self.site.limits.source_bytes_max.is_some() {

@@ -1,7 +1,6 @@
-//! What a depot's server has done since it began, in numbers.
+//! The counters of a depot's server since it started.
 //!
-//! Owns counters that grow, and the number of connections that are open. They are for people who watch; no decision rests on
-//! them.
+//! All values only grow, except the number of open connections. They serve monitoring, and no decision depends on them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,69 +10,69 @@ use strongroom_core::id::DepotId;
 
 use super::Possession;
 
-/// Counts for all uploads of a server.
+/// The counters shared by all uploads of a server.
 #[derive(Debug, Default)]
-pub(super) struct Tally {
+pub(super) struct Counters {
     connections: AtomicU64,
     bytes: AtomicU64,
     packs: AtomicU64,
     receipts: AtomicU64,
-    /// By the number of the stable code.
+    /// Refusals, by error code number.
     refusals: Mutex<BTreeMap<u16, u64>>,
     challenges: Mutex<BTreeMap<(DepotId, Possession), u64>>,
 }
 
-/// What a server has done, as it was at one moment.
+/// The values of a server's counters at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Done {
-    /// Connections that are open.
+    /// Open connections.
     pub connections: u64,
-    /// Uploads that are open. One without a connection stays so for some seconds, since its agent may come back.
+    /// Open uploads. An upload stays open for some seconds without a connection, because its agent may reconnect.
     pub uploads: u64,
-    /// Bytes of packs, manifests and keyrings that came in.
+    /// Bytes of packs, manifests and keyrings received.
     pub bytes: u64,
     /// Packs that were made durable.
     pub packs: u64,
-    /// Receipts that the group has taken.
+    /// Receipts that the coordinator has accepted.
     pub receipts: u64,
-    /// What agents were refused, by the number of the stable code.
+    /// Refused agent requests, by error code number.
     pub refusals: BTreeMap<u16, u64>,
-    /// What other depots gave that were asked for bytes which they have signed for.
+    /// Challenges sent to peer depots, by depot and result.
     pub challenges: BTreeMap<(DepotId, Possession), u64>,
 }
 
-/// A connection, until it is dropped.
-pub(super) struct Connected(Arc<Tally>);
+/// Counts a connection as open until the guard is dropped.
+pub(super) struct ConnectionGuard(Arc<Counters>);
 
-impl Drop for Connected {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.0.connections.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl Tally {
-    pub(super) fn connected(self: &Arc<Self>) -> Connected {
+impl Counters {
+    pub(super) fn track_connection(self: &Arc<Self>) -> ConnectionGuard {
         self.connections.fetch_add(1, Ordering::Relaxed);
-        Connected(Arc::clone(self))
+        ConnectionGuard(Arc::clone(self))
     }
 
-    pub(super) fn took_in(&self, bytes: usize) {
+    pub(super) fn count_bytes(&self, bytes: usize) {
         self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    pub(super) fn kept_pack(&self) {
+    pub(super) fn count_pack(&self) {
         self.packs.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn signed(&self) {
+    pub(super) fn count_receipt(&self) {
         self.receipts.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn refused(&self, code: u16) {
+    pub(super) fn count_refusal(&self, code: u16) {
         *self.refusals.lock().unwrap_or_else(PoisonError::into_inner).entry(code).or_default() += 1;
     }
 
-    pub(super) fn challenged(&self, depot: DepotId, possession: Possession) {
+    pub(super) fn count_challenge(&self, depot: DepotId, possession: Possession) {
         let mut challenges = self.challenges.lock().unwrap_or_else(PoisonError::into_inner);
         *challenges.entry((depot, possession)).or_default() += 1;
     }

@@ -1,4 +1,4 @@
-//! Agents and a depot, over pipes in memory and on simulated disks.
+//! Tests of agents and a depot, over in-memory pipes and on simulated disks.
 
 mod fips;
 mod lying;
@@ -45,18 +45,18 @@ use crate::verify::{scrub, scrub_pack, verify};
 
 const DEPOT: DepotId = DepotId([8; 16]);
 const OTHER: DepotId = DepotId([3; 16]);
-/// Bytes that a pipe holds.
-const ROOM: usize = 256 * 1024;
-/// Nothing here takes long, whatever goes wrong.
-const PATIENCE: Duration = Duration::from_mins(1);
+/// Buffer size of a pipe in bytes.
+const PIPE_BYTES: usize = 256 * 1024;
+/// Timeout that bounds every wait in these tests.
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 fn peer(role: &str, number: u8) -> PeerIdentity {
     let id = format!("spiffe://acme.example/eu-central/{role}/{number:032x}");
     PeerIdentity::of_this_process(id.parse().unwrap())
 }
 
-/// What the group knows.
-struct Book {
+/// A mock coordinator that records what the depot reports.
+struct MockCluster {
     signer: VerifyingKey,
     committed: Mutex<BTreeSet<HeadHash>>,
     receipts: Mutex<Vec<SignedReceipt>>,
@@ -64,20 +64,20 @@ struct Book {
     incidents: watch::Sender<Vec<Incident>>,
     is_agent_denied: AtomicBool,
     policy: Mutex<Option<PolicyUpdate>>,
-    /// Whoever holds it keeps the thread of an upload waiting at its next receipt.
+    /// Holding this lock blocks an upload's thread at its next receipt.
     gate: tokio::sync::Mutex<()>,
 }
 
-impl Book {
-    /// What was reported since it was asked last.
+impl MockCluster {
+    /// Takes the incidents reported since the last call.
     fn reported(&self) -> BTreeSet<(IncidentKind, Suspect)> {
         self.incidents.send_replace(Vec::new()).iter().map(|it| (it.kind, it.suspect)).collect()
     }
 
-    /// Waits until the agent is reported, and gives for what.
+    /// Waits until the agent is reported, and returns the kind of incident.
     async fn agent_reported(&self, what: &str) -> IncidentKind {
         let mut incidents = self.incidents.subscribe();
-        assert!(tokio::time::timeout(PATIENCE, incidents.wait_for(|all| !all.is_empty())).await.is_ok(), "{what}");
+        assert!(tokio::time::timeout(TIMEOUT, incidents.wait_for(|all| !all.is_empty())).await.is_ok(), "{what}");
         let (kind, suspect) = self.reported().pop_first().unwrap();
         assert_eq!(Some(suspect), suspect_of(&peer("agent", 1).id), "{what}");
         kind
@@ -85,7 +85,7 @@ impl Book {
 }
 
 #[async_trait]
-impl Group for Book {
+impl Group for MockCluster {
     async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
         let is_its = agent.id == peer("agent", 1).id
             && opening.source == SOURCE
@@ -155,7 +155,7 @@ impl Group for Book {
     }
 }
 
-/// What an agent has to bring, and how much of it was read.
+/// The objects that an agent uploads, and the number of bytes read from them.
 #[derive(Default)]
 struct Spool {
     objects: BTreeMap<Object, Vec<u8>>,
@@ -171,21 +171,21 @@ impl Contents for Spool {
     }
 }
 
-/// A source's packs and manifests, a depot, and the group between them.
+/// Test fixture: a source's packs and manifests, a depot, and a mock coordinator.
 struct World {
     domain: Domain,
     packs: Vec<SealedPack>,
     manifest: SealedManifest,
     spool: Arc<Spool>,
     disk: SimDisk,
-    book: Arc<Book>,
+    cluster: Arc<MockCluster>,
     limits: Limits,
     receipt_profile: Profile,
     clock: SimClock,
 }
 
 impl World {
-    /// One snapshot of some packs, each of so many bytes and a few more.
+    /// Creates one snapshot of `packs` packs, each slightly larger than `bytes`.
     fn new(packs: usize, bytes: usize) -> Self {
         Self::of_profile(Profile::Blake3, packs, bytes)
     }
@@ -210,7 +210,7 @@ impl World {
         spool.objects.insert(Object::Manifest(1), manifest.bytes.clone());
         let signer = domain.signers().remove(0);
         let committed = Mutex::new(BTreeSet::from([manifest.head_hash]));
-        let book = Arc::new(Book {
+        let cluster = Arc::new(MockCluster {
             signer,
             committed,
             receipts: Mutex::default(),
@@ -228,7 +228,7 @@ impl World {
             manifest,
             spool: Arc::new(spool),
             disk,
-            book,
+            cluster,
             limits: Limits::default(),
             receipt_profile: Profile::Blake3,
             clock: SimClock::starting_at(WallTime(1_800_000_000_000_000)),
@@ -239,7 +239,7 @@ impl World {
         Depot::open(Arc::new(crate::backend::DirectoryBackend::new(Arc::new(self.disk.clone())))).unwrap()
     }
 
-    /// A process that serves the depot.
+    /// Creates a server for the depot, as a new process would.
     fn serve(&self) -> Arc<Server> {
         self.serve_at(self.depot())
     }
@@ -256,18 +256,18 @@ impl World {
             stores,
             id: DEPOT,
             key,
-            group: Arc::clone(&self.book) as Arc<dyn Group>,
+            group: Arc::clone(&self.cluster) as Arc<dyn Group>,
             clock: Arc::new(self.clock.clone()),
         };
         Arc::new(Server::new(Arc::new(site)))
     }
 
-    /// The source as something to hold.
+    /// Returns the assignment of the source to this depot.
     fn charge(&self) -> Charge {
         let welcome = Welcome {
             policy: None,
             keys: None,
-            signer: self.book.signer.clone(),
+            signer: self.cluster.signer.clone(),
             domain: Domain::id(),
             run: None,
             former_signers: Vec::new(),
@@ -288,7 +288,7 @@ impl World {
         }
     }
 
-    /// An upload of everything.
+    /// Creates an upload of all packs.
     fn shipping(&self, epoch: u64, in_doubt: bool) -> Shipping<Spool> {
         let upload = UploadId([u8::try_from(epoch).unwrap(); 16]);
         let shipping = Shipping::new(Opening { source: SOURCE, upload, epoch, base: 0 }, Arc::clone(&self.spool));
@@ -299,7 +299,7 @@ impl World {
         shipping
     }
 
-    /// A sound pack of a source under an id, with other content than any.
+    /// Builds a valid pack with the given source and id, whose content differs from every other pack.
     fn forged(&self, source: SourceId, pack: PackId) -> Vec<u8> {
         let made = self.domain.depot(Arc::new(SimDisk::from_seed(2))).unwrap();
         let mut body = vec![0; 400_000];
@@ -316,12 +316,12 @@ impl World {
         self.spool.read.swap(0, Ordering::Relaxed)
     }
 
-    /// Everything is there, and sound.
-    fn assert_whole(&self) {
-        self.assert_whole_at(&self.depot());
+    /// Asserts that all packs and the manifest are stored and intact.
+    fn assert_intact(&self) {
+        self.assert_intact_at(&self.depot());
     }
 
-    fn assert_whole_at(&self, depot: &Depot) {
+    fn assert_intact_at(&self, depot: &Depot) {
         let report = verify(depot, &|_| self.domain.signers(), Some(&self.domain.keys())).unwrap();
         assert!(report.findings.is_empty(), "{:?}", report.findings);
         assert_eq!((report.packs, report.manifests), (self.packs.len(), 1));
@@ -351,18 +351,18 @@ fn domain_fill(domain: &Domain, bytes: &mut [u8]) {
     domain.entropy.fill(bytes).unwrap();
 }
 
-/// A lane to a server; gives the agent's end.
+/// Connects to a server, and returns the agent's end of the connection.
 fn dial(server: &Arc<Server>, agent: u8) -> Connection {
-    let (here, there) = Connection::pair((peer("agent", agent), peer("depot", 2)), ROOM);
+    let (here, there) = Connection::pair((peer("agent", agent), peer("depot", 2)), PIPE_BYTES);
     let server = Arc::clone(server);
     tokio::spawn(async move { server.serve(there).await });
     here
 }
 
-/// Carries one lane to its end, with what was told on the way.
+/// Runs an upload connection until it ends. Returns its result and the notifications that it produced.
 async fn carry(shipping: &Shipping<Spool>, lane: Connection) -> (Result<(), LaneOver>, Vec<News>) {
     let (news, mut told) = mpsc::channel(1_000);
-    let carried = tokio::time::timeout(PATIENCE, shipping.carry(lane.incoming, lane.outgoing, &news)).await;
+    let carried = tokio::time::timeout(TIMEOUT, shipping.carry(lane.incoming, lane.outgoing, &news)).await;
     drop(news);
     let mut heard = Vec::new();
     while let Some(news) = told.recv().await {
@@ -380,8 +380,8 @@ async fn a_snapshot_arrives_with_its_manifest_and_a_receipt() {
     shipping.close();
     let (carried, told) = carry(&shipping, dial(&server, 1)).await;
     carried.unwrap();
-    world.assert_whole();
-    let receipts = world.book.receipts.lock().unwrap();
+    world.assert_intact();
+    let receipts = world.cluster.receipts.lock().unwrap();
     let [receipt] = receipts.as_slice() else { panic!("{receipts:?}") };
     let signed = Receipt::over(Profile::Blake3, DEPOT, SOURCE, 1, &receipt.packs);
     let key = SigningKey::from_seed(Profile::Blake3, &[9; 32]).unwrap();
@@ -393,7 +393,7 @@ async fn a_snapshot_arrives_with_its_manifest_and_a_receipt() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn several_lanes_share_the_packs() {
+async fn several_connections_share_the_packs() {
     let world = World::new(12, 300_000);
     let server = world.serve();
     let shipping = world.shipping(1, false);
@@ -410,11 +410,11 @@ async fn several_lanes_share_the_packs() {
     assert_eq!(world.read(), world.bytes(), "nothing is sent twice");
 }
 
-/// Cuts a lane after so many bytes, and gives the agent's end.
-fn dial_cut(server: &Arc<Server>, after: u64) -> Connection {
+/// Opens a connection that breaks after `after` bytes, and returns the agent's end.
+fn dial_breaking(server: &Arc<Server>, after: u64) -> Connection {
     use tokio::io::AsyncReadExt as _;
     let through = dial(server, 1);
-    let (here, there) = Connection::pair((peer("agent", 1), peer("depot", 2)), ROOM);
+    let (here, there) = Connection::pair((peer("agent", 1), peer("depot", 2)), PIPE_BYTES);
     tokio::spawn(async move {
         let (mut from_agent, mut to_depot) = (there.incoming.take(after), through.outgoing);
         let (mut from_depot, mut to_agent) = (through.incoming, there.outgoing);
@@ -427,62 +427,62 @@ fn dial_cut(server: &Arc<Server>, after: u64) -> Connection {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_broken_lane_brought_is_not_sent_again() {
+async fn data_from_a_broken_connection_is_not_sent_again() {
     let world = World::new(1, 9_000_000);
     let server = world.serve();
     let shipping = world.shipping(1, false);
     shipping.close();
-    assert!(carry(&shipping, dial_cut(&server, 5_000_000)).await.0.is_err());
+    assert!(carry(&shipping, dial_breaking(&server, 5_000_000)).await.0.is_err());
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
     let again = world.read() - world.bytes();
     assert!(again < 2_000_000, "{again} bytes were sent twice");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_depot_and_an_agent_that_died_go_on_where_the_disk_stands() {
+async fn an_upload_resumes_from_disk_after_the_depot_and_agent_crash() {
     let world = World::new(2, 9_000_000);
     let server = world.serve();
-    assert!(carry(&world.shipping(1, false), dial_cut(&server, 15_000_000)).await.0.is_err());
+    assert!(carry(&world.shipping(1, false), dial_breaking(&server, 15_000_000)).await.0.is_err());
     drop(server);
     let first = world.read();
-    // The agent does not remember what it has sent; the second upload waits until the first has let go.
+    // The agent does not remember what it has sent. The second upload waits until the first has closed its files.
     let server = world.serve();
     let shipping = world.shipping(2, true);
     shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
-    world.assert_whole();
+    world.assert_intact();
     let again = first + world.read() - world.bytes();
-    // What waited for the disk, what was in the pipe, and what the disk may not have had.
+    // Resent bytes: those queued for the disk, those in the pipe, and those that may not have been synced.
     assert!(again < 6_000_000, "{again} bytes were sent twice");
     let left = world.disk.list(&format!("incoming/{SOURCE}")).unwrap();
     assert!(left.is_empty(), "{left:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pack_that_rots_before_its_snapshot_is_there_is_replaced_and_not_signed_for() {
+async fn a_pack_corrupted_before_its_manifest_arrives_is_replaced_before_the_receipt() {
     let world = World::new(2, 300_000);
     let server = world.serve();
     let first = world.shipping(1, false);
     first.close();
     carry(&first, dial(&server, 1)).await.0.unwrap();
-    world.book.receipts.lock().unwrap().clear();
-    let rotten = &world.packs[0];
-    let path = pack_path(rotten.pack);
+    world.cluster.receipts.lock().unwrap().clear();
+    let corrupt = &world.packs[0];
+    let path = pack_path(corrupt.pack);
     let file = world.disk.open_update(&path).unwrap();
-    file.write_at(rotten.bytes - 1, &[!rotten.root.0[31]]).unwrap();
+    file.write_at(corrupt.bytes - 1, &[!corrupt.root.0[31]]).unwrap();
 
     let again = world.shipping(2, true);
     again.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     again.close();
     carry(&again, dial(&server, 1)).await.0.unwrap();
-    world.assert_whole();
-    let signed: BTreeSet<_> = world.book.receipts.lock().unwrap().iter().flat_map(|it| it.packs.clone()).collect();
+    world.assert_intact();
+    let signed: BTreeSet<_> = world.cluster.receipts.lock().unwrap().iter().flat_map(|it| it.packs.clone()).collect();
     assert_eq!(signed, world.packs.iter().map(|pack| (pack.pack, pack.root)).collect());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pack_that_lacks_what_could_not_be_written_gets_no_name() {
+async fn a_pack_with_a_failed_write_is_not_stored() {
     let world = World::new(2, 300_000);
     let mut failed = 0;
     for at in 0.. {
@@ -505,12 +505,12 @@ async fn a_pack_that_lacks_what_could_not_be_written_gets_no_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_part_that_was_damaged_is_sent_anew_and_not_in_the_way_for_good() {
+async fn a_corrupt_partial_pack_is_discarded_and_sent_again() {
     let world = World::new(1, 9_000_000);
     let server = world.serve();
-    assert!(carry(&world.shipping(1, false), dial_cut(&server, 8_000_000)).await.0.is_err());
+    assert!(carry(&world.shipping(1, false), dial_breaking(&server, 8_000_000)).await.0.is_err());
     let part = format!("incoming/{SOURCE}/{}.part", world.packs[0].pack);
-    // The upload has let go of the part once the next one is heard.
+    // The first upload has closed the partial pack by the time the next upload is accepted.
     drop(server);
     let server = world.serve();
     let received = || world.disk.read(&part, u64::MAX).map_or(0, |bytes| bytes.len());
@@ -525,7 +525,7 @@ async fn a_part_that_was_damaged_is_sent_anew_and_not_in_the_way_for_good() {
     assert_eq!(scrub(&world.depot(), &[], &mut |_, _| ()).unwrap().findings, []);
 }
 
-/// The code with which an upload is refused.
+/// Returns the code with which an upload is refused.
 async fn refused(shipping: &Shipping<Spool>, lane: Connection) -> Code {
     match carry(shipping, lane).await.0 {
         Err(LaneOver::Refused { code, .. }) => *Code::ALL.iter().find(|known| known.number() == code).unwrap(),
@@ -534,7 +534,7 @@ async fn refused(shipping: &Shipping<Spool>, lane: Connection) -> Code {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_is_believed_for_nothing() {
+async fn a_wrong_agent_an_early_manifest_and_a_modified_pack_are_refused() {
     let mut world = World::new(1, 1_000);
     let server = world.serve();
     assert_eq!(refused(&world.shipping(1, false), dial(&server, 2)).await, Code::GroupRefused, "another agent");
@@ -556,9 +556,9 @@ async fn an_agent_is_believed_for_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manifest_that_the_group_has_not_committed_gets_no_name() {
+async fn an_uncommitted_manifest_is_not_stored() {
     let world = World::new(1, 1_000);
-    world.book.committed.lock().unwrap().clear();
+    world.cluster.committed.lock().unwrap().clear();
     let server = world.serve();
     let shipping = world.shipping(1, false);
     shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
@@ -574,8 +574,8 @@ fn keyring(signer: &VerifyingKey) -> Keyring {
     whole.for_source(SOURCE, &IdKey::from_bytes([1; 32]), signer, &entropy).unwrap()
 }
 
-/// Brings a keyring alone, under an epoch.
-async fn bring_keyring(server: &Arc<Server>, keyring: &Keyring, epoch: u64) -> Result<(), LaneOver> {
+/// Uploads only a keyring, under the given upload epoch.
+async fn upload_keyring(server: &Arc<Server>, keyring: &Keyring, epoch: u64) -> Result<(), LaneOver> {
     let (json, upload) = (keyring.to_json().unwrap(), UploadId([9; 16]));
     let bytes = json.len() as u64;
     let spool = Spool { objects: BTreeMap::from([(Object::Keyring, json)]), read: AtomicU64::new(0) };
@@ -586,32 +586,32 @@ async fn bring_keyring(server: &Arc<Server>, keyring: &Keyring, epoch: u64) -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_keyring_may_grow_and_loses_nothing() {
+async fn a_keyring_may_gain_keys_but_never_loses_any() {
     let (world, entropy) = (World::new(1, 1_000), SimEntropy::from_seed(4));
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(5));
     let key = KeyFile::create(&disk, "key", Profile::Blake3, None, Arc::new(SimEntropy::from_seed(6))).unwrap();
     let recovery = || [Recovery { jurisdiction: "DE", service: &key }];
     let new = || Keyring::create(Profile::Blake3, Domain::id(), &recovery(), &entropy).unwrap();
-    let (id_key, signer) = (IdKey::from_bytes([1; 32]), &world.book.signer);
+    let (id_key, signer) = (IdKey::from_bytes([1; 32]), &world.cluster.signer);
     let mut own = new().for_source(SOURCE, &id_key, signer, &entropy).unwrap();
     let server = world.serve();
-    bring_keyring(&server, &own, 1).await.unwrap();
+    upload_keyring(&server, &own, 1).await.unwrap();
     own.rotate(&recovery(), &entropy).unwrap();
-    bring_keyring(&server, &own, 2).await.unwrap();
+    upload_keyring(&server, &own, 2).await.unwrap();
     assert_eq!(world.depot().read_keyring().unwrap().unwrap(), own);
 
     let another = new().for_source(SOURCE, &id_key, signer, &entropy).unwrap();
     let of_others = new().for_source(SourceId([7; 16]), &id_key, signer, &entropy).unwrap();
     for (epoch, keyring) in [(3, another), (4, of_others)] {
-        let refused = bring_keyring(&server, &keyring, epoch).await;
+        let refused = upload_keyring(&server, &keyring, epoch).await;
         assert!(matches!(refused, Err(LaneOver::Refused { may_retry: false, .. })), "{refused:?}");
     }
     assert_eq!(world.depot().read_keyring().unwrap().unwrap(), own);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newer_upload_takes_the_place_of_the_one_before() {
-    // So much that the older one is not done before the newer one comes.
+async fn a_newer_upload_replaces_the_previous_one() {
+    // The pack is large enough that the older upload is still running when the newer one starts.
     let world = World::new(1, 9_000_000);
     let server = world.serve();
     let (older, newer) = (world.shipping(1, false), world.shipping(2, false));
@@ -626,84 +626,84 @@ async fn a_newer_upload_takes_the_place_of_the_one_before() {
     assert_eq!(refused(&older, dial(&server, 1)).await, Code::GroupRefused);
 }
 
-/// The way of somebody to a server.
-struct To(Arc<Server>, PeerIdentity);
+/// Connects to a server with the given identity.
+struct PipeDialer(Arc<Server>, PeerIdentity);
 
 #[async_trait]
-impl Way for To {
+impl Way for PipeDialer {
     async fn dial(&self) -> io::Result<Connection> {
-        let (here, there) = Connection::pair((self.1.clone(), peer("depot", 2)), ROOM);
+        let (here, there) = Connection::pair((self.1.clone(), peer("depot", 2)), PIPE_BYTES);
         tokio::spawn(Arc::clone(&self.0).serve(there));
         Ok(here)
     }
 }
 
 fn remote(server: &Arc<Server>, role: &str, number: u8) -> Depot {
-    let way = Arc::new(To(Arc::clone(server), peer(role, number)));
+    let way = Arc::new(PipeDialer(Arc::clone(server), peer(role, number)));
     let backend = Arc::new(RemoteBackend::new(SOURCE, way, Handle::current()));
     Depot::open_as(backend, DepotFormat { profile: Profile::Blake3, domain: Domain::id() })
 }
 
-/// A world whose one snapshot has arrived.
-async fn arrived() -> (World, Arc<Server>) {
+/// Returns a fixture whose only snapshot has been uploaded.
+async fn uploaded_world() -> (World, Arc<Server>) {
     let world = World::new(3, 3 * 1024 * 1024);
     let server = world.serve();
     let shipping = world.shipping(1, false);
     shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
-    bring_keyring(&server, &keyring(&world.book.signer), 2).await.unwrap();
+    upload_keyring(&server, &keyring(&world.cluster.signer), 2).await.unwrap();
     (world, server)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_depot_lacks_is_copied_from_another_one_and_signed_for() {
-    let (world, server) = arrived().await;
+async fn a_missing_snapshot_is_replicated_from_a_peer_with_a_receipt() {
+    let (world, server) = uploaded_world().await;
     let disk = SimDisk::from_seed(4);
     let empty = world.domain.depot(Arc::new(disk)).unwrap();
     let other = world.serve_at(empty.clone());
     let charge = world.charge();
-    world.book.receipts.lock().unwrap().clear();
-    // One that does not let it read is passed over.
+    world.cluster.receipts.lock().unwrap().clear();
+    // A peer that refuses the read is skipped.
     let others = || vec![(OTHER, remote(&server, "depot", 4)), (OTHER, remote(&server, "depot", 3))];
     let filled = other.fill(charge.clone(), others()).await.unwrap();
     assert_eq!(filled, Filled { snapshots: 1, bytes: world.bytes() });
-    world.assert_whole_at(&empty);
+    world.assert_intact_at(&empty);
     let signed: Vec<PackId> =
-        world.book.receipts.lock().unwrap().iter().flat_map(|it| it.packs.clone()).map(|it| it.0).collect();
+        world.cluster.receipts.lock().unwrap().iter().flat_map(|it| it.packs.clone()).map(|it| it.0).collect();
     assert_eq!(signed.len(), world.packs.len());
     assert_eq!(other.fill(charge.clone(), others()).await.unwrap(), Filled::default());
-    assert_eq!(world.book.receipts.lock().unwrap().len(), 1);
-    // It was taken for lost, and what it signed for before does not count any more.
+    assert_eq!(world.cluster.receipts.lock().unwrap().len(), 1);
+    // The depot was marked as lost, so its earlier receipts no longer count.
     other.fill(Charge { is_uncounted: true, ..charge }, others()).await.unwrap();
-    assert_eq!(world.book.receipts.lock().unwrap().len(), 2);
+    assert_eq!(world.cluster.receipts.lock().unwrap().len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_that_has_lost_a_snapshot_gets_it_back_and_its_packs_signed_for() {
-    let (world, server) = arrived().await;
+async fn a_snapshot_that_the_cluster_lost_is_registered_again_with_a_receipt() {
+    let (world, server) = uploaded_world().await;
     let lost = Charge { newest: 0, is_elsewhere: true, ..world.charge() };
-    world.book.committed.lock().unwrap().clear();
-    world.book.receipts.lock().unwrap().clear();
+    world.cluster.committed.lock().unwrap().clear();
+    world.cluster.receipts.lock().unwrap().clear();
     assert_eq!(server.remind(&lost).await.unwrap(), Reminded { newest: 1, has_regained: true });
-    assert!(world.book.committed.lock().unwrap().contains(&world.manifest.head_hash));
+    assert!(world.cluster.committed.lock().unwrap().contains(&world.manifest.head_hash));
     assert_eq!(server.remind(&lost).await.unwrap(), Reminded { newest: 1, has_regained: false });
-    let signed = |book: &Book| -> usize { book.receipts.lock().unwrap().iter().map(|it| it.packs.len()).sum() };
-    assert_eq!(signed(&world.book), world.packs.len());
+    let signed = |cluster: &MockCluster| -> usize { cluster.receipts.lock().unwrap().iter().map(|it| it.packs.len()).sum() };
+    assert_eq!(signed(&world.cluster), world.packs.len());
     let declaration = strongroom_core::receipt::manifest_entry(SOURCE, strongroom_core::receipt::CONFIRMS_MANIFESTS);
-    let confirmations = std::mem::take(&mut *world.book.confirmations.lock().unwrap());
+    let confirmations = std::mem::take(&mut *world.cluster.confirmations.lock().unwrap());
     assert!(confirmations.iter().any(|it| it.packs.len() == 2 && it.packs.contains(&declaration)));
-    world.book.receipts.lock().unwrap().clear();
-    // A repeated request is answered once: a pack may be gone here.
+    world.cluster.receipts.lock().unwrap().clear();
+    // A repeated request is answered only once, because a pack may be missing from this depot.
     for _ in 0..2 {
         server.remind(&Charge { unsigned: vec![1], ..world.charge() }).await.unwrap();
-        assert_eq!(signed(&world.book), world.packs.len());
+        assert_eq!(signed(&world.cluster), world.packs.len());
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_reads_nothing_and_a_reader_changes_nothing() {
-    let (world, server) = arrived().await;
+async fn an_agent_cannot_read_and_a_reader_cannot_write() {
+    let (world, server) = uploaded_world().await;
     let pack = world.packs[0].pack;
     let (agents, others) = (remote(&server, "agent", 1), remote(&server, "depot", 3));
     let read = tokio::task::spawn_blocking(move || {
@@ -718,45 +718,45 @@ async fn an_agent_reads_nothing_and_a_reader_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pack_that_has_rotted_is_replaced_by_another_depots_copy() {
-    let (world, server) = arrived().await;
+async fn a_corrupt_pack_is_replaced_by_another_depots_copy() {
+    let (world, server) = uploaded_world().await;
     let pack = world.packs[1].pack;
     let disk = SimDisk::from_seed(4);
-    let rotten = world.domain.depot(Arc::new(disk.clone())).unwrap();
-    let other = world.serve_at(rotten.clone());
+    let corrupt = world.domain.depot(Arc::new(disk.clone())).unwrap();
+    let other = world.serve_at(corrupt.clone());
     let charge = world.charge();
     other.fill(charge.clone(), vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap();
     let path = pack_path(pack);
     let mut bytes = disk.read(&path, u64::MAX).unwrap();
     bytes[1_000] ^= 1;
     durable_replace(&(Arc::new(disk.clone()) as _), &path, &bytes).unwrap();
-    assert!(scrub_pack(rotten.backend().as_ref(), pack, None).unwrap().is_some());
+    assert!(scrub_pack(corrupt.backend().as_ref(), pack, None).unwrap().is_some());
 
-    // Nobody has a better one: it stays, since most of it can be read.
+    // No peer has an intact copy, so the pack stays: most of it can still be read.
     let sealed = &world.packs[1];
     let damaged = Damage { packs: vec![PackRef { pack, bytes: sealed.bytes, root: sealed.root }], ..Damage::default() };
     assert_eq!(other.mend(charge.clone(), Vec::new(), damaged.clone()).await.unwrap(), damaged);
     assert_eq!(disk.read(&path, u64::MAX).unwrap(), bytes);
 
     assert_eq!(other.mend(charge, vec![(OTHER, remote(&server, "depot", 3))], damaged).await.unwrap().files(), 0);
-    world.assert_whole_at(&rotten);
+    world.assert_intact_at(&corrupt);
     assert_eq!(disk.read(&format!("damaged/{pack}.pack"), u64::MAX).unwrap(), bytes);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_source_takes_no_more_room_than_it_may() {
+async fn a_source_cannot_exceed_its_size_limit() {
     let mut world = World::new(3, 700_000);
     world.limits.source_bytes_max = Some(world.packs[0].bytes * 5 / 2);
     let server = world.serve();
     let shipping = world.shipping(1, false);
     shipping.close();
     assert_eq!(refused(&shipping, dial(&server, 1)).await, Code::NoSpace);
-    assert_eq!(world.book.agent_reported("beyond its quota").await, IncidentKind::RefusedUpload);
+    assert_eq!(world.cluster.agent_reported("beyond its quota").await, IncidentKind::RefusedUpload);
     let packs = || world.depot().backend().list_packs().unwrap().items.len();
-    // The refusal may come before the packs that are synced beside it have their names.
+    // The refusal may arrive before the background syncs have stored the packs.
     wait::until_async("two stored packs", async || packs() >= 2).await;
     assert_eq!(packs(), 2);
-    // What is here does not count twice.
+    // Packs that are already stored do not count twice.
     drop(server);
     world.limits.source_bytes_max = Some(world.bytes());
     let shipping = world.shipping(2, true);
@@ -765,18 +765,18 @@ async fn a_source_takes_no_more_room_than_it_may() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_depot_keeps_its_floor_and_goes_on_when_there_is_room() {
+async fn a_full_depot_keeps_its_minimum_free_space_and_resumes_when_space_is_freed() {
     let mut world = World::new(3, 700_000);
     world.limits.free_bytes_min = 10_000_000;
     world.disk.set_capacity(11_000_000);
     let server = world.serve();
     assert_eq!(refused(&world.shipping(1, false), dial(&server, 1)).await, Code::NoSpace);
-    assert_eq!(world.book.agent_reported("down to the floor").await, IncidentKind::RefusedUpload);
-    assert!(world.disk.free_space().unwrap() >= 10_000_000 && world.book.receipts.lock().unwrap().is_empty());
+    assert_eq!(world.cluster.agent_reported("down to the floor").await, IncidentKind::RefusedUpload);
+    assert!(world.disk.free_space().unwrap() >= 10_000_000 && world.cluster.receipts.lock().unwrap().is_empty());
     world.disk.set_capacity(u64::MAX);
     let shipping = world.shipping(2, true);
     shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
-    world.assert_whole();
+    world.assert_intact();
 }

@@ -1,8 +1,8 @@
-//! What a depot does by itself: it collects garbage, copies what it is to hold and lacks, brings back what the group has lost, and asks others for
-//! proof that they have what they have signed for.
+//! The depot's background maintenance: collects garbage, replicates missing data of assigned sources, registers data
+//! again that the cluster has lost, and challenges peers to prove that they hold their packs.
 //!
-//! Owns when that is looked at: at the start, when an upload finds a gap, and from time to time. How copies are made is the
-//! server's affair.
+//! This module schedules those tasks: at startup, when an upload finds a gap, and periodically. The server implements
+//! them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,37 +14,38 @@ use strongroom_core::id::{DepotId, SourceId};
 use strongroom_platform::clock::{Clock, pause};
 use strongroom_retention::Sequences;
 
-use super::challenging::one_of;
+use super::challenging::choose_random;
 use super::erasures::ErasureRecovery;
 use super::{Charge, ExtendedSourceOrder, Group, Refusal, Server, SourcePolicy};
 use crate::depot::Depot;
 
-/// How often it is looked whether anything is lacking, at most; and what part of the time the group may spend to tell.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
-const SHARE: u32 = 100;
-/// How soon again, where something could not be copied.
+/// The minimum interval between routine passes. It grows so that the coordinator's queries take at most 1/`TIME_SHARE`
+/// of the time.
+const PASS_INTERVAL: Duration = Duration::from_secs(30);
+const TIME_SHARE: u32 = 100;
+/// Delay before the next pass if a task could not be completed.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// The way to other depots.
+/// Access to peer depots.
 pub trait Neighbours: Send + Sync {
-    /// Those that hold a source, as they can be read from here.
+    /// Opens the other depots that hold a source, for reading.
     fn holders(&self, charge: &Charge) -> Vec<(DepotId, Depot)>;
 }
 
-/// What copies are made with.
+/// The dependencies of the background maintenance.
 pub struct Upkeep {
-    /// What writes here.
+    /// The server that writes this depot's storage.
     pub server: Arc<Server>,
-    /// Whoever knows what is to be here.
+    /// The coordinator, which supplies the assignments and orders.
     pub group: Arc<dyn Group>,
-    /// Whoever has it.
+    /// The peer depots to replicate from.
     pub neighbours: Arc<dyn Neighbours>,
-    /// Where it comes from what they are asked to prove.
+    /// The randomness for choosing challenges.
     pub entropy: Arc<dyn Entropy>,
 }
 
 impl Upkeep {
-    /// Copies what is lacking, for as long as the depot runs.
+    /// Runs maintenance passes for as long as the depot runs.
     pub async fn keep_filled(&self, clock: &dyn Clock) {
         let mut erasures = ErasureRecovery::default();
         loop {
@@ -57,7 +58,7 @@ impl Upkeep {
             // The policies are read second, so that they are at least as new as the assignments.
             let policies = self.group.policies().await;
             let took = clock.monotonic().since(begun);
-            // Erasures return to a recovered cluster before the snapshots that they apply to.
+            // Erasures are restored to a recovered cluster before the snapshots to which they apply.
             let has_erasures = match &orders {
                 Ok(orders) => erasures.run(&self.server, orders, charges.as_deref().unwrap_or_default()).await,
                 Err(_) => false,
@@ -65,9 +66,9 @@ impl Upkeep {
             // Nothing is copied without the current orders and policies.
             let charges = policies.as_ref().map_err(Refusal::clone).and(has_orders).and(charges);
             let has_keys = self.server.update_keys(policies.as_deref().unwrap_or_default()).await;
-            let is_compliant = self.follow_all(policies).await && has_keys && has_erasures;
-            let is_full = self.fill_all(charges, unabsorbed).await;
-            let wait = if is_full && is_compliant { LOOK_EVERY.max(took.saturating_mul(SHARE)) } else { RETRY };
+            let is_compliant = self.apply_policies(policies).await && has_keys && has_erasures;
+            let is_full = self.replicate_all(charges, unabsorbed).await;
+            let wait = if is_full && is_compliant { PASS_INTERVAL.max(took.saturating_mul(TIME_SHARE)) } else { RETRY };
             tokio::select! {
                 biased;
                 () = pause(wait.min(next_collection)) => {}
@@ -76,7 +77,7 @@ impl Upkeep {
         }
     }
 
-    /// Carries out the coordinator's orders. Returns the longest time until it should be done again.
+    /// Executes the coordinator's orders. Returns the maximum delay until the next execution.
     async fn collect_all(&self, orders: Result<Vec<ExtendedSourceOrder>, Refusal>) -> Duration {
         let mut next = Duration::MAX;
         for order in orders.inspect_err(|refusal| tracing::info!(%refusal, "failed to get orders")).unwrap_or_default()
@@ -89,8 +90,8 @@ impl Upkeep {
         next
     }
 
-    /// Follows the residency policies. Returns `false` if something should be tried again soon.
-    async fn follow_all(&self, policies: Result<Vec<SourcePolicy>, Refusal>) -> bool {
+    /// Applies the residency policies. Returns `false` if something should be retried soon.
+    async fn apply_policies(&self, policies: Result<Vec<SourcePolicy>, Refusal>) -> bool {
         let mut is_done = true;
         for policy in
             policies.inspect_err(|refusal| tracing::info!(%refusal, "failed to get policies")).unwrap_or_default()
@@ -100,7 +101,7 @@ impl Upkeep {
         is_done
     }
 
-    /// Copies the segments after some base snapshots. Returns the peers that may have more of them.
+    /// Copies the segments that follow the snapshots in `bases`. Returns the peers that may have more segments.
     async fn replicate_segments(&self, charge: &Charge, bases: Sequences) -> BTreeSet<DepotId> {
         if bases.is_empty() || charge.holders.is_empty() {
             return BTreeSet::new();
@@ -112,8 +113,8 @@ impl Upkeep {
         })
     }
 
-    /// Says whether nothing is lacking any more.
-    async fn fill_all(
+    /// Replicates all assigned sources. Returns `false` if something should be retried soon.
+    async fn replicate_all(
         &self,
         charges: Result<Vec<Charge>, Refusal>,
         mut unabsorbed: BTreeMap<SourceId, Sequences>,
@@ -127,14 +128,14 @@ impl Upkeep {
         };
         charges.sort_by_key(|charge| Reverse(charge.urgency));
         let mut is_full = true;
-        // However many sources there are, each look costs the others the same.
-        let asked_about = one_of(&charges, self.entropy.as_ref()).ok().flatten().map(|charge| charge.source);
+        // Only one source is challenged per pass, so the cost to peers does not grow with the number of sources.
+        let challenged_source = choose_random(&charges, self.entropy.as_ref()).ok().flatten().map(|charge| charge.source);
         for mut charge in charges {
             let source = charge.source;
             match self.server.remind(&charge).await {
                 Ok(reminded) => {
                     charge.newest = reminded.newest;
-                    // It will say soon what it wants signed.
+                    // The coordinator will soon request receipts for the registered snapshots.
                     is_full &= !reminded.has_regained;
                 }
                 Err(refusal) => {
@@ -146,10 +147,11 @@ impl Upkeep {
                 continue;
             }
             let unread = self.replicate_segments(&charge, unabsorbed.remove(&source).unwrap_or_default()).await;
-            // A copy of their snapshots would allow these peers to be removed, with their segments.
+            // Skip these peers: copying their snapshots would allow them to be removed along with their uncopied
+            // segments.
             charge.holders.retain(|it| !unread.contains(&it.depot));
             let others = self.neighbours.holders(&charge);
-            if asked_about == Some(source)
+            if challenged_source == Some(source)
                 && let Err(refusal) = self.server.challenge(&charge, others.clone(), Arc::clone(&self.entropy)).await
             {
                 tracing::info!(%source, %refusal, "failed to query peer depots");

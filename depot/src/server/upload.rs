@@ -1,13 +1,14 @@
-//! One upload, on a thread of its own.
+//! Runs one upload on its own thread.
 //!
 //! ```text
-//!   lanes ─frames─► Receiver ─effects─► here: written, looked up, signed for
-//!                      ▲                └─► beside it: synced, named
-//!                      └──── events ─────────────┘
+//!   connections ─frames─► Receiver ─effects─► this thread: write, look up, sign
+//!                            ▲                └─► background: sync, give the final name
+//!                            └──── events ─────────────┘
 //! ```
 //!
-//! Owns the doing of what the [`Receiver`] wants done. Everything waits for the disk but the next pack, which comes in while
-//! the one before is made durable. A thread that is behind takes no frames, so that lanes stand still and memory is bounded.
+//! This module executes the effects that the [`Receiver`] requests. Each step blocks on the disk, except that the next
+//! pack is received while the previous one is made durable. A thread that falls behind accepts no frames, which applies
+//! backpressure to the connections and bounds memory.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::slice::from_ref;
@@ -28,58 +29,59 @@ use tokio::task::JoinHandle;
 
 use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest, is_prunable};
 use super::confirmation::requested;
-use super::keyrings::{keep_keyring_under, read_keyring};
+use super::keyrings::{store_keyring_with_revision, read_keyring};
 use super::retention::extend_for_snapshot;
-use super::tally::Tally;
+use super::tally::Counters;
 use super::{Refusal, Site, Welcome};
 use crate::depot::Depot;
 
-/// How long an upload without a lane is kept. One that comes back later finds on the disk where it was.
-const IDLE_MAX: Duration = Duration::from_secs(20);
-/// Attempts to have the group answer, each of which takes as long as the group's patience.
+/// How long an upload without a connection stays open. An agent that reconnects later resumes from the data on disk.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum attempts of a coordinator request. Each attempt can take the full request timeout.
 const ATTEMPTS_MAX: usize = 8;
-/// Objects that may be made durable beside the thread.
+/// Maximum number of objects that are made durable in the background at once.
 const SYNCS_MAX: usize = 2;
 
-/// What an upload is told.
-pub(super) enum Said {
-    /// A lane has come, which hears answers here.
+/// A message to an upload's thread.
+pub(super) enum UploadMessage {
+    /// A connection has joined, with the channel for its replies.
     Joined(LaneId, mpsc::Sender<ToAgent>),
-    /// Something else happened.
+    /// Any other event.
     Event(Event),
 }
 
-/// An upload under way.
+/// An upload in progress.
 pub(super) struct Upload {
     receiver: Receiver,
-    hands: Hands,
+    executor: Executor,
 }
 
-/// What does as the receiver wants.
-struct Hands {
+/// Executes the receiver's effects.
+struct Executor {
     site: Arc<Site>,
     depot: Depot,
-    tally: Arc<Tally>,
+    counters: Arc<Counters>,
     opening: Opening,
     has_base: bool,
     signer: VerifyingKey,
     keys: Option<KeyUpdate>,
     arrivals: Arrivals,
     lanes: BTreeMap<LaneId, mpsc::Sender<ToAgent>>,
-    /// Where what happens beside the thread is told; gone with the server.
-    to_itself: mpsc::WeakSender<Said>,
+    /// The channel on which background tasks report their results. It is weak, so it closes when the server drops the
+    /// upload.
+    self_sender: mpsc::WeakSender<UploadMessage>,
     runtime: Handle,
-    /// Objects that are made durable beside this thread.
+    /// Background tasks that make objects durable.
     syncs: Vec<JoinHandle<()>>,
 }
 
 impl Upload {
-    /// An upload that the group has judged.
+    /// Starts an upload that the coordinator has authorised.
     pub(super) fn begin(
-        (site, depot, tally): (Arc<Site>, Depot, Arc<Tally>),
+        (site, depot, counters): (Arc<Site>, Depot, Arc<Counters>),
         opening: Opening,
         Welcome { signer, quota_left, keys, .. }: Welcome,
-        (to_itself, runtime): (mpsc::WeakSender<Said>, Handle),
+        (self_sender, runtime): (mpsc::WeakSender<UploadMessage>, Handle),
     ) -> Self {
         let has_base = has_manifest(&depot, opening.source, opening.base).unwrap_or_else(|error| {
             tracing::warn!(
@@ -89,79 +91,80 @@ impl Upload {
             );
             false
         });
-        // What follows a pruned base is collected too, or starts a chain.
+        // A snapshot that follows a pruned base is collected too, or starts a new chain.
         let can_continue = has_base || is_prunable(&depot, opening.source, opening.base).unwrap_or_default();
         let arrivals = Arrivals::new(depot.clone(), opening.source, &site).within(quota_left);
         let (lanes, syncs) = (BTreeMap::new(), Vec::new());
-        let hands =
-            Hands { site, depot, tally, opening, has_base, signer, keys, arrivals, lanes, to_itself, runtime, syncs };
-        Self { receiver: Receiver::new(opening, can_continue), hands }
+        let executor =
+            Executor { site, depot, counters, opening, has_base, signer, keys, arrivals, lanes, self_sender, runtime, syncs };
+        Self { receiver: Receiver::new(opening, can_continue), executor }
     }
 
-    /// Goes on until nobody has come back for a while, or it is to `leave` its place to a newer upload. It has let go of all
-    /// files when it is over, and says why it was refused, if it was.
+    /// Runs until the upload has been idle too long, or `cancelled` signals that a newer upload replaces it. All files
+    /// are closed when it returns. Returns the error code if the upload was refused.
     pub(super) async fn run(
         mut self,
-        mut events: mpsc::Receiver<Said>,
-        mut leave: oneshot::Receiver<()>,
+        mut events: mpsc::Receiver<UploadMessage>,
+        mut cancelled: oneshot::Receiver<()>,
     ) -> Option<Code> {
-        self.hands.declare_confirmations().await;
-        self.hear(&mut events, &mut leave).await;
-        // Syncs that end now have nobody to tell.
+        self.executor.declare_confirmations().await;
+        self.process_messages(&mut events, &mut cancelled).await;
+        // Syncs that finish from here on discard their results.
         drop(events);
-        for sync in self.hands.syncs {
+        for sync in self.executor.syncs {
             drop(sync.await);
         }
         self.receiver.refused()
     }
 
-    async fn hear(&mut self, events: &mut mpsc::Receiver<Said>, leave: &mut oneshot::Receiver<()>) {
+    async fn process_messages(&mut self, events: &mut mpsc::Receiver<UploadMessage>, cancelled: &mut oneshot::Receiver<()>) {
         loop {
             let next = tokio::select! {
                 biased;
-                _ = &mut *leave => Ok(None),
-                said = tokio::time::timeout(IDLE_MAX, events.recv()) => said,
+                _ = &mut *cancelled => Ok(None),
+                said = tokio::time::timeout(IDLE_TIMEOUT, events.recv()) => said,
             };
             let event = match next {
-                Ok(Some(Said::Event(Event::Lost(lane)))) => {
-                    self.hands.lanes.remove(&lane);
+                Ok(Some(UploadMessage::Event(Event::Lost(lane)))) => {
+                    self.executor.lanes.remove(&lane);
                     Event::Lost(lane)
                 }
-                Ok(Some(Said::Event(event))) => event,
-                Ok(Some(Said::Joined(lane, replies))) => {
-                    self.hands.lanes.insert(lane, replies);
+                Ok(Some(UploadMessage::Event(event))) => event,
+                Ok(Some(UploadMessage::Joined(lane, replies))) => {
+                    self.executor.lanes.insert(lane, replies);
                     Event::Joined(lane)
                 }
                 Ok(None) => return,
                 Err(_) if self.receiver.is_idle() => return,
                 Err(_) => continue,
             };
-            self.follow(event).await;
+            self.handle_event(event).await;
             if self.receiver.is_over() {
                 return;
             }
         }
     }
 
-    /// Takes an event, does what the receiver wants done about it, and goes on with what comes of that.
-    async fn follow(&mut self, event: Event) {
+    /// Feeds an event to the receiver, executes the resulting effects, and repeats for the events that they produce.
+    async fn handle_event(&mut self, event: Event) {
         let mut waiting = VecDeque::from([event]);
         while let Some(event) = waiting.pop_front() {
             let mut looked_for = Vec::new();
             for effect in self.receiver.take(event) {
                 match effect {
-                    // Nothing else depends on when that is done, and it goes faster together.
+                    // No other effect depends on the order of lookups, and a batch is faster.
                     Effect::Look(pack, root) => looked_for.push((pack, root)),
-                    effect => waiting.extend(self.hands.act(effect).await),
+                    effect => waiting.extend(self.executor.execute(effect).await),
                 }
             }
-            waiting.extend(self.hands.look(&looked_for));
+            waiting.extend(self.executor.look_up(&looked_for));
         }
     }
 }
 
-impl Hands {
-    /// Before the first pack of a source is receipted here, tells the coordinator not to count this depot by packs alone.
+impl Executor {
+    /// Before this depot signs its first receipt for a source, tells the coordinator not to count the depot by packs
+    /// alone.
     async fn declare_confirmations(&mut self) {
         let Opening { source, epoch, base, .. } = self.opening;
         if base == 0 || !self.has_base {
@@ -170,16 +173,16 @@ impl Hands {
         }
     }
 
-    /// Does one thing; gives what came of it, if that is known at once.
-    async fn act(&mut self, effect: Effect) -> Option<Event> {
+    /// Executes one effect. Returns the resulting event, if that is known immediately.
+    async fn execute(&mut self, effect: Effect) -> Option<Event> {
         let failed = |intake, Refusal { code, what }| Some(Event::Failed(intake, code, what));
         match effect {
-            Effect::Look(pack, root) => self.look(&[(pack, root)]).pop(),
+            Effect::Look(pack, root) => self.look_up(&[(pack, root)]).pop(),
             Effect::Begin { intake, object, bytes, kept } => {
                 self.arrivals.begin(intake, object, bytes, kept).err().and_then(|refusal| failed(intake, refusal))
             }
             Effect::Write(intake, piece) => {
-                self.tally.took_in(piece.len());
+                self.counters.count_bytes(piece.len());
                 self.arrivals.write(intake, &piece).err().and_then(|refusal| failed(intake, refusal))
             }
             Effect::Commit(intake) => self.commit(intake).await,
@@ -194,19 +197,19 @@ impl Hands {
             Effect::Send(lane, frame) => {
                 if let ToAgent::Refused { code, message, .. } = &frame {
                     tracing::info!(code = %format_args!("SR{code:04}"), message, "an upload is refused");
-                    self.tally.refused(*code);
+                    self.counters.count_refusal(*code);
                 }
                 let is_heard = self.lanes.get(&lane).is_some_and(|lane| lane.try_send(frame).is_ok());
-                // One that asks and does not listen has nothing more to say.
+                // Disconnect an agent that sends requests without reading the replies.
                 if is_heard { None } else { self.hang_up(lane) }
             }
             Effect::HangUp(lane) => self.hang_up(lane),
         }
     }
 
-    /// Says what there is of packs. One that can't be looked up is asked for again.
-    fn look(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Event> {
-        let found = packs.iter().zip(self.arrivals.look(packs)).map(|((pack, _), found)| {
+    /// Looks up packs. A pack whose lookup fails is reported as absent, so the agent sends it again.
+    fn look_up(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Event> {
+        let found = packs.iter().zip(self.arrivals.look_up(packs)).map(|((pack, _), found)| {
             let found = found.unwrap_or_else(|refusal| {
                 tracing::warn!(%pack, %refusal, "failed to look up a pack; requesting it again");
                 Found::Nothing
@@ -220,44 +223,44 @@ impl Hands {
         self.lanes.remove(&lane).map(|_| Event::Lost(lane))
     }
 
-    /// Makes an object durable: beside this thread, unless as many are under way as may be.
+    /// Makes an object durable, in the background unless `SYNCS_MAX` syncs are already running.
     async fn commit(&mut self, intake: Intake) -> Option<Event> {
         let arrival = self.arrivals.take(intake)?;
-        let keeper = Keeper {
+        let writer = ObjectWriter {
             site: Arc::clone(&self.site),
             depot: self.depot.clone(),
-            tally: Arc::clone(&self.tally),
+            counters: Arc::clone(&self.counters),
             opening: self.opening,
             signer: self.signer.clone(),
             keys: self.keys.clone().filter(|_| matches!(arrival, Arrival::Keyring(_))),
         };
         self.syncs.retain(|sync| !sync.is_finished());
-        let Some(to_itself) = self.to_itself.upgrade().filter(|_| self.syncs.len() < SYNCS_MAX) else {
-            return Some(keeper.keep(intake, arrival).await);
+        let Some(self_sender) = self.self_sender.upgrade().filter(|_| self.syncs.len() < SYNCS_MAX) else {
+            return Some(writer.keep(intake, arrival).await);
         };
         self.syncs.push(threads::begin_beside(&self.runtime, async move {
-            let kept = keeper.keep(intake, arrival).await;
-            drop(to_itself.send(Said::Event(kept)).await);
+            let kept = writer.keep(intake, arrival).await;
+            drop(self_sender.send(UploadMessage::Event(kept)).await);
         }));
         None
     }
 
-    /// Signs for packs, and lets the group know before the agent does.
+    /// Signs a receipt for packs, and registers it with the coordinator before the agent receives it.
     async fn sign(&mut self, packs: Vec<(PackId, MerkleRoot)>) -> Result<[u8; SIGNATURE_LEN], Refusal> {
         let Opening { source, epoch, .. } = self.opening;
-        let signed = self.site.word_for(&self.depot, (source, epoch), packs)?;
+        let signed = self.site.sign_receipt(&self.depot, (source, epoch), packs)?;
         let group = Arc::clone(&self.site.group);
         if !is_active(Mutant::ReceiptKeptBack) {
-            ask_again(|| group.register(signed.clone())).await?;
+            with_retries(|| group.register(signed.clone())).await?;
         }
-        self.tally.signed();
+        self.counters.count_receipt();
         tracing::info!(packs = signed.packs.len(), "packs stored and receipt signed");
         Ok(signed.signature)
     }
 }
 
-/// Asks the group until it answers, for about a minute: a leader that is being elected ends no upload.
-async fn ask_again<T, A: Future<Output = Result<T, Refusal>>>(ask: impl Fn() -> A) -> Result<T, Refusal> {
+/// Retries a coordinator request for about a minute, so that a leader election does not end an upload.
+async fn with_retries<T, A: Future<Output = Result<T, Refusal>>>(ask: impl Fn() -> A) -> Result<T, Refusal> {
     let mut asked = ask().await;
     for _ in 1..ATTEMPTS_MAX {
         match &asked {
@@ -268,27 +271,27 @@ async fn ask_again<T, A: Future<Output = Result<T, Refusal>>>(ask: impl Fn() -> 
     asked
 }
 
-/// What it takes to give an object its name.
-struct Keeper {
+/// Verifies a received object and stores it under its final name.
+struct ObjectWriter {
     site: Arc<Site>,
     depot: Depot,
-    tally: Arc<Tally>,
+    counters: Arc<Counters>,
     opening: Opening,
     signer: VerifyingKey,
     keys: Option<KeyUpdate>,
 }
 
-impl Keeper {
+impl ObjectWriter {
     async fn keep(self, intake: Intake, arrival: Arrival) -> Event {
         let kept = match arrival {
             Arrival::Pack(pack) => pack.keep(&self.depot, self.opening.source).map(Some),
-            Arrival::Manifest { sequence, bytes } => self.keep_manifest(sequence, &bytes).await.map(|()| None),
-            Arrival::Keyring(json) => self.keep_keyring(&json).map(|()| None),
+            Arrival::Manifest { sequence, bytes } => self.accept_manifest(sequence, &bytes).await.map(|()| None),
+            Arrival::Keyring(json) => self.store_keyring(&json).map(|()| None),
         };
         match kept {
             Ok(root) => {
                 if root.is_some() {
-                    self.tally.kept_pack();
+                    self.counters.count_pack();
                 }
                 Event::Kept(intake, root)
             }
@@ -296,15 +299,15 @@ impl Keeper {
         }
     }
 
-    fn keep_keyring(&self, json: &[u8]) -> Result<(), Refusal> {
+    fn store_keyring(&self, json: &[u8]) -> Result<(), Refusal> {
         let source = self.opening.source;
         let keyring = read_keyring(&self.depot, from_ref(&self.signer), source, json)?;
         let revision = self.keys.as_ref().and_then(|update| super::key_updates::read_revision(source, update));
-        keep_keyring_under(&self.depot, &keyring, revision.as_ref())
+        store_keyring_with_revision(&self.depot, &keyring, revision.as_ref())
     }
 
-    /// Stores a manifest. One that retention has pruned while it waited in the spool is acknowledged and discarded.
-    async fn keep_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {
+    /// Stores a manifest. A manifest that retention pruned while it waited in the spool is acknowledged and discarded.
+    async fn accept_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {
         match self.store_manifest(sequence, bytes).await {
             Err(refusal) if !refusal.may_pass() && is_prunable(&self.depot, self.opening.source, sequence)? => Ok(()),
             stored => stored,
@@ -314,7 +317,7 @@ impl Keeper {
     async fn store_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {
         let source = self.opening.source;
         let manifest = check_manifest(&self.depot, from_ref(&self.signer), (source, sequence), bytes)?;
-        if !ask_again(|| self.site.group.is_committed(source, sequence, manifest.hash())).await? {
+        if !with_retries(|| self.site.group.is_committed(source, sequence, manifest.hash())).await? {
             return Err(Refusal::new(
                 Code::GroupRefused,
                 "the cluster has committed a different snapshot with this sequence number",
@@ -325,12 +328,12 @@ impl Keeper {
         } else {
             self.site.check_chain(&self.depot, source, &self.signer).await
         };
-        // A failure must not lose the snapshot. The routine check repeats it, and reports if it fails too.
+        // A failed check must not lose the snapshot. The routine check repeats it, and reports any further failure.
         let is_damaged = checked.unwrap_or_else(|refusal| {
             tracing::warn!(%source, %refusal, "failed to check the earlier files of an increment");
             false
         });
-        // The packs of a stored manifest were extended before it was stored.
+        // If the manifest is already stored, the locks of its packs were extended before that.
         if self.depot.backend().locks_packs() && !has_manifest(&self.depot, source, sequence)? {
             // A missing pack can't be locked, and a refusal would hold up the full snapshot that replaces its chain.
             extend_for_snapshot(&self.depot, manifest.head())

@@ -1,7 +1,7 @@
-//! Checks that a depot which was down still has what it confirmed.
+//! Checks that a depot still has the data that it confirmed, after downtime.
 //!
-//! Every manifest's signature is verified, and every pack's length and root. Reading all bytes is left to the scrub, because
-//! the depot's copies don't count until this check is over.
+//! Every manifest's signature is verified, and every pack's length and root. Reading all bytes is left to the scrub,
+//! because the depot's copies don't count until this check has finished.
 
 use std::sync::Arc;
 
@@ -45,7 +45,7 @@ fn verify(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<(),
     for (sequence, read) in depot.read_manifests(source, sequences) {
         match read.map_err(Refusal::from).and_then(|bytes| check_manifest(&depot, &signers, (source, sequence), &bytes))
         {
-            // Garbage collection runs meanwhile.
+            // Garbage collection runs concurrently, and may have pruned the snapshot.
             Err(refusal) if !is_prunable(&depot, source, sequence)? => return Err(refusal),
             _ => {}
         }

@@ -1,5 +1,5 @@
-//! Connections that break, servers that refuse, and answers that are cut: nothing is lost, and every error says what
-//! it is.
+//! Tests that broken connections, server errors and truncated responses lose no data, and that each error reports its
+//! cause.
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SourceId};
@@ -43,12 +43,12 @@ fn rule(method: &'static str, path: &'static str, times: usize, fault: Fault) ->
 }
 
 #[test]
-fn what_breaks_for_a_while_is_tried_again_and_nothing_is_lost() {
+fn transient_faults_are_retried_and_no_data_is_lost() {
     let Some(world) = world("object_stores::faults::what_breaks_for_a_while") else { return };
     let World { proxy, backend, direct, .. } = &world;
     let bytes = large(7);
 
-    // A connection that breaks in the middle of a part, another before the answer to one, and one at the completion.
+    // One connection breaks in the middle of a part, one before the response to a part, and one at the completion.
     proxy.set(&[
         rule("PUT", "partNumber=2", 1, Fault::CutRequest(1 << 20)),
         rule("PUT", "partNumber=1", 1, Fault::LoseAnswer),
@@ -57,13 +57,13 @@ fn what_breaks_for_a_while_is_tried_again_and_nothing_is_lost() {
     put_large(backend, pack(1), &bytes).unwrap();
     assert!(direct.read_pack(pack(1), 0, bytes.len()).unwrap() == bytes);
 
-    // Busy servers.
+    // The server throttles requests.
     let struck = proxy.set(&[rule("", "", 3, Fault::Answer(SLOW_DOWN))]);
     assert_eq!(struck, 3, "each of the faults before has happened");
     put(backend, pack(2), b"a small pack").unwrap();
     assert_eq!(direct.read_pack(pack(2), 0, 12).unwrap(), b"a small pack");
 
-    // Puts that took effect and whose answer was lost.
+    // Puts that took effect, but whose response was lost.
     let struck = proxy.set(&[rule("PUT", "", 1, Fault::LoseAnswer)]);
     assert_eq!(struck, 3);
     backend.put_manifest(SourceId([1; 16]), 1, b"manifest").unwrap();
@@ -73,7 +73,7 @@ fn what_breaks_for_a_while_is_tried_again_and_nothing_is_lost() {
     backend.put_keyring(DomainId([1; 16]), b"keyring").unwrap();
     assert_eq!(direct.read_keyring(DomainId([1; 16])).unwrap().unwrap(), b"keyring");
 
-    // Answers that are cut: what is read is whole or an error.
+    // Truncated responses: a read returns all the bytes or an error.
     assert_eq!(proxy.set(&[rule("GET", ".pack", 1, Fault::CutAnswer(1 << 20))]), 1);
     let read = backend.read_pack(pack(1), 5, 3 << 20).unwrap();
     assert!(bytes.get(5..5 + (3 << 20)) == Some(read.as_slice()));
@@ -83,22 +83,22 @@ fn what_breaks_for_a_while_is_tried_again_and_nothing_is_lost() {
 }
 
 #[test]
-fn what_stays_broken_is_told_by_its_cause() {
+fn persistent_faults_are_reported_with_their_cause() {
     let Some(world) = world("object_stores::faults::what_stays_broken") else { return };
     let World { proxy, backend, direct, .. } = &world;
-    let told = |answer: &'static str, code: Code| {
+    let assert_error = |answer: &'static str, code: Code| {
         proxy.set(&[rule("", "", FOREVER, Fault::Answer(answer))]);
         let error = backend.list_packs().unwrap_err();
         assert_eq!(error.code(), code, "{answer}: {error:?}");
         error
     };
-    assert!(matches!(told(SLOW_DOWN, Code::DepotUnreachable), BackendError::Store(StoreError::Throttled { .. })));
-    told(SKEWED, Code::ClockUnsafe);
-    told(DENIED, Code::DepotRefused);
-    let elsewhere = told(ELSEWHERE, Code::DepotRefused);
+    assert!(matches!(assert_error(SLOW_DOWN, Code::DepotUnreachable), BackendError::Store(StoreError::Throttled { .. })));
+    assert_error(SKEWED, Code::ClockUnsafe);
+    assert_error(DENIED, Code::DepotRefused);
+    let elsewhere = assert_error(ELSEWHERE, Code::DepotRefused);
     assert!(matches!(elsewhere, BackendError::Store(StoreError::WrongRegion { .. })), "{elsewhere:?}");
 
-    // An upload that does not get through leaves nothing: neither a pack nor parts.
+    // A failed upload leaves neither a pack nor parts behind.
     proxy.set(&[rule("PUT", "partNumber=2", FOREVER, Fault::CutRequest(10))]);
     let lost = put_large(backend, pack(1), &large(3)).unwrap_err();
     assert_eq!(lost.code(), Code::DepotUnreachable, "{lost:?}");
@@ -107,7 +107,7 @@ fn what_stays_broken_is_told_by_its_cause() {
     let (_, uploads) = world.moto.ask("GET", "/depot?uploads", "");
     assert!(!uploads.contains("<UploadId>"), "{uploads}");
 
-    // Nobody there at all, and no such bucket.
+    // No server at the address, and a bucket that does not exist.
     proxy.set(&[]);
     let (_folder, credentials) = s3_credentials();
     let unused = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -132,7 +132,7 @@ fn a_conflict_on_a_conditional_put_is_retried_and_never_means_exists() {
 }
 
 #[test]
-fn a_store_that_takes_no_notice_of_conditions_is_found_out() {
+fn a_store_that_ignores_conditional_puts_is_detected() {
     let Some(world) = world("object_stores::faults::a_store_that_takes_no_notice") else { return };
     let World { proxy, backend, .. } = &world;
     backend.put_format(b"format").unwrap();

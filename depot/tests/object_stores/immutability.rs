@@ -1,4 +1,4 @@
-//! Locks on Azure and Google Cloud Storage, against stand-ins.
+//! Tests of locks on Azure and Google Cloud Storage, against mock servers.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::suite::{self, large, pack, put, put_large};
 const SOURCE: SourceId = SourceId([1; 16]);
 const DAY_US: i64 = 86_400_000_000;
 
-/// Moves the bucket to a day after today, and opens it with locks of 30 days.
+/// Sets the bucket's clock to `day` days from today, and opens the bucket with 30-day locks.
 fn on_day(bucket: &LockingBucket, day: i64, mode: &str) -> ObjectBackend {
     bucket.control(&format!(r#"{{"clock_ahead": {}}}"#, day * 86_400));
     let location = ObjectLocation::parse(&format!("{}&lock={mode}&lock_days=30", bucket.url)).unwrap();
@@ -27,7 +27,7 @@ fn on_day(bucket: &LockingBucket, day: i64, mode: &str) -> ObjectBackend {
     ObjectBackend::open(&location, Arc::new(clock)).unwrap()
 }
 
-/// The day after today on which the lock ends that prevented a deletion.
+/// Returns the number of days from today until the expiry of the lock that prevented a deletion.
 fn last_day(deletion: Deletion) -> Option<i64> {
     let Deletion::Locked(until) = deletion else { return None };
     Some((until.0 - SystemClock.wall().0 + DAY_US / 2) / DAY_US)

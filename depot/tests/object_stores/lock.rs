@@ -1,4 +1,4 @@
-//! Object Lock: what is put with a retention can't be deleted, whatever the credentials allow.
+//! Tests of Object Lock: an object stored with a retention can't be deleted, whatever the credentials allow.
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, PackId, SourceId};
@@ -12,13 +12,13 @@ use crate::proxy::{Fault, Proxy, Rule, header};
 use crate::services::open;
 use crate::suite::{large, pack, put, put_large};
 
-/// Moto wants to know who asks, and believes it.
-const WHO: &str = "Authorization: AWS4-HMAC-SHA256 Credential=id/20260101/us-east-1/s3/aws4_request, \
+/// Moto requires an `Authorization` header, but does not verify it.
+const AUTHORIZATION: &str = "Authorization: AWS4-HMAC-SHA256 Credential=id/20260101/us-east-1/s3/aws4_request, \
     SignedHeaders=host, Signature=0\r\n";
 
 const DENIED: &str = "403 Forbidden\nContent-Type: application/xml\n\n<Error><Code>AccessDenied</Code></Error>";
 
-/// The versions in a bucket: path and version.
+/// Lists the object versions in the bucket, as path and version id.
 pub(crate) fn versions(server: &Emulator) -> Vec<(String, String)> {
     let (status, answer) = server.ask("GET", "/locked?versions", "");
     assert_eq!(status, 200, "{answer}");
@@ -31,7 +31,7 @@ pub(crate) fn versions(server: &Emulator) -> Vec<(String, String)> {
 }
 
 #[test]
-fn what_was_put_with_a_retention_can_not_be_deleted() {
+fn an_object_put_with_a_retention_cannot_be_deleted() {
     let Some(moto) = Emulator::moto("object_stores::lock::what_was_put_with_a_retention", &[]) else { return };
     moto.make_bucket("locked", "x-amz-bucket-object-lock-enabled: true\r\n");
     let proxy = Proxy::before(moto.address);
@@ -54,7 +54,7 @@ fn what_was_put_with_a_retention_can_not_be_deleted() {
 
     let found = versions(&moto);
     assert_eq!(found.len(), 5);
-    // Moto forgets the retention of an upload in parts. That it is asked for, under the signature, shows below.
+    // Moto drops the retention of a multipart upload. The checks below show that it is requested in signed headers.
     let in_parts = format!("{}.pack", pack(2));
     for (key, version) in found.iter().filter(|(key, _)| !key.ends_with(&in_parts)) {
         let (status, answer) = moto.ask("DELETE", &format!("/locked/{key}?versionId={version}"), "");
@@ -62,7 +62,7 @@ fn what_was_put_with_a_retention_can_not_be_deleted() {
     }
     assert_eq!(versions(&moto), found);
 
-    // S3 refuses headers of its own that the signature does not cover; moto does not look.
+    // S3 refuses `x-amz-*` headers that the signature does not cover; moto does not check this.
     let heads = proxy.heads();
     let stamped: Vec<_> = heads.iter().filter(|head| header(head, "x-amz-object-lock-mode").is_some()).collect();
     assert!(stamped.len() >= 4, "{heads:#?}");
@@ -76,12 +76,12 @@ fn what_was_put_with_a_retention_can_not_be_deleted() {
 }
 
 #[test]
-fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
+fn packs_that_a_later_snapshot_needs_are_retained_as_long_as_the_snapshot() {
     let Some(moto) = Emulator::moto("object_stores::lock::what_a_later_snapshot_needs", &[]) else { return };
     moto.make_bucket("locked", "x-amz-bucket-object-lock-enabled: true\r\n");
     let proxy = Proxy::before(moto.address);
     let (_folder, credentials) = s3_credentials();
-    // The time that goes by between two snapshots is a longer retention here.
+    // A longer retention simulates the time that passes between two snapshots.
     let locking = |days: u32| {
         open(&format!(
             "s3://locked/p?endpoint=http://{}&credentials_file={credentials}&lock=compliance&lock_days={days}",
@@ -90,7 +90,7 @@ fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
     };
     let ends = |pack: PackId| {
         let (first, id) = (pack.to_string(), pack.to_string());
-        let (status, answer) = moto.ask("GET", &format!("/locked/p/packs/{}/{id}.pack", &first[..2]), WHO);
+        let (status, answer) = moto.ask("GET", &format!("/locked/p/packs/{}/{id}.pack", &first[..2]), AUTHORIZATION);
         assert_eq!(status, 200, "{answer}");
         header(&answer, "x-amz-object-lock-retain-until-date").unwrap().to_owned()
     };
@@ -106,7 +106,7 @@ fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
     assert_eq!(after[2], before[2], "what nobody needs runs out");
     assert_eq!(locking(30).read_pack(packs[0], 0, 7).unwrap(), b"records");
 
-    // S3 wants a checksum of the body, and every header of its own under the signature; moto does not look.
+    // S3 requires a checksum of the body, and a signature over every `x-amz-*` header; moto does not check this.
     let heads = proxy.heads();
     let asked: Vec<_> =
         heads.iter().filter(|head| head.starts_with("PUT ") && head.contains(".pack?retention")).collect();
@@ -116,7 +116,7 @@ fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
         assert!(signed.contains("x-amz-checksum-sha256") && signed.contains("x-amz-sdk-checksum-algorithm"), "{head}");
     }
 
-    // The store refuses to shorten one, which is as good, and otherwise means that it may not be changed.
+    // A refusal to shorten a retention counts as success. Any other refusal means that changing it is not permitted.
     let denied = Rule { method: "PUT", path: "retention", times: usize::MAX, fault: Fault::Answer(DENIED) };
     proxy.set(&[denied]);
     locking(30).extend_retention(&packs[..2]).unwrap();
@@ -153,7 +153,7 @@ fn keyrings_are_extended_and_a_store_that_ignores_retentions_overwrites_nothing(
 
     proxy.set(&[]);
     backend.extend_retention(&[]).unwrap();
-    let (_, answer) = moto.ask("GET", &format!("/locked/p/keys/{domain}.keyring"), WHO);
+    let (_, answer) = moto.ask("GET", &format!("/locked/p/keys/{domain}.keyring"), AUTHORIZATION);
     assert_eq!(header(&answer, "x-amz-object-lock-mode"), Some("COMPLIANCE"), "{answer}");
 }
 
@@ -188,7 +188,7 @@ fn a_change_of_the_mode_keeps_the_stricter_mode_and_the_later_end() {
     let [strict, long] =
         ["compliance&lock_days=1", "governance&lock_days=90"].map(|it| open(&format!("{url}&lock={it}")));
     let lock_of = |number: u8| {
-        let (_, answer) = moto.ask("GET", &format!("/locked/p/packs/0{number}/{}.pack", pack(number)), WHO);
+        let (_, answer) = moto.ask("GET", &format!("/locked/p/packs/0{number}/{}.pack", pack(number)), AUTHORIZATION);
         ["mode", "retain-until-date"].map(|it| header(&answer, &format!("x-amz-object-lock-{it}")).unwrap().to_owned())
     };
     put(&long, pack(3), b"records").unwrap();

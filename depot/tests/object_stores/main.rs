@@ -1,5 +1,5 @@
-//! The object backend against servers that speak S3 (moto, `SeaweedFS`) and Azure Blob Storage (Azurite), which each
-//! test starts for itself on ports of its own.
+//! Tests of the object backend against S3 servers (moto, `SeaweedFS`) and Azure Blob Storage (Azurite). Each test
+//! starts its own server on its own ports.
 #![expect(clippy::unwrap_used, reason = "the helpers of tests are tests too")]
 
 use strongroom_depot::backend;

@@ -1,39 +1,39 @@
-//! A proxy between the backend and a server that loses, refuses and cuts what passes through it.
+//! A fault-injecting proxy between the backend and a server, which drops, refuses and truncates requests and responses.
 
 use std::io::{Read, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// What happens to a request.
+/// The fault to inject into a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Fault {
-    /// It is answered by this instead: status line, headers and body.
+    /// The proxy sends this response instead of forwarding the request: status line, headers and body.
     Answer(&'static str),
-    /// The connection breaks when so many bytes of the body have come.
+    /// The connection breaks after this many bytes of the request body.
     CutRequest(usize),
-    /// It is passed on, and the connection breaks before its answer.
+    /// The request is forwarded, and the connection breaks before the response.
     LoseAnswer,
-    /// It is passed on, and the connection breaks so many bytes into the answer's body.
+    /// The request is forwarded, and the connection breaks after this many bytes of the response body.
     CutAnswer(usize),
-    /// It is passed on without a header that begins so.
+    /// The request is forwarded without the headers that start with this prefix.
     Without(&'static str),
 }
 
-/// Which requests a fault happens to.
+/// Selects the requests that get a fault.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rule {
     pub(crate) method: &'static str,
-    /// Part of the path or query.
+    /// A substring of the path or query.
     pub(crate) path: &'static str,
-    /// How many more.
+    /// The number of requests that are still to get the fault.
     pub(crate) times: usize,
     pub(crate) fault: Fault,
 }
 
-/// The proxy.
+/// A running proxy.
 pub(crate) struct Proxy {
-    /// Where it listens.
+    /// The proxy's listen address.
     pub(crate) address: SocketAddr,
     shared: Arc<Mutex<Shared>>,
 }
@@ -42,11 +42,11 @@ pub(crate) struct Proxy {
 struct Shared {
     rules: Vec<Rule>,
     heads: Vec<String>,
-    struck: usize,
+    injected: usize,
 }
 
 impl Proxy {
-    /// A proxy before a server.
+    /// Starts a proxy in front of `server`.
     pub(crate) fn before(server: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
@@ -56,28 +56,28 @@ impl Proxy {
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let shared = Arc::clone(&mine);
-                // What breaks here is what the test is about.
-                thread::spawn(move || drop(pass(stream, server, &shared)));
+                // I/O errors are expected here, because the tests inject them.
+                thread::spawn(move || drop(forward_request(stream, server, &shared)));
             }
         });
         Self { address, shared }
     }
 
-    /// From now on these faults happen, and no others. Gives how many happened before.
+    /// Replaces the fault rules. Returns the number of faults injected under the previous rules.
     pub(crate) fn set(&self, rules: &[Rule]) -> usize {
         let mut shared = self.shared.lock().unwrap();
         shared.rules = rules.to_vec();
         shared.heads.clear();
-        std::mem::take(&mut shared.struck)
+        std::mem::take(&mut shared.injected)
     }
 
-    /// The heads of the requests since the faults were set.
+    /// Returns the heads of the requests received since the rules were set.
     pub(crate) fn heads(&self) -> Vec<String> {
         self.shared.lock().unwrap().heads.clone()
     }
 }
 
-fn pass(mut client: TcpStream, server: SocketAddr, shared: &Mutex<Shared>) -> std::io::Result<()> {
+fn forward_request(mut client: TcpStream, server: SocketAddr, shared: &Mutex<Shared>) -> std::io::Result<()> {
     let head = read_head(&mut client)?;
     let fault = {
         let mut shared = shared.lock().unwrap();
@@ -91,7 +91,7 @@ fn pass(mut client: TcpStream, server: SocketAddr, shared: &Mutex<Shared>) -> st
             rule.times -= 1;
             rule.fault
         });
-        shared.struck += usize::from(fault.is_some());
+        shared.injected += usize::from(fault.is_some());
         fault
     };
     let body_len = header(&head, "content-length").map_or(0, |value| value.parse().unwrap());
@@ -124,7 +124,7 @@ fn answer_with(client: &mut TcpStream, answer: &str) -> std::io::Result<()> {
     client.shutdown(Shutdown::Write)
 }
 
-/// The head as the server gets it: it is to close the connection, so that the end of the answer shows.
+/// Rewrites a request head for the server. `Connection: close` makes the end of the response detectable.
 fn forwarded(head: &str, fault: Option<Fault>) -> String {
     let dropped = |line: &str| match fault {
         Some(Fault::Without(name)) => line.to_ascii_lowercase().starts_with(name),

@@ -1,4 +1,4 @@
-//! S3 against `SeaweedFS`, which checks what moto accepts unseen: signatures, and retentions of multipart uploads.
+//! S3 tests against `SeaweedFS`, which verifies what moto does not: signatures, and retentions of multipart uploads.
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SourceId};

@@ -1,4 +1,4 @@
-//! A service conforms, as far as a server of it is here.
+//! Runs the backend conformance suite against each service whose emulator is installed.
 
 use std::sync::Arc;
 
@@ -10,14 +10,14 @@ use strongroom_testkit::emulator::{AZURE_ACCOUNT, Emulator, azure_credentials, s
 
 use crate::suite;
 
-/// Opens a place.
+/// Opens the backend at `url`.
 pub(crate) fn open(url: &str) -> ObjectBackend {
     ObjectBackend::open(&ObjectLocation::parse(url).unwrap(), Arc::new(SystemClock)).unwrap()
 }
 
 #[test]
 fn s3_conforms() {
-    // Three names a page, so that every listing has several.
+    // Three keys per page, so that every listing has several pages.
     let settings = [("MOTO_S3_DEFAULT_MAX_KEYS", "3")];
     let Some(moto) = Emulator::moto("object_stores::services::s3_conforms", &settings) else { return };
     moto.make_bucket("depot", "");

@@ -15,7 +15,7 @@ use strongroom_testkit::emulator::{LockingBucket, s3_credentials};
 use crate::services::open;
 use crate::suite::pack;
 
-/// The port of a server that speaks one version of TLS, and has no objects.
+/// Starts an empty store that supports one TLS version, and returns its port.
 fn empty_store(authority: &Authority, version: &'static SupportedProtocolVersion) -> u16 {
     let pair = authority.sign("store", &["127.0.0.1"], |_| {});
     let chain = vec![CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap()];
@@ -53,7 +53,7 @@ fn a_store_must_have_the_required_ca_and_tls_version() {
             (new, wrong.as_str(), Some("ca_file")),
             (new, "", Some("ca_file")),
         ] {
-            // The last endpoint in a URL counts.
+            // The last `endpoint` in a URL takes precedence.
             let url = format!("{url}&endpoint=https://127.0.0.1:{port}&lock=governance&lock_days=1{settings}");
             let backend = open(&url);
             for result in [backend.read_format().map(drop), backend.delete(StoredFile::Pack(pack(1))).map(drop)] {

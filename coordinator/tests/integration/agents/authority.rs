@@ -1,4 +1,4 @@
-//! A trust domain: who is certified, and the TLS of each end.
+//! A test trust domain: issues certificates and builds the client and server TLS configurations.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub(crate) struct Authority {
 }
 
 impl Authority {
-    pub(crate) fn found(now: WallTime) -> Self {
+    pub(crate) fn bootstrap(now: WallTime) -> Self {
         let entropy = SimEntropy::from_seed(11);
         let root = RootAuthority::found(&DOMAIN.parse().unwrap(), now, &entropy).unwrap();
         let pending = PendingIdentity::new(name(Role::Issuer, "berlin", [1; 16])).unwrap();
@@ -53,7 +53,7 @@ impl Authority {
         Arc::new(server_config(own, all, clock, &[b"h2"]).unwrap())
     }
 
-    /// What a host connects with.
+    /// Returns the transport with which the host `id` connects.
     pub(crate) fn transport(&self, id: SpiffeId, clock: &SimClock) -> Transport {
         let bundle = TrustBundle::from_pem(&self.root.certificate_pem()).unwrap();
         Transport::new(Arc::new(HotIdentity::new(self.identity(id))), bundle, Arc::new(clock.clone()))

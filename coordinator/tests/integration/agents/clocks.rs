@@ -1,4 +1,4 @@
-//! Hosts that ask a member what time it is.
+//! Tests of hosts that query a member for the time.
 
 use std::time::Duration;
 

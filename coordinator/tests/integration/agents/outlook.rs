@@ -1,4 +1,4 @@
-//! What operators are told of runs to come, and from when on something is owed.
+//! Tests of the upcoming runs that are reported to operators, and of when a source becomes overdue.
 
 use serde_json::json;
 use strongroom_coordinator::state::schedule::runs::RunOutcome;
@@ -11,7 +11,7 @@ use strongroom_proto::operators::v1::{
 };
 use tonic::transport::Channel;
 
-use super::script::{Agent, Fate};
+use super::script::{Agent, RunBehaviour};
 use super::world::{World, contract, source_id, within};
 
 async fn operators(world: &World) -> OperatorsClient<Channel> {
@@ -31,11 +31,11 @@ async fn source(client: &mut OperatorsClient<Channel>, name: &str) -> SourceDeta
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_source_is_told_with_its_next_start_or_what_it_waits_for() {
+async fn outlook_lists_each_source_with_its_next_start_or_wait_reason() {
     let mut world = World::new().await;
     world.register(1, 1, 1, &contract(&json!({}))).await;
     world.register(2, 2, 2, &contract(&json!({}))).await;
-    let _agent = Agent::follow(&world, 1, 1, Fate::Succeeds, &[]).await;
+    let _agent = Agent::follow(&world, 1, 1, RunBehaviour::Succeeds, &[]).await;
     world.until(async || matches!(world.outcomes(1).await[..], [RunOutcome::Succeeded { .. }])).await;
     world.pass(8).await;
     let mut client = operators(&world).await;
@@ -60,10 +60,10 @@ async fn each_source_is_told_with_its_next_start_or_what_it_waits_for() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_owed_counts_from_the_cut_and_not_from_the_commit() {
+async fn snapshot_age_counts_from_the_snapshot_time_not_the_commit() {
     let mut world = World::new().await;
     world.register(1, 1, 1, &contract(&json!({}))).await;
-    let _agent = Agent::follow(&world, 1, 1, Fate::Succeeds, &[]).await;
+    let _agent = Agent::follow(&world, 1, 1, RunBehaviour::Succeeds, &[]).await;
     world.until(async || !world.outcomes(1).await.is_empty()).await;
     let mut client = operators(&world).await;
     let request = ListRequest {
@@ -77,8 +77,8 @@ async fn what_is_owed_counts_from_the_cut_and_not_from_the_commit() {
     let Some(One::Snapshot(snapshot)) = page.rows[0].row.clone() else { panic!("{page:?}") };
     let details = source(&mut client, "source-1").await;
     let (row, now_ms) = (details.row.unwrap(), details.now_ms);
-    // An age is the greater of those by cluster time and by the wall clock, which `until` may have advanced.
+    // The age is the greater of the ages by cluster time and by the wall clock, which `until` may have advanced.
     let by_wall_ms = u64::try_from(world.clock.wall().0 - snapshot.committed_wall_us).unwrap() / 1_000;
-    // The agent says that it made its cut a second before.
+    // The agent reports a snapshot time of one second before the commit.
     assert_eq!(row.cut_age_ms, by_wall_ms.max(now_ms - snapshot.committed_ms) + 1_000);
 }

@@ -1,4 +1,4 @@
-//! Who may not, and what is not believed.
+//! Tests that unauthorised callers and invalid signatures are rejected.
 
 use serde_json::json;
 use strongroom_core::contract::Contract;
@@ -14,7 +14,7 @@ use strongroom_proto::depots::v1::{AnnounceRequest, FollowRequest, Session, chan
 use tokio_stream::once;
 use tonic::Code;
 
-use super::script::{Agent, Fate, Work, done, head};
+use super::script::{Agent, RunBehaviour, SnapshotClient, done, head};
 use super::world::{World, contract, key, source_id, within};
 
 async fn installed() -> World {
@@ -41,7 +41,7 @@ async fn an_agent_sees_its_own_sources_and_nobody_elses() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn others_than_agents_of_this_installation_are_refused() {
+async fn callers_that_are_not_agents_of_this_cluster_are_refused() {
     let world = installed().await;
     let depot = world.channel(Role::Depot, "berlin", 9).await;
     let open = OpenSessionRequest { id: vec![1; 16] };
@@ -56,9 +56,9 @@ async fn others_than_agents_of_this_installation_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_boot_that_is_over_is_not_let_in() {
+async fn a_stale_boot_number_is_rejected() {
     let world = installed().await;
-    Agent::follow(&world, 1, 5, Fate::Hangs, &[]).await.vanish().await;
+    Agent::follow(&world, 1, 5, RunBehaviour::Hangs, &[]).await.disconnect().await;
     let hello = Hello { version: "0.1.0".into(), boot: 4, runs: vec![], takes_jobs: false };
     let mut client = AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await);
     let said = once(FromAgent { message: Some(Said::Hello(hello)) });
@@ -72,7 +72,7 @@ async fn a_boot_that_is_over_is_not_let_in() {
 async fn only_a_head_that_the_sources_key_signed_is_committed() {
     let world = installed().await;
     let client = AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await);
-    let mut work = Work::new(&world, client, 1).await;
+    let mut work = SnapshotClient::new(&world, client, 1).await;
     let entropy = SimEntropy::from_seed(8);
     let epoch = work.open(1, &[]).await.unwrap().epoch;
     let (forged, _, _, _) = head(1, 1, None, 2, &entropy);
@@ -83,7 +83,7 @@ async fn only_a_head_that_the_sources_key_signed_is_committed() {
     assert_eq!(work.commit(0, epoch, good).await.unwrap_err().code, "exists");
     let (next, _, _, _) = head(1, 2, Some(hash), 1, &entropy);
     let other = AgentsClient::new(world.channel(Role::Agent, "berlin", 2).await);
-    let mut thief = Work::new(&world, other, 2).await;
+    let mut thief = SnapshotClient::new(&world, other, 2).await;
     assert_eq!(thief.commit(0, epoch, next).await.unwrap_err().code, "not-yours");
     assert_eq!(thief.open(1, &[]).await.unwrap_err().code, "not-yours");
 }
@@ -92,7 +92,7 @@ async fn only_a_head_that_the_sources_key_signed_is_committed() {
 async fn a_receipt_counts_if_the_depots_key_signed_it() {
     let world = installed().await;
     let client = AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await);
-    let mut work = Work::new(&world, client, 1).await;
+    let mut work = SnapshotClient::new(&world, client, 1).await;
     let epoch = work.open(1, &[]).await.unwrap().epoch;
     let (signed, _, _, pack) = head(1, 1, None, 1, &SimEntropy::from_seed(8));
     work.commit(0, epoch, signed).await.unwrap();
@@ -102,7 +102,7 @@ async fn a_receipt_counts_if_the_depots_key_signed_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_depot_says_where_it_is_and_can_not_change_its_key() {
+async fn a_depot_announces_its_address_and_cannot_change_its_key() {
     let world = installed().await;
     let mut depots = DepotsClient::new(world.channel(Role::Depot, "berlin", 9).await);
     let id = vec![4; 16];

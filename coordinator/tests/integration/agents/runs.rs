@@ -1,9 +1,9 @@
-//! From contracts to runs and their ends, over the agents' own streams.
+//! Tests that backup policies lead to runs and run outcomes, over the agents' streams.
 
 use serde_json::json;
 use strongroom_coordinator::state::schedule::runs::{RunOutcome, RunState};
 
-use super::script::{Agent, Fate};
+use super::script::{Agent, RunBehaviour};
 use super::world::{NOON, World, contract};
 
 const LONG_S: u64 = 1_200;
@@ -15,28 +15,28 @@ async fn one_source(keys: &serde_json::Value) -> World {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_contract_leads_to_runs_whose_snapshots_are_protected() {
+async fn a_backup_policy_leads_to_runs_whose_snapshots_are_protected() {
     let world = one_source(&json!({})).await;
-    let agent = Agent::follow(&world, 1, 1, Fate::Succeeds, &[]).await;
+    let agent = Agent::follow(&world, 1, 1, RunBehaviour::Succeeds, &[]).await;
     world.pass(LONG_S).await;
-    let are_all_noted = async || agent.told.borrow().noted.len() == world.runs(1).await.len();
+    let are_all_noted = async || agent.received.borrow().noted.len() == world.runs(1).await.len();
     world.until(async || world.outcomes(1).await.len() >= 4 && are_all_noted().await).await;
     let runs = world.runs(1).await;
     let is_success = |outcome: &RunOutcome| matches!(outcome, RunOutcome::Succeeded { .. });
     assert!(world.outcomes(1).await.iter().all(is_success), "{runs:?}");
     assert_eq!(runs[0].bytes, 10, "its progress was noted");
     assert!(world.outlook().plan.debts.is_empty() && world.outlook().unattended.is_empty());
-    // The newest run may be under way to the agent still.
-    let told = agent.told.borrow().starts.clone();
-    let distinct: std::collections::BTreeSet<_> = told.iter().collect();
-    assert_eq!(distinct.len(), told.len(), "each is told once");
-    assert!(told.len() >= 4);
+    // The order to start the newest run may still be in flight to the agent.
+    let received = agent.received.borrow().starts.clone();
+    let distinct: std::collections::BTreeSet<_> = received.iter().collect();
+    assert_eq!(distinct.len(), received.len(), "each is told once");
+    assert!(received.len() >= 4);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failures_are_retried_with_back_off_and_debt_grows_and_falls() {
+async fn failures_are_retried_with_backoff_and_overdue_time_grows_then_clears() {
     let world = one_source(&json!({})).await;
-    let agent = Agent::follow(&world, 1, 1, Fate::Fails, &[]).await;
+    let agent = Agent::follow(&world, 1, 1, RunBehaviour::Fails, &[]).await;
     world.until(async || world.starts(1).await.len() >= 3).await;
     let starts = world.starts(1).await;
     assert!(starts[1] - starts[0] >= 10_000 && starts[2] - starts[1] >= 20_000, "{starts:?}");
@@ -44,26 +44,26 @@ async fn failures_are_retried_with_back_off_and_debt_grows_and_falls() {
     let debt = world.outlook().plan.debts[0].rpo_debt_s;
     world.pass(40).await;
     assert!(world.outlook().plan.debts[0].rpo_debt_s > debt, "it grows");
-    agent.fate.send_replace(Fate::Succeeds);
+    agent.behaviour.send_replace(RunBehaviour::Succeeds);
     world.until(async || world.outlook().plan.debts.is_empty()).await;
     assert!(matches!(world.outcomes(1).await.last(), Some(RunOutcome::Succeeded { .. })));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_host_group_has_one_run_at_once_and_another_has_its_own() {
+async fn each_host_group_has_at_most_one_run_at_a_time() {
     let mut world = one_source(&json!({})).await;
     world.register(2, 1, 1, &contract(&json!({}))).await;
     world.register(3, 1, 2, &contract(&json!({}))).await;
-    let _agent = Agent::follow(&world, 1, 1, Fate::Hangs, &[]).await;
+    let _agent = Agent::follow(&world, 1, 1, RunBehaviour::Hangs, &[]).await;
     world.pass(120).await;
     let running = [world.starts(1).await.len() + world.starts(2).await.len(), world.starts(3).await.len()];
     assert_eq!((running, world.outlook().plan.queue.len()), ([1, 1], 1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn runs_start_in_their_windows_alone() {
+async fn runs_start_only_within_their_windows() {
     let world = one_source(&json!({"rpo_s": 90_000, "windows": [{"from": "12:10", "to": "12:20"}]})).await;
-    let _agent = Agent::follow(&world, 1, 1, Fate::Succeeds, &[]).await;
+    let _agent = Agent::follow(&world, 1, 1, RunBehaviour::Succeeds, &[]).await;
     world.pass(560).await;
     assert!(world.starts(1).await.is_empty(), "no window is open before ten past");
     world.pass(700).await;
@@ -74,88 +74,88 @@ async fn runs_start_in_their_windows_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_run_whose_agent_vanishes_is_called_off_and_done_again() {
+async fn a_run_whose_agent_disconnects_is_cancelled_and_retried() {
     let world = one_source(&json!({})).await;
-    let agent = Agent::follow(&world, 1, 1, Fate::Hangs, &[]).await;
-    world.until(async || !agent.told.borrow().starts.is_empty()).await;
-    let first = agent.told.borrow().starts[0].clone();
-    agent.vanish().await;
+    let agent = Agent::follow(&world, 1, 1, RunBehaviour::Hangs, &[]).await;
+    world.until(async || !agent.received.borrow().starts.is_empty()).await;
+    let first = agent.received.borrow().starts[0].clone();
+    agent.disconnect().await;
     world.pass(100).await;
     assert!(world.outcomes(1).await.is_empty(), "it may come back in time");
     world.until(async || world.outcomes(1).await == [RunOutcome::Abandoned]).await;
-    let agent = Agent::follow(&world, 1, 2, Fate::Succeeds, std::slice::from_ref(&first)).await;
+    let agent = Agent::follow(&world, 1, 2, RunBehaviour::Succeeds, std::slice::from_ref(&first)).await;
     world.until(async || world.outcomes(1).await.len() >= 2).await;
     assert!(matches!(world.outcomes(1).await[1], RunOutcome::Succeeded { .. }));
-    // The second run may be called off too, harmlessly, between the commit of its end and the agent's acknowledgement.
-    assert_eq!(agent.told.borrow().called_off.first(), Some(&first), "nobody waits for what it has");
+    // The second run may be cancelled too, harmlessly, between the commit of its end and the agent's acknowledgement.
+    assert_eq!(agent.received.borrow().called_off.first(), Some(&first), "nobody waits for what it has");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_end_that_the_group_does_not_take_is_told_as_that() {
+async fn a_rejected_run_outcome_is_reported_to_the_agent() {
     let mut world = one_source(&json!({})).await;
     world.register(2, 1, 2, &contract(&json!({"cadence": {"every": {"minutes": 600}}, "rpo_s": 90_000}))).await;
-    let agent = Agent::follow(&world, 1, 1, Fate::Lies, &[]).await;
-    world.until(async || !agent.told.borrow().refused.is_empty()).await;
-    let (run, is_over) = agent.told.borrow().refused[0].clone();
+    let agent = Agent::follow(&world, 1, 1, RunBehaviour::ReportsWrongSnapshot, &[]).await;
+    world.until(async || !agent.received.borrow().refused.is_empty()).await;
+    let (run, is_over) = agent.received.borrow().refused[0].clone();
     assert!(!is_over, "it is to end in another way");
-    assert!(!agent.told.borrow().noted.contains(&run));
+    assert!(!agent.received.borrow().noted.contains(&run));
     assert!(world.outcomes(1).await.is_empty(), "the run goes on");
     world.pass(30).await;
-    assert_eq!(agent.told.borrow().starts.iter().filter(|it| **it == run).count(), 1, "it is not told anew");
+    assert_eq!(agent.received.borrow().starts.iter().filter(|it| **it == run).count(), 1, "it is not told anew");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_stops_and_comes_back_starts_nothing_twice() {
+async fn a_restarted_member_starts_no_run_twice() {
     let mut world = one_source(&json!({})).await;
-    let agent = Agent::follow(&world, 1, 1, Fate::Hangs, &[]).await;
-    world.until(async || !agent.told.borrow().starts.is_empty()).await;
-    let run = agent.told.borrow().starts[0].clone();
-    agent.vanish().await;
+    let agent = Agent::follow(&world, 1, 1, RunBehaviour::Hangs, &[]).await;
+    world.until(async || !agent.received.borrow().starts.is_empty()).await;
+    let run = agent.received.borrow().starts[0].clone();
+    agent.disconnect().await;
     world.stop().await;
     world.open().await;
-    let agent = Agent::follow(&world, 1, 1, Fate::Hangs, std::slice::from_ref(&run)).await;
+    let agent = Agent::follow(&world, 1, 1, RunBehaviour::Hangs, std::slice::from_ref(&run)).await;
     world.pass(60).await;
     let runs = world.runs(1).await;
     assert_eq!((runs.len(), runs[0].state), (1, RunState::Started), "it goes on");
-    assert!(agent.told.borrow().starts.is_empty() && agent.told.borrow().called_off.is_empty());
-    agent.vanish().await;
-    let agent = Agent::follow(&world, 1, 2, Fate::Succeeds, &[]).await;
+    assert!(agent.received.borrow().starts.is_empty() && agent.received.borrow().called_off.is_empty());
+    agent.disconnect().await;
+    let agent = Agent::follow(&world, 1, 2, RunBehaviour::Succeeds, &[]).await;
     world.until(async || !world.outcomes(1).await.is_empty()).await;
-    assert_eq!(agent.told.borrow().starts.first(), Some(&run), "an agent that lost it is told again");
+    assert_eq!(agent.received.borrow().starts.first(), Some(&run), "an agent that lost it is told again");
     assert!(matches!(world.outcomes(1).await[0], RunOutcome::Succeeded { .. }));
 }
 
-/// The number on the page behind a name and labels, if it is there.
-fn number(page: &str, name: &str) -> Option<u64> {
+/// Returns the value of the metric with the given name and labels, if the page has it.
+fn metric_value(page: &str, name: &str) -> Option<u64> {
     page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_moves_the_numbers_of_its_source_and_of_no_other() {
+async fn a_backup_updates_only_the_metrics_of_its_source() {
     let mut world = one_source(&json!({})).await;
     world.register(2, 2, 2, &contract(&json!({}))).await;
     let of = |name: &str, source: &str| {
         format!("strongroom_backup_{name}{{source=\"{}\",site=\"berlin-1\",region=\"berlin\"}}", source.repeat(16))
     };
     let before = world.metrics().await;
-    assert_eq!(number(&before, &of("attempts_total", "01")), None, "nothing was counted yet");
-    let agent = Agent::follow(&world, 1, 1, Fate::Fails, &[]).await;
+    assert_eq!(metric_value(&before, &of("attempts_total", "01")), None, "nothing was counted yet");
+    let agent = Agent::follow(&world, 1, 1, RunBehaviour::Fails, &[]).await;
     world.until(async || !world.outcomes(1).await.is_empty()).await;
-    agent.fate.send_replace(Fate::Succeeds);
+    agent.behaviour.send_replace(RunBehaviour::Succeeds);
     let has_success = async || world.outcomes(1).await.iter().any(|it| matches!(it, RunOutcome::Succeeded { .. }));
     world.until(has_success).await;
-    // What the scheduler has read of the success is on the page a turn later.
+    // The metrics page shows the success one scheduler iteration later.
     world.pass(8).await;
     let page = world.metrics().await;
     let outcomes = world.outcomes(1).await;
     let successes = outcomes.iter().filter(|it| matches!(it, RunOutcome::Succeeded { .. })).count() as u64;
-    let told =
-        ["attempts_total", "successes_total", "failures_total"].map(|name| number(&page, &of(name, "01")).unwrap());
-    assert!(told[1] >= successes && successes > 0, "{told:?}");
-    assert!(told[2] > 0 && told[0] >= told[1] + told[2], "{told:?}");
-    let last = number(&page, &of("last_success_timestamp_seconds", "01")).unwrap();
+    let received =
+        ["attempts_total", "successes_total", "failures_total"].map(|name| metric_value(&page, &of(name, "01")).unwrap());
+    assert!(received[1] >= successes && successes > 0, "{received:?}");
+    assert!(received[2] > 0 && received[0] >= received[1] + received[2], "{received:?}");
+    let last = metric_value(&page, &of("last_success_timestamp_seconds", "01")).unwrap();
     assert!(last >= u64::try_from(NOON.0 / 1_000_000).unwrap(), "{last}");
-    assert_eq!(number(&page, &of("successes_total", "02")), None);
+    assert_eq!(metric_value(&page, &of("successes_total", "02")), None);
     for (name, kind) in [
         ("strongroom_backup_attempts_total", "counter"),
         ("strongroom_backup_last_success_timestamp_seconds", "gauge"),
@@ -165,6 +165,6 @@ async fn a_backup_moves_the_numbers_of_its_source_and_of_no_other() {
     ] {
         assert_eq!(page.matches(&format!("# TYPE {name} {kind}\n")).count(), 1, "{name} in:\n{page}");
     }
-    assert!(number(&page, "strongroom_raft_commit_seconds_count").unwrap() > 0);
-    assert_eq!(number(&page, "strongroom_raft_leader_changes_total"), Some(1));
+    assert!(metric_value(&page, "strongroom_raft_commit_seconds_count").unwrap() > 0);
+    assert_eq!(metric_value(&page, "strongroom_raft_leader_changes_total"), Some(1));
 }

@@ -1,4 +1,4 @@
-//! An agent that does as a test says, and the depot that takes its packs.
+//! A scripted agent, and the depot that receives its packs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,35 +32,35 @@ use tonic::transport::Channel;
 
 use super::world::{NOON, World, key, source_id, within};
 
-/// How runs end.
+/// How the scripted agent ends its runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum RunBehaviour {
     Succeeds,
     Fails,
     Hangs,
-    /// Says that it brought the snapshot of another source.
-    Lies,
+    /// Reports a snapshot of another source as the run's result.
+    ReportsWrongSnapshot,
 }
 
-/// What an agent was told, for tests to look at.
+/// The messages that an agent has received, for tests to inspect.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct Received {
     pub(crate) starts: Vec<Vec<u8>>,
     pub(crate) called_off: Vec<Vec<u8>>,
     pub(crate) noted: Vec<Vec<u8>>,
-    /// Ends that were not taken, each with whether the run is over.
+    /// Runs whose reported outcome was rejected, each with whether the run is over.
     pub(crate) refused: Vec<(Vec<u8>, bool)>,
 }
 
 pub(crate) struct Agent {
-    pub(crate) fate: watch::Sender<Fate>,
-    pub(crate) told: watch::Receiver<Told>,
+    pub(crate) behaviour: watch::Sender<RunBehaviour>,
+    pub(crate) received: watch::Receiver<Received>,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl Agent {
-    /// An agent that follows, and says that it has these runs.
-    pub(crate) async fn follow(world: &World, number: u8, boot: u64, fate: Fate, runs: &[Vec<u8>]) -> Self {
+    /// Starts an agent that opens its `Follow` stream and reports `runs` as in progress.
+    pub(crate) async fn follow(world: &World, number: u8, boot: u64, behaviour: RunBehaviour, runs: &[Vec<u8>]) -> Self {
         let (out, said) = mpsc::channel(64);
         let hello = Hello { version: "0.1.0".into(), boot, runs: runs.to_vec(), takes_jobs: false };
         out.send(FromAgent { message: Some(Said::Hello(hello)) }).await.unwrap();
@@ -68,18 +68,18 @@ impl Agent {
         let mut orders = within(client.follow(ReceiverStream::new(said))).await.unwrap().into_inner();
         let first = within(orders.message()).await.unwrap().unwrap().message;
         assert!(matches!(first, Some(Message::Welcome(_))), "{first:?}");
-        let (fate, is_fate) = watch::channel(fate);
-        let (telling, told) = watch::channel(Told::default());
-        let work = Work::new(world, client, boot).await;
+        let (behaviour, behaviour_receiver) = watch::channel(behaviour);
+        let (received_sender, received) = watch::channel(Received::default());
+        let work = SnapshotClient::new(world, client, boot).await;
         let beats = world.beats.subscribe();
-        let (hearing, heard) = watch::channel(*beats.borrow());
-        world.expect(heard);
-        let script = Script { out, orders, fate: is_fate, telling, work, beats, hearing };
-        Self { fate, told, task: tokio::spawn(script.play()) }
+        let (acked_beat, heard) = watch::channel(*beats.borrow());
+        world.track_heartbeats(heard);
+        let script = Script { out, orders, behaviour: behaviour_receiver, received_sender, work, beats, acked_beat };
+        Self { behaviour, received, task: tokio::spawn(script.play()) }
     }
 
-    /// The host is gone.
-    pub(crate) async fn vanish(self) {
+    /// Simulates the loss of the agent's host.
+    pub(crate) async fn disconnect(self) {
         self.task.abort();
         drop(self.task.await);
     }
@@ -88,11 +88,11 @@ impl Agent {
 struct Script {
     out: mpsc::Sender<FromAgent>,
     orders: Streaming<ToAgent>,
-    fate: watch::Receiver<Fate>,
-    telling: watch::Sender<Told>,
-    work: Work,
+    behaviour: watch::Receiver<RunBehaviour>,
+    received_sender: watch::Sender<Received>,
+    work: SnapshotClient,
     beats: watch::Receiver<u64>,
-    hearing: watch::Sender<u64>,
+    acked_beat: watch::Sender<u64>,
 }
 
 impl Script {
@@ -101,69 +101,70 @@ impl Script {
             tokio::select! {
                 order = self.orders.message() => {
                     let Ok(Some(ToAgent { message: Some(order) })) = order else { return };
-                    self.hear(order).await;
+                    self.handle_order(order).await;
                 }
                 changed = self.beats.changed() => {
                     if changed.is_err() {
                         return;
                     }
                     let beat = *self.beats.borrow_and_update();
-                    self.say(Said::Alive(Alive::default())).await;
-                    let (run, outcome) = (question(beat), Some(Outcome::CalledOff(CalledOff {})));
-                    self.say(Said::Ended(RunEnded { run, outcome })).await;
+                    self.send_message(Said::Alive(Alive::default())).await;
+                    let (run, outcome) = (probe_run_id(beat), Some(Outcome::CalledOff(CalledOff {})));
+                    self.send_message(Said::Ended(RunEnded { run, outcome })).await;
                 }
             }
         }
     }
 
-    async fn say(&self, message: Said) {
+    async fn send_message(&self, message: Said) {
         drop(self.out.send(FromAgent { message: Some(message) }).await);
     }
 
-    async fn hear(&mut self, order: Message) {
+    async fn handle_order(&mut self, order: Message) {
         match order {
             Message::Job(call) => panic!("a job for an agent that takes none: {call:?}"),
             Message::Start(start) => {
-                self.telling.send_modify(|told| told.starts.push(start.run.clone()));
+                self.received_sender.send_modify(|received| received.starts.push(start.run.clone()));
                 let progress = Progress { run: start.run.clone(), bytes: 10, records: 1 };
-                self.say(Said::Progress(progress)).await;
-                let fate = *self.fate.borrow();
-                let outcome = match fate {
-                    Fate::Hangs => return,
-                    Fate::Fails => Outcome::Failed(30),
-                    Fate::Succeeds => Outcome::Snapshot(self.work.snapshot(&start).await),
-                    Fate::Lies => {
+                self.send_message(Said::Progress(progress)).await;
+                let behaviour = *self.behaviour.borrow();
+                let outcome = match behaviour {
+                    RunBehaviour::Hangs => return,
+                    RunBehaviour::Fails => Outcome::Failed(30),
+                    RunBehaviour::Succeeds => Outcome::Snapshot(self.work.snapshot(&start).await),
+                    RunBehaviour::ReportsWrongSnapshot => {
                         let other = StartRun { run: Vec::new(), source: source_id(2).0.to_vec(), ..start.clone() };
                         Outcome::Snapshot(self.work.snapshot(&other).await)
                     }
                 };
-                self.say(Said::Ended(RunEnded { run: start.run, outcome: Some(outcome) })).await;
+                self.send_message(Said::Ended(RunEnded { run: start.run, outcome: Some(outcome) })).await;
             }
             Message::CallOff(it) => {
-                self.telling.send_modify(|told| told.called_off.push(it.run.clone()));
+                self.received_sender.send_modify(|received| received.called_off.push(it.run.clone()));
                 let outcome = Some(Outcome::CalledOff(CalledOff {}));
-                self.say(Said::Ended(RunEnded { run: it.run, outcome })).await;
+                self.send_message(Said::Ended(RunEnded { run: it.run, outcome })).await;
             }
-            Message::EndRefused(it) if it.run[..8] == QUESTION => {
+            Message::EndRefused(it) if it.run[..8] == PROBE_PREFIX => {
                 let beat = it.run.last_chunk().copied().map(u64::from_be_bytes).unwrap();
-                self.hearing.send_replace(beat);
+                self.acked_beat.send_replace(beat);
             }
-            Message::EndNoted(it) => self.telling.send_modify(|told| told.noted.push(it.run)),
-            Message::EndRefused(it) => self.telling.send_modify(|told| told.refused.push((it.run, it.is_over))),
+            Message::EndNoted(it) => self.received_sender.send_modify(|received| received.noted.push(it.run)),
+            Message::EndRefused(it) => self.received_sender.send_modify(|received| received.refused.push((it.run, it.is_over))),
             Message::Welcome(_) | Message::Failure(_) => {}
         }
     }
 }
 
-/// Begins the id of a run that does not exist. Its end is refused, which says that what was said before was heard.
-const QUESTION: [u8; 8] = *b"question";
+/// Id prefix of a probe run that does not exist. The member rejects its outcome, which shows that the member has
+/// processed all earlier messages.
+const PROBE_PREFIX: [u8; 8] = *b"question";
 
-fn question(beat: u64) -> Vec<u8> {
-    [QUESTION, beat.to_be_bytes()].concat()
+fn probe_run_id(beat: u64) -> Vec<u8> {
+    [PROBE_PREFIX, beat.to_be_bytes()].concat()
 }
 
-/// What an agent and its depot do for a snapshot.
-pub(crate) struct Work {
+/// Makes the calls with which an agent and its depot create a snapshot.
+pub(crate) struct SnapshotClient {
     pub(crate) agents: AgentsClient<Channel>,
     pub(crate) depots: DepotsClient<Channel>,
     pub(crate) session: [u8; 16],
@@ -172,7 +173,7 @@ pub(crate) struct Work {
     entropy: Arc<SimEntropy>,
 }
 
-impl Work {
+impl SnapshotClient {
     pub(crate) async fn new(world: &World, mut agents: AgentsClient<Channel>, boot: u64) -> Self {
         let depots = DepotsClient::new(world.channel(Role::Depot, "berlin", 9).await);
         let mut session = [1; 16];
@@ -188,12 +189,12 @@ impl Work {
         Session { id: self.session.to_vec(), sequence: self.sequence, acknowledged_below: self.sequence }
     }
 
-    /// What the upload that is opened next is called.
+    /// Returns the byte from which the next upload's id is built.
     fn upload(&self) -> u8 {
         u8::try_from(self.sequence % 256).unwrap()
     }
 
-    /// Opens an upload, and gives its epoch.
+    /// Opens an upload. The result contains its epoch.
     pub(crate) async fn open(&mut self, source: u8, run: &[u8]) -> Result<Done, Failure> {
         let upload = vec![self.upload(); 16];
         let (session, run) = (Some(self.next()), run.to_vec());
@@ -207,7 +208,7 @@ impl Work {
         done(within(self.agents.commit_snapshot(commit)).await.unwrap().into_inner())
     }
 
-    /// The receipt of depot 9 for one pack.
+    /// Registers a receipt of depot 9 for one pack.
     pub(crate) async fn receipt(&mut self, source: u8, epoch: u64, pack: PackId, signer: u8) -> Result<(), Failure> {
         let packs = [(pack, MerkleRoot([3; 32]))];
         let root = packs_root(Profile::Blake3, &packs);
@@ -224,7 +225,7 @@ impl Work {
         }
     }
 
-    /// Brings a protected snapshot, and gives its id.
+    /// Creates a protected snapshot and returns its id.
     async fn snapshot(&mut self, start: &StartRun) -> Vec<u8> {
         let source = start.source[0];
         let upload = self.upload();
@@ -247,7 +248,7 @@ pub(crate) fn done(reply: ChangeReply) -> Result<Done, Failure> {
     }
 }
 
-/// A head with one pack of its own, signed by a key.
+/// Builds a head that adds one new pack, signed with the key of `signer`.
 pub(crate) fn head(
     source: u8,
     sequence: u64,
@@ -258,7 +259,7 @@ pub(crate) fn head(
     head_of(NOON, source, (sequence, previous), signer, entropy)
 }
 
-/// The same, which claims to be of a time.
+/// Like `head`, with `time` as the snapshot's claimed time.
 pub(crate) fn head_of(
     time: WallTime,
     source: u8,

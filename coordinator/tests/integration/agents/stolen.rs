@@ -1,4 +1,4 @@
-//! What a stolen agent asks of the group: to be an operator, a depot or a member, to speak for others, to forge what was.
+//! Tests that a compromised agent cannot act as an operator, depot or member, act for other hosts, or forge history.
 
 use serde_json::json;
 use strongroom_coordinator::state::base::text::{CountryCode, JurisdictionName};
@@ -27,10 +27,10 @@ use strongroom_proto::peers::v1::peers_client::PeersClient;
 use tonic::Code;
 
 use super::authority::name;
-use super::script::{Work, head, head_of};
+use super::script::{SnapshotClient, head, head_of};
 use super::world::{NOON, World, contract, source_id, within};
 
-/// The audit log has an event with each of these texts.
+/// Asserts that the audit log has an event containing each of `texts`.
 async fn assert_audited(world: &World, texts: &[&str]) {
     let events = world.audited().await;
     for text in texts {
@@ -39,7 +39,7 @@ async fn assert_audited(world: &World, texts: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stolen_agent_is_nobody_else() {
+async fn a_compromised_agent_cannot_act_in_another_role() {
     let mut world = World::new().await;
     world.register(1, 1, 1, &contract(&json!({}))).await;
     let channel = world.channel(Role::Agent, "berlin", 1).await;
@@ -88,13 +88,13 @@ async fn a_stolen_agent_is_nobody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stolen_agent_adds_to_its_own_chain_and_changes_none() {
+async fn a_compromised_agent_can_only_append_to_its_own_chain() {
     let mut world = World::new().await;
     for source in [1, 2] {
         world.register(source, source, 1, &contract(&json!({}))).await;
     }
     let entropy = SimEntropy::from_seed(3);
-    let mut work = Work::new(&world, AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await), 1).await;
+    let mut work = SnapshotClient::new(&world, AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await), 1).await;
     let epoch = work.open(1, &[]).await.unwrap().epoch;
     let (first, hash, _, _) = head(1, 1, None, 1, &entropy);
     work.commit(0, epoch, first.clone()).await.unwrap();
@@ -121,7 +121,7 @@ async fn a_stolen_agent_adds_to_its_own_chain_and_changes_none() {
         let told = within(work.agents.get_depots(asked)).await.unwrap().into_inner().result;
         assert!(matches!(told, Some(get_depots_reply::Result::Failure(_))), "{told:?}");
     }
-    // What a depot says for a stolen agent counts by the depot's key alone.
+    // A receipt counts only with the depot's own signature and a valid epoch.
     assert!(work.receipt(1, epoch, PackId([1; 16]), 1).await.is_err());
     assert!(work.receipt(1, epoch + 7, PackId([1; 16]), 9).await.is_err());
     assert_audited(&world, &["OpenUpload/not-yours (2)", "GetDepots/not-yours (2)", "RegisterReceipt/bad-signature"])
@@ -132,12 +132,12 @@ async fn a_stolen_agent_adds_to_its_own_chain_and_changes_none() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn forged_times_are_found() {
+async fn forged_snapshot_times_are_detected() {
     const YEAR_US: i64 = 365 * 86_400 * 1_000_000;
     let mut world = World::new().await;
     world.pass(20).await;
     world.register(1, 1, 1, &contract(&json!({}))).await;
-    let mut work = Work::new(&world, AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await), 1).await;
+    let mut work = SnapshotClient::new(&world, AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await), 1).await;
     let (epoch, mut previous) = (work.open(1, &[]).await.unwrap().epoch, None);
     for (sequence, (years, found)) in (1..).zip([(0, 0), (10, 1), (0, 1), (-1, 2)]) {
         let time = WallTime(NOON.0 + years * YEAR_US);
@@ -150,12 +150,12 @@ async fn forged_times_are_found() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stolen_agent_brings_nothing_to_another_site_and_speaks_from_none() {
+async fn a_compromised_agent_cannot_upload_to_a_forbidden_site_or_claim_another_region() {
     let mut world = World::new().await;
     let codes = [CountryCode::new("FR").unwrap()].into();
     world.done(PutJurisdiction { name: JurisdictionName::new("FR").unwrap(), codes }).await;
     world.register(1, 1, 1, &contract(&json!({"jurisdictions": ["FR"]}))).await;
-    let mut work = Work::new(&world, AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await), 1).await;
+    let mut work = SnapshotClient::new(&world, AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await), 1).await;
     let (epoch, source) = (work.open(1, &[]).await.unwrap().epoch, source_id(1).0.to_vec());
     let names = vec![name(Role::Agent, "berlin", [1; 16]).to_string()];
     let asked = JudgeUploadRequest { source: source.clone(), upload: vec![0; 16], epoch, names, serials: Vec::new() };
@@ -169,7 +169,7 @@ async fn a_stolen_agent_brings_nothing_to_another_site_and_speaks_from_none() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_host_bears_witness_under_its_own_name_and_of_what_it_can_have_seen() {
+async fn a_host_reports_only_incidents_it_can_observe_under_its_own_identity() {
     let mut world = World::new().await;
     world.register(1, 1, 1, &contract(&json!({}))).await;
     let reports = [

@@ -1,4 +1,4 @@
-//! One member that runs, an installation in it, and a clock that the test moves.
+//! Test fixture: a running single-member cluster with enrolled hosts, and a clock that the test advances.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -50,10 +50,10 @@ use super::authority::{Authority, name};
 /// 2026-11-22T12:00:00Z.
 pub(crate) const NOON: WallTime = WallTime(1_795_348_800_000_000);
 const SESSION: ClientSession = ClientSession([7; 16]);
-/// How much time passes at once: well below what makes an agent seem away.
+/// Size of one clock step, well below the silence after which an agent counts as absent.
 const STEP: Duration = Duration::from_secs(4);
 
-/// Waits, with a deadline of real time.
+/// Awaits `future` with a real-time timeout.
 pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_mins(1), future).await.expect("it takes too long")
 }
@@ -62,7 +62,7 @@ pub(crate) fn source_id(number: u8) -> SourceId {
     SourceId([number; 16])
 }
 
-/// The key that signs heads of a source, or receipts of a depot.
+/// Returns the key that signs a source's heads or a depot's receipts.
 pub(crate) fn key(number: u8) -> SigningKey {
     SigningKey::from_seed(Profile::Blake3, &[number; 32]).unwrap()
 }
@@ -75,7 +75,8 @@ fn word(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 
-/// A contract for one copy in Germany: every five minutes, ten of which may be lost.
+/// Returns a backup policy for one copy in Germany, with a run every five minutes and an RPO of ten. `keys` overrides
+/// its fields.
 pub(crate) fn contract(keys: &Value) -> Value {
     let mut whole = json!({
         "rpo_s": 600, "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": ["DE"], "copies": 1, "regions": 1,
@@ -94,19 +95,19 @@ pub(crate) struct World {
     running: Option<Running>,
     address: SocketAddr,
     sequence: u64,
-    /// Agents give a sign of life when this changes.
+    /// Agents send a heartbeat whenever this counter changes.
     pub(crate) beats: watch::Sender<u64>,
-    /// The newest beat of each agent that the member has heard.
-    heard: Mutex<Vec<watch::Receiver<u64>>>,
+    /// For each agent, the newest heartbeat that the member has processed.
+    acked_beats: Mutex<Vec<watch::Receiver<u64>>>,
 }
 
 impl World {
-    /// A member with a region, a site, agents 1 and 2, and depot 9.
+    /// Starts a member with a region, a site, agents 1 and 2, and depot 9.
     pub(crate) async fn new() -> Self {
         let clock = SimClock::starting_at(NOON);
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(5));
         let identity = Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SimEntropy::from_seed(3)).unwrap();
-        let (authority, beats) = (Authority::found(NOON), watch::Sender::new(0));
+        let (authority, beats) = (Authority::bootstrap(NOON), watch::Sender::new(0));
         let address = "127.0.0.1:0".parse().unwrap();
         let member = identity.member;
         let mut world = Self {
@@ -118,14 +119,14 @@ impl World {
             address,
             sequence: 0,
             beats,
-            heard: Mutex::default(),
+            acked_beats: Mutex::default(),
         };
         world.open().await;
         world.install().await;
         world
     }
 
-    /// Opens the member, and waits until it leads.
+    /// Opens the member and waits until it is the leader.
     pub(crate) async fn open(&mut self) {
         let member = Member::open(&self.disk, MemberConfig::LAN, &SimEntropy::from_seed(4)).unwrap();
         let subject = subject_of(member.identity().member);
@@ -149,7 +150,7 @@ impl World {
         self.running = Some(running);
     }
 
-    /// Stops the member; its folder stays.
+    /// Stops the member and keeps its data directory.
     pub(crate) async fn stop(&mut self) {
         let thread = self.running.take().unwrap().stop().await;
         tokio::task::spawn_blocking(|| thread.join().unwrap().unwrap()).await.unwrap();
@@ -160,10 +161,10 @@ impl World {
     }
 
     async fn install(&mut self) {
-        let law = JurisdictionName::new("DE").unwrap();
+        let jurisdiction_name = JurisdictionName::new("DE").unwrap();
         self.done(OpenSession { session: SESSION }).await;
-        self.done(PutJurisdiction { name: law.clone(), codes: [CountryCode::new("DE").unwrap()].into() }).await;
-        self.done(PutRegion { name: word("berlin"), jurisdiction: law }).await;
+        self.done(PutJurisdiction { name: jurisdiction_name.clone(), codes: [CountryCode::new("DE").unwrap()].into() }).await;
+        self.done(PutRegion { name: word("berlin"), jurisdiction: jurisdiction_name }).await;
         self.done(PutSite { name: word("berlin-1"), region: word("berlin") }).await;
         let address = Address::new("member:7000").unwrap();
         let (peer_address, api_address) = (address.clone(), address);
@@ -226,24 +227,24 @@ impl World {
         assert!(matches!(answer, Answer::Applied { outcome: Outcome::Done(_), .. }), "{answer:?}");
     }
 
-    /// A connection of the member to itself.
+    /// Returns a channel to the member, authenticated as the member itself.
     pub(crate) async fn own_channel(&self) -> Channel {
         let tls = self.authority.client(name(Role::Coordinator, "berlin", subject_of(self.member)), &self.clock);
         within(dial(&self.address.to_string(), tls)).await.unwrap()
     }
 
-    /// What somebody connects with whose clocks are these, and where.
+    /// Returns the transport of a host that uses `clock`, and the member's address.
     pub(crate) fn transport(&self, role: Role, subject: u8, clock: &SimClock) -> (Transport, String) {
         (self.authority.transport(name(role, "berlin", [subject; 16]), clock), self.address.to_string())
     }
 
-    /// A connection of somebody.
+    /// Returns a channel to the member, authenticated with the given identity.
     pub(crate) async fn channel(&self, role: Role, region: &str, subject: u8) -> Channel {
         let tls = self.authority.client(name(role, region, [subject; 16]), &self.clock);
         within(dial(&self.address.to_string(), tls)).await.unwrap()
     }
 
-    /// Lets time pass, a step and a turn of the scheduler at a time.
+    /// Advances the clock in steps, waiting for one scheduler iteration after each step.
     pub(crate) async fn pass(&self, seconds: u64) {
         let mut outlook = self.running().outlook().clone();
         for _ in 0..seconds.div_ceil(STEP.as_secs()) {
@@ -251,26 +252,26 @@ impl World {
             self.clock.advance(STEP);
             within(outlook.changed()).await.unwrap();
             self.beats.send_modify(|beat| *beat += 1);
-            self.hear_all().await;
+            self.wait_for_heartbeats().await;
         }
     }
 
-    /// Lets the beats of an agent be waited for.
-    pub(crate) fn expect(&self, heard: watch::Receiver<u64>) {
-        self.heard.lock().unwrap().push(heard);
+    /// Registers an agent whose heartbeats are awaited after each clock step.
+    pub(crate) fn track_heartbeats(&self, acked_beats: watch::Receiver<u64>) {
+        self.acked_beats.lock().unwrap().push(acked_beats);
     }
 
-    /// Waits until the member has heard all agents: however busy the machine is, none seems to be away.
-    async fn hear_all(&self) {
+    /// Waits until the member has processed every agent's heartbeat, so that no agent appears absent on a busy machine.
+    async fn wait_for_heartbeats(&self) {
         let beat = *self.beats.borrow();
-        let agents = self.heard.lock().unwrap().clone();
-        for mut heard in agents {
-            // Whoever has vanished is not heard any more.
-            drop(within(heard.wait_for(|heard| *heard >= beat)).await);
+        let agents = self.acked_beats.lock().unwrap().clone();
+        for mut acked_beats in agents {
+            // The wait fails for a disconnected agent, which is expected.
+            drop(within(acked_beats.wait_for(|acked_beats| *acked_beats >= beat)).await);
         }
     }
 
-    /// Lets time pass until a condition holds, for at most an hour of it.
+    /// Advances the clock until `condition` holds, by at most one hour.
     pub(crate) async fn until(&self, condition: impl AsyncFn() -> bool) {
         for _ in 0..3_600 / STEP.as_secs() {
             if condition().await {
@@ -285,7 +286,7 @@ impl World {
         self.running().outlook().borrow().clone()
     }
 
-    /// The page of numbers, as anybody on its address reads it.
+    /// Fetches the metrics page over unauthenticated HTTP.
     pub(crate) async fn metrics(&self) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -300,7 +301,7 @@ impl World {
         body.to_owned()
     }
 
-    /// The audit log, an event a line: actor, action, object and result.
+    /// Returns the audit log, one event per line: actor, action, object and result.
     pub(crate) async fn audited(&self) -> Vec<String> {
         let looked = self
             .running()
@@ -312,7 +313,7 @@ impl World {
             .collect()
     }
 
-    /// Runs of a source, the oldest first.
+    /// Returns the runs of a source, oldest first.
     pub(crate) async fn runs(&self, source: u8) -> Vec<RunRow> {
         let looked = self
             .running()
@@ -328,7 +329,7 @@ impl World {
         self.runs(source).await.into_iter().filter_map(outcome).collect()
     }
 
-    /// Accrued times at which runs of a source were started.
+    /// Returns the cluster times at which a source's runs started.
     pub(crate) async fn starts(&self, source: u8) -> Vec<u64> {
         self.runs(source).await.into_iter().filter_map(|row| row.started_ms).collect()
     }

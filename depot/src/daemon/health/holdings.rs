@@ -1,18 +1,18 @@
 //! Counts the bytes and packs in a depot's directory or object store.
 //!
-//! Owns a walk over names and lengths, which opens no file. What comes or goes meanwhile is in it or not.
+//! The count reads only names and lengths, and opens no file. Files added or removed during the count may be missed.
 
 use strongroom_platform::disk::{Disk, DiskError, RealDisk};
 
 use crate::backend::BackendError;
 use crate::storage::Storage;
 
-/// What lies in a depot's folder.
+/// The amount of data that a depot stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Holdings {
-    /// Bytes of all files.
+    /// Total size of all files.
     pub(super) bytes: u64,
-    /// Packs that have arrived as a whole.
+    /// Number of completely received packs.
     pub(super) packs: u64,
 }
 

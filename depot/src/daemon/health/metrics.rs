@@ -1,6 +1,7 @@
-//! How a depot stands, in numbers: from facts of one moment to their names.
+//! Converts the depot's current state into named metrics.
 //!
-//! Owns the names, which dashboards rely on: they grow and are never given another meaning. `docs/reference/metrics.md` has them all.
+//! Dashboards rely on these names: new ones may be added, but a name never changes its meaning.
+//! `docs/reference/metrics.md` lists them all.
 
 use strongroom_core::time::WallTime;
 use strongroom_host::health::Page;
@@ -9,20 +10,20 @@ use super::holdings::Holdings;
 use crate::daemon::scrubbing::Progress;
 use crate::server::Done;
 
-/// What is known of a depot at one moment.
+/// The depot's state at one moment.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Facts {
-    /// What it holds, once that was counted.
+pub(super) struct DepotMetrics {
+    /// The stored data; `None` before the first count.
     pub(super) held: Option<Holdings>,
-    /// Bytes that it may hold.
+    /// The configured capacity in bytes.
     pub(super) capacity_bytes: u64,
-    /// Bytes that its volume has left, if that can be told.
+    /// Free bytes on the volume, if known.
     pub(super) free_bytes: Option<u64>,
-    /// What its server has done.
+    /// The server's counters.
     pub(super) done: Done,
 }
 
-impl Facts {
+impl DepotMetrics {
     pub(super) fn to_page(&self) -> Page {
         let mut page = Page::default();
         let Done { connections, uploads, bytes, packs, receipts, refusals, challenges } = &self.done;
@@ -57,7 +58,7 @@ impl Facts {
     }
 }
 
-/// Puts how the scrub stands.
+/// Adds the scrub's metrics to the page.
 pub(super) fn put_scrub(page: &mut Page, Progress { round, bytes, .. }: &Progress, now: WallTime) {
     page.put("strongroom_scrub_bytes_total", "Bytes of packs that the scrub read and found intact.", *bytes);
     page.put("strongroom_scrub_damaged_files", "Files that are damaged and not replaced yet.", round.damaged);
@@ -74,12 +75,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_known_is_left_out() {
-        let text = Facts::default().to_page().to_text();
+    fn unknown_values_are_omitted() {
+        let text = DepotMetrics::default().to_page().to_text();
         assert!(!text.contains("strongroom_depot_bytes ") && !text.contains("strongroom_depot_free_bytes"), "{text}");
         let held = Some(Holdings { bytes: 30, packs: 2 });
         let done = Done { refusals: [(6, 3)].into(), ..Done::default() };
-        let text = Facts { held, done, free_bytes: Some(0), ..Facts::default() }.to_page().to_text();
+        let text = DepotMetrics { held, done, free_bytes: Some(0), ..DepotMetrics::default() }.to_page().to_text();
         for line in ["depot_bytes 30", "depot_packs 2", "depot_free_bytes 0", "depot_refusals_total{code=\"SR0006\"} 3"]
         {
             assert!(text.contains(&format!("\nstrongroom_{line}\n")), "{line} is not in:\n{text}");

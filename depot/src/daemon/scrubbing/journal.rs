@@ -8,13 +8,13 @@ use strongroom_retention::Sequences;
 
 use crate::server::{ExtendedSourceOrder, Refusal, Upkeep};
 
-/// The slice that has all segments, because finding a part of them would cost a listing each time.
+/// The slice that contains all segments, because spreading them over slices would cost a listing for each slice.
 pub(super) const SLICE: u8 = u8::MAX;
 
 /// The damaged segments of a depot.
 #[derive(Default)]
 pub(super) struct JournalScrub {
-    /// Whether all segments are still to be read. Only the coordinator knows which are needed.
+    /// Whether a full pass over the segments is due. Only the coordinator knows which segments are needed.
     pub(super) is_due: bool,
     damaged: BTreeMap<SourceId, BTreeSet<SegmentName>>,
 }
@@ -24,12 +24,13 @@ impl JournalScrub {
         self.damaged.values().map(BTreeSet::len).sum()
     }
 
-    /// Whether a later pass has something to do.
+    /// Whether a later pass has work to do.
     pub(super) fn is_pending(&self) -> bool {
         self.is_due || !self.damaged.is_empty()
     }
 
-    /// Reads all chains if that is due, and otherwise the damaged ones. Returns the number of repaired segments.
+    /// Scrubs all chains if a full pass is due, and otherwise only the damaged ones. Returns the number of repaired
+    /// segments.
     pub(super) async fn run(&mut self, upkeep: &Upkeep) -> u64 {
         if !self.is_pending() {
             return 0;

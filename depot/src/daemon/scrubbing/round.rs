@@ -1,6 +1,6 @@
-//! How far a scrub is, and when its next slice is due.
+//! Tracks a scrub's progress and decides when its next slice is due.
 //!
-//! Owns the pace, and what outlives the process. It is told the time and touches no file.
+//! This is the state that survives a restart. The caller passes the time and does all file access.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,38 +8,38 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use strongroom_core::time::WallTime;
 
-/// Microseconds from one slice to the next: 256 of them are thirty days.
+/// Microseconds between slices, so that 256 slices take thirty days.
 const SLICE_US: i64 = 30 * 24 * 3_600 * 1_000_000 / 256;
 
-/// A round over all files of a depot, and what is left of those before.
+/// One scrub pass over all files of a depot, with the totals of earlier passes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
-    /// When its first slice was due.
+    /// When the round's first slice was due.
     begun: WallTime,
-    /// The slice that is read next.
+    /// The next slice to read.
     pub(super) slice: u8,
-    /// The number of the last request that was taken up.
+    /// The number of the latest request that was started.
     #[serde(default)]
     pub(super) asked: u64,
-    /// Whether it was asked for, and so goes on without waiting.
+    /// Whether the round was requested, and therefore runs without pauses.
     #[serde(default)]
     pub is_hurried: bool,
-    /// When the round before came to its end.
+    /// When the previous round ended.
     #[serde(default)]
     pub ended: Option<WallTime>,
-    /// Files that are damaged and not replaced yet.
+    /// Number of damaged files that are not repaired yet.
     #[serde(default)]
     pub damaged: u64,
-    /// The slices that they are in or have kept from being read, which a new process reads first.
+    /// Slices that contain damaged files, or files hidden by damage. A restarted process reads them first.
     #[serde(default)]
     pub(super) suspects: BTreeSet<u8>,
-    /// Files that were replaced, in all rounds together.
+    /// Number of repaired files, over all rounds.
     #[serde(default)]
     pub mended: u64,
 }
 
 impl Round {
-    /// The round that a file tells of, or a new one.
+    /// Parses a saved round. Starts a new round if `text` is missing or invalid.
     pub(super) fn read(text: Option<&str>, now: WallTime) -> Self {
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_else(|| Self {
             begun: now,
@@ -53,12 +53,12 @@ impl Round {
         })
     }
 
-    /// How many of a hundred slices were read.
+    /// Returns the percentage of slices that have been read.
     pub fn percent(&self) -> u64 {
         u64::from(self.slice) * 100 / 256
     }
 
-    /// For how long the next slice has been due.
+    /// Returns how long the next slice has been overdue.
     pub fn late(&self, now: WallTime) -> Duration {
         Duration::from_micros(u64::try_from(self.late_us(now)).unwrap_or_default())
     }
@@ -67,20 +67,20 @@ impl Round {
         now.0.saturating_sub(self.begun.0).saturating_sub(SLICE_US * i64::from(self.slice))
     }
 
-    /// The slice that is to be read now, if any. A request under a new number begins a round, but not before one that
-    /// was asked for has come to its end.
+    /// Returns the slice that is due, if any. A request with a new number starts a new round, but only after any
+    /// requested round in progress has ended.
     pub(super) fn due(&mut self, asked: Option<u64>, now: WallTime) -> Option<u8> {
         if let Some(asked) = asked.filter(|asked| *asked != self.asked && !self.is_hurried) {
             (self.asked, self.is_hurried, self.begun, self.slice) = (asked, true, now, 0);
         }
-        // A clock that was put back a year does not stop the scrub for one.
+        // Setting the clock back must not stall the scrub for the same length of time.
         if self.late_us(now) < -SLICE_US {
             self.begun = WallTime(now.0.saturating_sub(SLICE_US * i64::from(self.slice)));
         }
         (self.is_hurried || self.late_us(now) >= 0).then_some(self.slice)
     }
 
-    /// A slice was read.
+    /// Records that a slice was read.
     pub(super) const fn advance(&mut self, now: WallTime) {
         self.slice = self.slice.wrapping_add(1);
         if self.slice == 0 {
@@ -97,43 +97,43 @@ mod tests {
         WallTime(days * 24 * 3_600 * 1_000_000)
     }
 
-    /// The slices that are read without a rest.
-    fn read_on(round: &mut Round, asked: Option<u64>, now: WallTime) -> Vec<u8> {
+    /// Advances through all slices that are due at `now`, and returns them.
+    fn read_due_slices(round: &mut Round, asked: Option<u64>, now: WallTime) -> Vec<u8> {
         std::iter::from_fn(|| round.due(asked, now).inspect(|_| round.advance(now))).collect()
     }
 
     #[test]
-    fn a_round_takes_thirty_days_and_one_that_is_late_does_not_wait() {
+    fn a_round_takes_thirty_days_and_a_late_round_catches_up() {
         let mut round = Round::read(None, at(100));
         assert_eq!(round.late(at(101)), Duration::from_hours(24));
-        assert!(read_on(&mut round, None, at(115)).into_iter().eq(0..=128));
+        assert!(read_due_slices(&mut round, None, at(115)).into_iter().eq(0..=128));
         assert_eq!((round.percent(), round.late(at(115)), round.ended), (50, Duration::ZERO, None));
         let mut round = Round::read(Some(&serde_json::to_string(&round).unwrap()), at(130));
-        assert!(read_on(&mut round, None, at(130)).into_iter().eq((129..=255).chain([0])));
+        assert!(read_due_slices(&mut round, None, at(130)).into_iter().eq((129..=255).chain([0])));
         assert_eq!(round.ended, Some(at(130)));
     }
 
     #[test]
-    fn a_request_has_everything_read_once() {
+    fn a_request_scrubs_every_slice_once() {
         let mut round = Round::read(None, at(100));
-        read_on(&mut round, None, at(110));
-        assert!(read_on(&mut round, Some(1), at(110)).into_iter().eq((0..=255).chain([0])));
-        assert!(read_on(&mut round, Some(1), at(110)).is_empty());
+        read_due_slices(&mut round, None, at(110));
+        assert!(read_due_slices(&mut round, Some(1), at(110)).into_iter().eq((0..=255).chain([0])));
+        assert!(read_due_slices(&mut round, Some(1), at(110)).is_empty());
         assert_eq!(round.due(Some(2), at(110)), Some(0));
         round.advance(at(110));
-        assert!(read_on(&mut round, Some(3), at(110)).into_iter().eq((1..=255).chain(0..=255).chain([0])));
+        assert!(read_due_slices(&mut round, Some(3), at(110)).into_iter().eq((1..=255).chain(0..=255).chain([0])));
     }
 
     #[test]
-    fn a_clock_that_is_put_back_neither_stops_a_round_nor_begins_it_anew() {
+    fn setting_the_clock_back_neither_stalls_nor_restarts_a_round() {
         let mut round = Round::read(None, at(500));
-        read_on(&mut round, None, at(515));
-        assert_eq!(read_on(&mut round, None, at(150)), [129]);
-        assert_eq!(read_on(&mut round, None, at(151)).len(), 8);
+        read_due_slices(&mut round, None, at(515));
+        assert_eq!(read_due_slices(&mut round, None, at(150)), [129]);
+        assert_eq!(read_due_slices(&mut round, None, at(151)).len(), 8);
     }
 
     #[test]
-    fn a_file_that_makes_no_sense_begins_a_new_round() {
+    fn an_invalid_progress_file_starts_a_new_round() {
         for text in ["{", r#"{"begun":0,"slice":256}"#] {
             assert_eq!(Round::read(Some(text), at(5)), Round::read(None, at(5)));
         }

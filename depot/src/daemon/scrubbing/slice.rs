@@ -1,7 +1,7 @@
-//! One of 256 slices of a source's files, read from the disk.
+//! Scrubs one of the 256 slices of a source's files, reading them from disk.
 //!
-//! Owns which file is in which slice: a pack by the first byte of its id, a manifest by the last of its place, and the keyring
-//! in all. What manifests name and is gone counts as damaged. It changes no file.
+//! A pack's slice is the first byte of its id, a manifest's is the lowest byte of its sequence number, and the keyring
+//! is in every slice. A missing pack that a manifest lists counts as damaged. This module modifies no file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::backend::BackendError;
 use crate::daemon::repositories::StoredSource;
 use crate::depot::DepotError;
 use crate::server::Damage;
-use crate::server::keyrings::KeptKeyring;
+use crate::server::keyrings::StoredKeyring;
 use crate::verify::scrub_pack;
 
-/// How long the disk rests after each pack: 20 MB/s are the scrub's at most, and no rest is longer.
+/// The scrub pauses after each pack to stay within 20 MB/s, but never for longer than `PAUSE_MAX`.
 const BYTES_PER_US: u64 = 20;
-const BREATH_MAX: Duration = Duration::from_secs(3);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 const fn of_pack(pack: &PackRef) -> u8 {
     pack.pack.0[0]
@@ -31,20 +31,20 @@ const fn of_manifest(sequence: u64) -> u8 {
     sequence.to_le_bytes()[0]
 }
 
-/// The slices in which damage is found again.
+/// Returns the slices that contain the damaged files.
 pub(super) fn of_damage(damage: &Damage) -> impl Iterator<Item = u8> {
     let manifests = damage.manifests.iter().copied().map(of_manifest);
     damage.packs.iter().map(of_pack).chain(manifests).chain(damage.keyring.then_some(0))
 }
 
-/// Reads a slice, and puts what is damaged in the place of what was known of it. Gives the bytes of its packs; nothing if
-/// it broke off by a defect or an outage of the object store.
+/// Scrubs a slice, and replaces that slice's entries in `damage` with the new findings. Returns the bytes of intact
+/// packs, or `None` if an internal error or an outage of the object store interrupted the scrub.
 pub(crate) async fn read(folder: &StoredSource, slice: u8, is_hurried: bool, damage: &mut Damage) -> Option<u64> {
     let (source, looked) = (folder.source, folder.clone());
-    let (named, rotten) = beside(move || read_manifests(&looked, slice)).await.ok()??;
-    damage.keyring = rotten.keyring;
+    let (named, corrupt) = beside(move || read_manifests(&looked, slice)).await.ok()??;
+    damage.keyring = corrupt.keyring;
     damage.manifests.retain(|sequence| of_manifest(*sequence) != slice);
-    damage.manifests.extend(rotten.manifests);
+    damage.manifests.extend(corrupt.manifests);
     damage.packs.retain(|pack| of_pack(pack) != slice);
     let mut bytes = 0_u64;
     for pack in named {
@@ -57,28 +57,29 @@ pub(crate) async fn read(folder: &StoredSource, slice: u8, is_hurried: bool, dam
                 damage.packs.push(pack);
             }
             Err(error) if error.is_outage() => return interrupted(source, &error),
-            // A copy is proven before it takes the place of this one, so it does no harm if the disk comes to itself.
+            // A replacement is verified before it overwrites this pack, so treating a transient disk error as damage is
+            // harmless.
             Err(error) => {
                 tracing::error!(%source, pack = %pack.pack, %error, finding = "copy_damaged", "a pack can't be read");
                 damage.packs.push(pack);
             }
         }
         if !is_hurried {
-            // Others want the disk, too.
-            pause(Duration::from_micros(pack.bytes / BYTES_PER_US).min(BREATH_MAX)).await;
+            // Leave disk bandwidth for other work.
+            pause(Duration::from_micros(pack.bytes / BYTES_PER_US).min(PAUSE_MAX)).await;
         }
     }
     Some(bytes)
 }
 
-/// The packs of a slice that the manifests of a source name, and what has rotted on the way to them. Manifests of the slice, and
-/// those that name its packs, are checked to the last byte.
+/// Returns the slice's packs that the source's manifests list, and the damage found in the keyring and the manifests.
+/// Manifests that are in the slice or that list its packs are verified in full.
 fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Damage)> {
     let StoredSource { source, depot, local, sequences } = stored;
     if let Some(local) = local {
         local.forget_keys(depot.domain());
     }
-    let kept = KeptKeyring::read(depot);
+    let kept = StoredKeyring::read(depot);
     let is_damaged = match &kept {
         Ok(Some(kept)) => kept.is_damaged(),
         Ok(None) => !sequences.is_empty(),
@@ -88,7 +89,7 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
     if is_damaged {
         tracing::error!(%source, finding = "depot_damaged", "a keyring or its spare copy is corrupt or missing");
     }
-    let (mut named, mut rotten) = (BTreeMap::new(), Damage { keyring: is_damaged, ..Damage::default() });
+    let (mut named, mut corrupt) = (BTreeMap::new(), Damage { keyring: is_damaged, ..Damage::default() });
     let collected = match depot.tombstones(*source) {
         Err(error) if error.is_outage() => return interrupted(*source, &error),
         read => read.unwrap_or_default().collected,
@@ -116,11 +117,11 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
             Err(DepotError::Backend(BackendError::NoManifest { .. })) => {}
             Err(error) => {
                 tracing::error!(%source, sequence, %error, finding = "copy_damaged", "a manifest is corrupt");
-                rotten.manifests.insert(sequence);
+                corrupt.manifests.insert(sequence);
             }
         }
     }
-    Some((named.into_values().collect(), rotten))
+    Some((named.into_values().collect(), corrupt))
 }
 
 fn interrupted<T>(source: SourceId, error: &BackendError) -> Option<T> {

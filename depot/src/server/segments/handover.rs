@@ -1,7 +1,8 @@
 //! Keeps a surplus or forbidden copy until every replica has copied its unabsorbed segments.
 //!
-//! The coordinator releases a copy by the receipts of snapshots alone, and a forbidden depot may not read its peers. So each
-//! replica acknowledges the listing that it has copied. It does that on every pass, and nothing needs to survive a restart.
+//! The coordinator releases a copy based only on the receipts of snapshots, and a forbidden depot may not read its
+//! peers. Each replica therefore acknowledges the listing that it has copied. It does so on every pass, so nothing
+//! needs to survive a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -18,10 +19,11 @@ use crate::backend::BackendError;
 use crate::gc::Collector;
 use crate::server::collection::locked;
 
-/// The sequence number of an acknowledgement, which no snapshot has.
+/// The sequence number that marks an acknowledgement. No snapshot has it.
 pub(in crate::server) const ACKNOWLEDGEMENT: u64 = u64::MAX;
 
-/// The name that acknowledges a listing. A replica sends it as the start of another listing, which is empty.
+/// Returns the segment name that acknowledges a listing. A replica sends it as the start of another listing, which is
+/// empty.
 pub(super) fn acknowledgement(profile: Profile, listed: &[StoredSegment]) -> SegmentName {
     let names: String = listed.iter().map(|it| it.name.file_name()).collect();
     let hash = labelled_hash(profile, "segment listing", names.as_bytes());
@@ -29,7 +31,7 @@ pub(super) fn acknowledgement(profile: Profile, listed: &[StoredSegment]) -> Seg
     SegmentName { base_sequence: ACKNOWLEDGEMENT, base, number: 0 }
 }
 
-/// What the last order said about a source, and each peer's last acknowledgement.
+/// The latest order's information about a source, and each peer's latest acknowledgement.
 #[derive(Clone, Default)]
 struct Handover {
     newest: u64,
@@ -57,7 +59,7 @@ impl Handovers {
         locked(&self.0).entry(source).or_default().acknowledged.insert(peer, name);
     }
 
-    /// Whether the copy has no segment that a replica may lack. `newest` is the source's newest snapshot.
+    /// Whether the replicas have every unabsorbed segment of this copy. `newest` is the source's newest snapshot.
     pub(in crate::server) fn is_complete(
         &self,
         copy: Collector<'_>,
@@ -66,7 +68,7 @@ impl Handovers {
     ) -> Result<bool, BackendError> {
         let (source, backend) = (copy.source, copy.depot.backend());
         let handover = locked(&self.0).get(&source).cloned().unwrap_or_default();
-        // No order has said yet whether the intervals of later snapshots are absorbed.
+        // Segments of snapshots newer than the latest order count as unabsorbed.
         let bases = handover.unabsorbed.union(&Sequences::range(handover.newest.saturating_add(1), newest));
         let listed = list_after_bases(backend.as_ref(), source, &bases)?;
         let (expected, replicas) = (acknowledgement(profile, &listed), &handover.replicas);

@@ -21,11 +21,11 @@ use tokio::runtime::Handle;
 use super::SegmentStore;
 use super::handover::acknowledgement;
 use crate::Depot;
-use crate::server::{Charge, ExtendedSourceOrder, Refusal, Server, beside, is_passing};
+use crate::server::{Charge, ExtendedSourceOrder, Refusal, Server, beside, is_transient};
 
-/// Whether a failed read says nothing about the file.
+/// Whether a read error is an outage, and so no evidence that the file is damaged.
 const fn is_outage(code: Code) -> bool {
-    is_passing(code) || matches!(code, Code::DepotUnreachable | Code::DepotRefused)
+    is_transient(code) || matches!(code, Code::DepotUnreachable | Code::DepotRefused)
 }
 
 impl Server {
@@ -39,13 +39,13 @@ impl Server {
     ) -> Result<BTreeSet<DepotId>, Refusal> {
         let (source, welcome, rate) = (charge.source, charge.welcome.clone(), NonZeroU64::new(charge.bytes_per_s_max));
         self.check_storage(source, None)?;
-        let (site, tally, runtime) = (Arc::clone(&self.site), Arc::clone(&self.tally), Handle::current());
+        let (site, counters, runtime) = (Arc::clone(&self.site), Arc::clone(&self.counters), Handle::current());
         let state = self.collections.journals.state(source);
         let copied = beside(move || {
             let depot = site.stores.of(source, welcome.domain, welcome.signer.profile())?;
             let listed = list_after_bases(depot.backend().as_ref(), source, &bases)?;
             let here = listed.into_iter().map(|it| it.name).filter(|name| !corrupt.contains(name)).collect();
-            let store = SegmentStore { site, tally, depot, source, welcome, state };
+            let store = SegmentStore { site, counters, depot, source, welcome, state };
             let (mut replication, mut unread) = (Replication { store, runtime, rate, bases, here }, BTreeSet::new());
             for (id, peer) in peers {
                 if !replication.copy_from(id, &peer)? {
@@ -95,7 +95,8 @@ struct Replication {
 }
 
 impl Replication {
-    /// Returns `false` if the peer may have more than was read. An error is one of this depot.
+    /// Copies missing segments from a peer. Returns `false` if the peer may have more than was read. Errors are local
+    /// failures.
     fn copy_from(&mut self, id: DepotId, peer: &Depot) -> Result<bool, Refusal> {
         let (source, signers) = (self.store.source, self.store.welcome.signers());
         let mut missing = match list_after_bases(peer.backend().as_ref(), source, &self.bases) {

@@ -1,4 +1,4 @@
-//! The profile of a depot's receipt key is independent of the profiles of its sources.
+//! Tests that the cipher suite of a depot's receipt key is independent of the cipher suites of its sources.
 
 use super::object_store::{Daemon, settings};
 use super::*;
@@ -15,8 +15,8 @@ async fn a_depot_of_either_profile_accepts_a_source_of_either_profile() {
         shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
         shipping.close();
         carry(&shipping, dial(&daemon.serve(&world), 1)).await.0.unwrap();
-        world.assert_whole_at(&daemon.repositories.find(SOURCE, Domain::id(), source).unwrap().unwrap());
-        let receipt = world.book.receipts.lock().unwrap().remove(0);
+        world.assert_intact_at(&daemon.repositories.find(SOURCE, Domain::id(), source).unwrap().unwrap());
+        let receipt = world.cluster.receipts.lock().unwrap().remove(0);
         let key = SigningKey::from_seed(depot, &[9; 32]).unwrap();
         assert!(
             Receipt::over(depot, DEPOT, SOURCE, 1, &receipt.packs)

@@ -1,4 +1,4 @@
-//! What a lying depot tries, when another one copies from it or asks for proof.
+//! Tests of replication from, and challenges to, a dishonest peer depot.
 
 use strongroom_core::fetch::{Answer, LISTED_MAX, Question};
 use strongroom_core::incident::IncidentKind::{FalseCopy, MissingCopy};
@@ -9,16 +9,16 @@ use tokio::io::AsyncWriteExt as _;
 use super::*;
 use crate::backend::RepositoryReader as _;
 
-/// What it answers to a question.
-type Lie = fn(&Question) -> Vec<Answer>;
+/// A function that produces the peer's responses to a request.
+type Responder = fn(&Question) -> Vec<Answer>;
 
-/// A depot that answers as it likes.
-struct Liar(Lie);
+/// A peer depot that returns arbitrary responses.
+struct DishonestDepot(Responder);
 
 #[async_trait]
-impl Way for Liar {
+impl Way for DishonestDepot {
     async fn dial(&self) -> io::Result<Connection> {
-        let (here, there) = Connection::pair((peer("depot", 3), peer("depot", 2)), ROOM);
+        let (here, there) = Connection::pair((peer("depot", 3), peer("depot", 2)), PIPE_BYTES);
         let lie = self.0;
         tokio::spawn(async move {
             let Connection { mut incoming, mut outgoing, .. } = there;
@@ -37,8 +37,8 @@ impl Way for Liar {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_that_make_no_sense_are_errors_and_take_no_memory() {
-    let lies: [(&str, Lie); 9] = [
+async fn invalid_responses_are_errors_and_use_bounded_memory() {
+    let lies: [(&str, Responder); 9] = [
         ("a list that never ends", |_| vec![Answer::Packs(vec![(PackId([1; 16]), 1); LISTED_MAX])]),
         ("a list that goes backwards", |_| vec![Answer::Packs(vec![(PackId([2; 16]), 1), (PackId([1; 16]), 1)])]),
         ("a list of something else", |_| vec![Answer::Manifests(vec![1])]),
@@ -51,27 +51,27 @@ async fn answers_that_make_no_sense_are_errors_and_take_no_memory() {
         }),
         ("a refusal", |_| vec![Answer::Refused { code: 9_999, may_retry: false, message: "no".into() }]),
     ];
-    let (world, server) = arrived().await;
+    let (world, server) = uploaded_world().await;
     for (what, lie) in lies {
-        let backend = Arc::new(RemoteBackend::new(SOURCE, Arc::new(Liar(lie)), Handle::current()));
+        let backend = Arc::new(RemoteBackend::new(SOURCE, Arc::new(DishonestDepot(lie)), Handle::current()));
         let liar =
             Depot::open_as(Arc::clone(&backend) as _, DepotFormat { profile: Profile::Blake3, domain: Domain::id() });
         let asked = tokio::task::spawn_blocking(move || {
             (backend.list_packs().is_err(), backend.read_pack(PackId([1; 16]), 0, 100).is_err())
         });
-        let is_error = tokio::time::timeout(PATIENCE, asked).await.unwrap().unwrap();
+        let is_error = tokio::time::timeout(TIMEOUT, asked).await.unwrap().unwrap();
         assert_eq!(is_error, (true, true), "{what}");
         server.challenge(&world.charge(), vec![(OTHER, liar)], Arc::new(SystemEntropy)).await.unwrap();
-        assert_eq!(world.book.reported(), [(MissingCopy, Suspect::Depot(OTHER))].into(), "{what}");
+        assert_eq!(world.cluster.reported(), [(MissingCopy, Suspect::Depot(OTHER))].into(), "{what}");
     }
 }
 
-/// Spoils something in a depot that others copy from.
-type Spoil = fn(&World, &SimDisk);
+/// A function that corrupts the files of a peer depot.
+type Tamper = fn(&World, &SimDisk);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_lying_depot_gives_is_never_kept_nor_signed_for() {
-    let spoils: [(&str, Spoil); 9] = [
+async fn data_from_a_dishonest_depot_is_never_stored_or_signed_for() {
+    let spoils: [(&str, Tamper); 9] = [
         ("a changed pack", |world, disk| {
             let path = pack_path(world.packs[0].pack);
             let mut bytes = disk.read(&path, u64::MAX).unwrap();
@@ -108,23 +108,23 @@ async fn what_a_lying_depot_gives_is_never_kept_nor_signed_for() {
         ("no keyring", |_, disk| keyring_paths().iter().for_each(|path| disk.remove(path).unwrap())),
     ];
     for (what, spoil) in spoils {
-        let (world, liar) = arrived().await;
+        let (world, liar) = uploaded_world().await;
         spoil(&world, &world.disk);
         let empty = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
         let other = world.serve_at(empty.clone());
-        world.book.receipts.lock().unwrap().clear();
+        world.cluster.receipts.lock().unwrap().clear();
         let filled = other.fill(world.charge(), vec![(OTHER, remote(&liar, "depot", 3))]).await;
-        // Whether it should have what it lacks is for a challenge to find.
+        // A merely missing file is not reported here: detecting that is the job of a challenge.
         let is_lie = !["a pack that is gone", "no keyring"].contains(&what);
-        assert_eq!(world.book.reported().contains(&(FalseCopy, Suspect::Depot(OTHER))), is_lie, "{what}");
+        assert_eq!(world.cluster.reported().contains(&(FalseCopy, Suspect::Depot(OTHER))), is_lie, "{what}");
         assert!(!matches!(filled, Ok(Filled { snapshots: 1.., .. })), "{what}: {filled:?}");
         assert!(empty.sequences(SOURCE).unwrap().is_empty(), "{what}");
-        assert!(world.book.receipts.lock().unwrap().is_empty(), "{what}");
+        assert!(world.cluster.receipts.lock().unwrap().is_empty(), "{what}");
         assert_eq!(scrub(&empty, &[], &mut |_, _| ()).unwrap().findings, [], "{what}");
     }
 }
 
-/// A depot with two snapshots of one pack each.
+/// Creates a depot with two snapshots of one pack each.
 fn with_history(world: &World, disk: &SimDisk, manifests: &[SealedManifest; 2]) -> Depot {
     let depot = world.domain.depot(Arc::new(disk.clone())).unwrap();
     for (pack, manifest) in world.packs.iter().zip(manifests) {
@@ -140,8 +140,8 @@ fn newest(world: &World) -> String {
     pack_path(world.packs[1].pack)
 }
 
-/// What a depot does after it has signed, and what it is reported for.
-const BETRAYALS: [(&str, Spoil, Option<IncidentKind>); 10] = [
+/// Ways in which a depot changes its data after signing a receipt, each with the expected incident.
+const TAMPERING_CASES: [(&str, Tamper, Option<IncidentKind>); 10] = [
     ("nothing", |_, _| {}, None),
     ("its manifest is still on the way", |_, disk| disk.remove(&manifest_path(2)).unwrap(), None),
     ("acknowledged without storing", |world, disk| disk.remove(&newest(world)).unwrap(), Some(MissingCopy)),
@@ -193,7 +193,7 @@ const BETRAYALS: [(&str, Spoil, Option<IncidentKind>); 10] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_depot_that_does_not_keep_its_word_is_found_by_one_challenge_and_reported() {
+async fn one_challenge_detects_and_reports_a_depot_that_violates_its_receipt() {
     let world = World::new(2, 300_000);
     let first = world.domain.manifest(1, None, &[&world.packs[0]]);
     let second = world.domain.manifest(2, Some(first.head_hash), &[&world.packs[1]]);
@@ -202,9 +202,9 @@ async fn a_depot_that_does_not_keep_its_word_is_found_by_one_challenge_and_repor
     let challenge = async |id, depot: &Depot| {
         let others = vec![(id, remote(&world.serve_at(depot.clone()), "depot", 3))];
         drop(server.challenge(&world.charge(), others, Arc::new(SystemEntropy)).await);
-        world.book.reported()
+        world.cluster.reported()
     };
-    for (what, spoil, kind) in BETRAYALS {
+    for (what, spoil, kind) in TAMPERING_CASES {
         let disk = SimDisk::from_seed(9);
         let depot = with_history(&world, &disk, &manifests);
         spoil(&world, &disk);

@@ -8,7 +8,7 @@ use strongroom_retention::order::{ExtendedOrder, Order};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 use tempfile::TempDir;
 
-use super::super::keyrings::{Files, KeptKeyring};
+use super::super::keyrings::{KeyringState, StoredKeyring};
 use super::*;
 use crate::backend::object::ObjectLocation;
 use crate::backend::{ObjectBackend, RepositoryWriter as _};
@@ -113,7 +113,7 @@ pub(super) async fn upload(world: &World, server: &Arc<Server>, epoch: u64) {
     shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(server, 1)).await.0.unwrap();
-    bring_keyring(server, &keyring(&world.book.signer), epoch + 1).await.unwrap();
+    upload_keyring(server, &keyring(&world.cluster.signer), epoch + 1).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -123,22 +123,22 @@ async fn slow_an_interrupted_upload_reaches_the_bucket_and_is_replicated_and_dis
     let world = World::new(1, 9_000_000);
     let daemon = Daemon::open(&settings(Some(bucket.url("p"))));
     assert!(daemon.depot(SOURCE).is_none());
-    assert!(carry(&world.shipping(1, false), dial_cut(&daemon.serve(&world), 8_000_000)).await.0.is_err());
+    assert!(carry(&world.shipping(1, false), dial_breaking(&daemon.serve(&world), 8_000_000)).await.0.is_err());
     world.read();
     let server = daemon.serve(&world);
     upload(&world, &server, 2).await;
     assert!(world.read() < world.bytes(), "the upload was resumed");
-    assert_eq!(world.book.receipts.lock().unwrap().len(), 1);
+    assert_eq!(world.cluster.receipts.lock().unwrap().len(), 1);
     let depot = daemon.depot(SOURCE).unwrap();
-    world.assert_whole_at(&depot);
-    assert_eq!(KeptKeyring::read(&depot).unwrap().unwrap().files, Files::Sound);
+    world.assert_intact_at(&depot);
+    assert_eq!(StoredKeyring::read(&depot).unwrap().unwrap().files, KeyringState::Intact);
     let staged = daemon.directory.path().join(format!("data/incoming/{SOURCE}"));
     assert_eq!(std::fs::read_dir(staged).unwrap().count(), 0);
 
     let second = Daemon::open(&settings(Some(bucket.url("q"))));
     let filled = second.serve(&world).fill(world.charge(), vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap();
     assert_eq!(filled, Filled { snapshots: 1, bytes: world.bytes() });
-    world.assert_whole_at(&second.depot(SOURCE).unwrap());
+    world.assert_intact_at(&second.depot(SOURCE).unwrap());
 
     let path = format!("p/{}/{SOURCE}", Domain::id());
     let urls = ["p", &format!("p/{}", Domain::id()), &path].map(|prefix| bucket.url(prefix));
@@ -153,7 +153,7 @@ async fn slow_an_interrupted_upload_reaches_the_bucket_and_is_replicated_and_dis
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_the_scrub_repairs_objects_and_does_not_take_an_outage_for_damage() {
+async fn slow_the_scrub_repairs_objects_and_does_not_treat_an_outage_as_damage() {
     let Some(bucket) = Bucket::start("server::object_store::the_scrub_repairs_objects", LOCKED) else { return };
     let world = World::new(2, 300_000);
     let peer = world.serve();
@@ -177,7 +177,7 @@ async fn slow_the_scrub_repairs_objects_and_does_not_take_an_outage_for_damage()
     assert_eq!(damage, Damage { manifests: [1].into(), ..Damage::default() });
     assert_eq!(repair(damage).await.unwrap(), Damage::default());
     assert_eq!(daemon.scrub(&world).await, Damage::default());
-    world.assert_whole_at(&daemon.depot(SOURCE).unwrap());
+    world.assert_intact_at(&daemon.depot(SOURCE).unwrap());
 
     let (all, _) = daemon.repositories.all();
     drop(bucket);
@@ -199,7 +199,7 @@ async fn slow_a_new_manifest_extends_the_retention_of_the_older_packs_that_it_ne
     let before = [needed, dropped].map(|pack| bucket.retained_until(pack));
 
     let second = world.domain.manifest_dropping(2, Some(world.manifest.head_hash), &[], vec![dropped]);
-    world.book.committed.lock().unwrap().insert(second.head_hash);
+    world.cluster.committed.lock().unwrap().insert(second.head_hash);
     let bytes = second.bytes.len() as u64;
     let spool = Spool { objects: BTreeMap::from([(Object::Manifest(2), second.bytes)]), read: AtomicU64::new(0) };
     let shipping =

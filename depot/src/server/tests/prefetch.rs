@@ -5,12 +5,12 @@ use std::sync::Arc;
 use strongroom_core::id::PackId;
 use strongroom_repository::backend::{ReadRequest, StoredManifest};
 
-use super::{arrived, remote};
+use super::{uploaded_world, remote};
 use crate::testing::SOURCE;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_batch_is_answered_in_order_although_some_files_are_missing_or_short() {
-    let (world, server) = arrived().await;
+    let (world, server) = uploaded_world().await;
     let pack = world.packs[0].pack;
     let manifest = |sequence| ReadRequest::Manifest(StoredManifest { source: SOURCE, sequence });
     let range = |pack, offset| ReadRequest::PackRange { pack, offset, len: 4096 };

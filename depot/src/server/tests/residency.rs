@@ -1,4 +1,4 @@
-//! The depot's own check of residency, when the coordinator and the other side allow everything.
+//! Tests of the depot's own residency check, when the coordinator and the peer allow everything.
 
 use std::sync::Arc;
 
@@ -11,12 +11,12 @@ use strongroom_residency::rules::{Rule, RuleKind};
 use strongroom_residency::{Location, Policy};
 use tokio::runtime::Handle;
 
-use super::{OTHER, To, World, arrived, carry, dial, peer, remote};
+use super::{OTHER, PipeDialer, World, uploaded_world, carry, dial, peer, remote};
 use crate::backend::{Backend, RemoteBackend};
 use crate::server::SourcePolicy;
 use crate::testing::SOURCE;
 
-/// A rule that names Germany, for a depot in the US.
+/// Returns a policy that allows only Germany, for a depot in the US.
 pub(super) fn germany_only(kind: RuleKind) -> PolicyUpdate {
     let rule = Rule { kind, origin: "the source".into(), names: vec!["DE".into()], countries: ["DE".into()].into() };
     let copy = PolicyCopy { policy: Policy { rules: vec![rule] }, lock: None };
@@ -26,7 +26,7 @@ pub(super) fn germany_only(kind: RuleKind) -> PolicyUpdate {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_forbidden_depot_refuses_uploads() {
     let world = World::new(1, 1_000);
-    *world.book.policy.lock().unwrap() = Some(germany_only(RuleKind::Jurisdictions));
+    *world.cluster.policy.lock().unwrap() = Some(germany_only(RuleKind::Jurisdictions));
     let shipping = world.shipping(1, false);
     shipping.close();
     let refused = carry(&shipping, dial(&world.serve(), 1)).await.0.unwrap_err();
@@ -36,7 +36,7 @@ async fn a_forbidden_depot_refuses_uploads() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_forbidden_depot_refuses_to_replicate() {
-    let (world, server) = arrived().await;
+    let (world, server) = uploaded_world().await;
     let empty = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
     let (forbidden, mut welcome) = (world.serve_at(empty.clone()), world.charge().welcome);
     welcome.policy = Some(germany_only(RuleKind::Jurisdictions));
@@ -49,12 +49,12 @@ async fn a_forbidden_depot_refuses_to_replicate() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_depot_serves_only_readers_that_declare_an_allowed_country() {
-    let (world, server) = arrived().await;
-    *world.book.policy.lock().unwrap() = Some(germany_only(RuleKind::RestoreIn));
+    let (world, server) = uploaded_world().await;
+    *world.cluster.policy.lock().unwrap() = Some(germany_only(RuleKind::RestoreIn));
     let (pack, refused) = (world.packs[0].pack, Some(Code::ResidencyRefused));
     for (countries, expected) in [(&["DE"][..], None), (&["US"], refused), (&["DE", "FR"], refused), (&[], refused)] {
         let place = ReaderPlace::of(countries.iter().map(|it| it.as_bytes()));
-        let way = Arc::new(To(Arc::clone(&server), peer("operator", 5)));
+        let way = Arc::new(PipeDialer(Arc::clone(&server), peer("operator", 5)));
         let backend: Arc<dyn Backend> = Arc::new(RemoteBackend::for_reader_in(place, SOURCE, way, Handle::current()));
         let read = tokio::task::spawn_blocking(move || backend.read_pack(pack, 0, 1)).await.unwrap();
         assert_eq!(read.err().map(|error| error.code()), expected, "{countries:?}");

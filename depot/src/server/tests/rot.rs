@@ -1,9 +1,9 @@
-//! Keyrings and manifests that rot or lag, where nobody lies.
+//! Tests of corrupt or outdated keyrings and manifests, with honest peers.
 
-use super::super::keyrings::{Files, KeptKeyring, keep_keyring};
+use super::super::keyrings::{KeyringState, StoredKeyring, store_keyring};
 use super::*;
 
-/// The same keyring with one more signer.
+/// Returns a copy of the keyring with one more signer.
 fn grown(keyring: &Keyring) -> Keyring {
     let mut grown = keyring.clone();
     grown.add_signer(SOURCE, SigningKey::from_seed(Profile::Blake3, &[5; 32]).unwrap().verifying_key()).unwrap();
@@ -11,21 +11,21 @@ fn grown(keyring: &Keyring) -> Keyring {
 }
 
 #[test]
-fn whichever_byte_of_a_keyring_or_its_spare_rots_it_is_found_and_mended() {
+fn corruption_of_any_byte_of_a_keyring_or_its_spare_is_detected_and_repaired() {
     let world = World::new(1, 1_000);
-    let (depot, own) = (world.depot(), keyring(&world.book.signer));
-    keep_keyring(&depot, &own).unwrap();
+    let (depot, own) = (world.depot(), keyring(&world.cluster.signer));
+    store_keyring(&depot, &own).unwrap();
     let mut unseen = 0;
-    for (path, files) in keyring_paths().into_iter().zip([Files::Rotten, Files::Unproven]) {
+    for (path, files) in keyring_paths().into_iter().zip([KeyringState::KeyringCorrupt, KeyringState::SpareCorrupt]) {
         let sound = world.disk.read(&path, u64::MAX).unwrap();
         for at in 0..sound.len() {
-            let mut rotten = sound.clone();
-            rotten[at] ^= 1;
-            replace(&world.disk, &path, &rotten);
+            let mut corrupt = sound.clone();
+            corrupt[at] ^= 1;
+            replace(&world.disk, &path, &corrupt);
             unseen += usize::from(matches!(depot.read_keyring(), Ok(Some(read)) if read != own));
-            let kept = KeptKeyring::read(&depot).unwrap();
-            assert_eq!(kept, Some(KeptKeyring { keyring: own.clone(), files }), "{path} at {at}");
-            keep_keyring(&depot, &own).unwrap();
+            let kept = StoredKeyring::read(&depot).unwrap();
+            assert_eq!(kept, Some(StoredKeyring { keyring: own.clone(), files }), "{path} at {at}");
+            store_keyring(&depot, &own).unwrap();
             assert_eq!(world.disk.read(&path, u64::MAX).unwrap(), sound);
         }
     }
@@ -33,24 +33,24 @@ fn whichever_byte_of_a_keyring_or_its_spare_rots_it_is_found_and_mended() {
 }
 
 #[test]
-fn a_keyring_that_was_put_here_by_hand_counts_and_gets_a_spare() {
+fn a_keyring_written_by_hand_is_used_and_gets_a_spare() {
     let world = World::new(1, 1_000);
-    let (depot, first) = (world.depot(), keyring(&world.book.signer));
+    let (depot, first) = (world.depot(), keyring(&world.cluster.signer));
     for keyring in [first.clone(), grown(&first)] {
         depot.put_keyring(&keyring).unwrap();
-        assert_eq!(KeptKeyring::read(&depot).unwrap().unwrap().files, Files::Unguarded);
-        keep_keyring(&depot, &keyring).unwrap();
-        assert_eq!(KeptKeyring::read(&depot).unwrap(), Some(KeptKeyring { keyring, files: Files::Sound }));
+        assert_eq!(StoredKeyring::read(&depot).unwrap().unwrap().files, KeyringState::NoSpare);
+        store_keyring(&depot, &keyring).unwrap();
+        assert_eq!(StoredKeyring::read(&depot).unwrap(), Some(StoredKeyring { keyring, files: KeyringState::Intact }));
     }
     world.disk.remove(&keyring_paths()[0]).unwrap();
-    keep_keyring(&depot, &first).unwrap();
+    store_keyring(&depot, &first).unwrap();
     assert_eq!(depot.read_keyring().unwrap(), Some(grown(&first)), "an earlier one takes nothing away");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_keyring_whose_spare_has_rotted_is_believed_only_if_another_depot_has_the_same() {
-    let (world, server) = arrived().await;
-    let sound = String::from_utf8(keyring(&world.book.signer).to_json().unwrap()).unwrap();
+async fn a_keyring_with_a_corrupt_spare_is_trusted_only_if_a_peer_has_the_same() {
+    let (world, server) = uploaded_world().await;
+    let sound = String::from_utf8(keyring(&world.cluster.signer).to_json().unwrap()).unwrap();
     for (text, left) in [(sound.replace("\"DE\"", "\"DD\""), 1), (sound, 0)] {
         let (disk, [path, spare]) = (SimDisk::from_seed(4), keyring_paths());
         let other = world.serve_at(world.domain.depot(Arc::new(disk.clone())).unwrap());
@@ -64,38 +64,38 @@ async fn a_keyring_whose_spare_has_rotted_is_believed_only_if_another_depot_has_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_keyring_that_is_lost_with_its_spare_comes_from_a_depot_whose_own_has_rotted() {
-    let (world, server) = arrived().await;
+async fn a_lost_keyring_and_spare_are_restored_from_a_peers_spare() {
+    let (world, server) = uploaded_world().await;
     replace(&world.disk, &keyring_paths()[0], b"rot");
     let empty = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
     let (other, damage) = (world.serve_at(empty.clone()), Damage { keyring: true, ..Damage::default() });
     assert_eq!(other.mend(world.charge(), Vec::new(), damage.clone()).await.unwrap(), damage);
     let left = other.mend(world.charge(), vec![(OTHER, remote(&server, "depot", 3))], damage).await.unwrap();
-    assert_eq!((left.files(), empty.read_keyring().unwrap()), (0, Some(keyring(&world.book.signer))));
+    assert_eq!((left.files(), empty.read_keyring().unwrap()), (0, Some(keyring(&world.cluster.signer))));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn neither_a_newer_keyring_nor_a_rotten_manifest_keeps_a_depot_from_filling_up() {
-    let (world, server) = arrived().await;
-    let (disk, newer) = (SimDisk::from_seed(4), grown(&keyring(&world.book.signer)));
+async fn neither_a_newer_keyring_nor_a_corrupt_manifest_prevents_replication() {
+    let (world, server) = uploaded_world().await;
+    let (disk, newer) = (SimDisk::from_seed(4), grown(&keyring(&world.cluster.signer)));
     let depot = world.domain.depot(Arc::new(disk.clone())).unwrap();
-    keep_keyring(&depot, &newer).unwrap();
+    store_keyring(&depot, &newer).unwrap();
     let (other, others) = (world.serve_at(depot.clone()), || vec![(OTHER, remote(&server, "depot", 3))]);
     assert_eq!(other.fill(world.charge(), others()).await.unwrap().snapshots, 1);
     assert_eq!(depot.read_keyring().unwrap(), Some(newer));
 
     replace(&disk, &manifest_path(1), b"rot");
-    world.book.receipts.lock().unwrap().clear();
+    world.cluster.receipts.lock().unwrap().clear();
     other.fill(Charge { is_uncounted: true, ..world.charge() }, others()).await.unwrap();
-    assert_eq!(world.book.receipts.lock().unwrap().len(), 1);
-    world.assert_whole_at(&depot);
+    assert_eq!(world.cluster.receipts.lock().unwrap().len(), 1);
+    world.assert_intact_at(&depot);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_is_accused_of_a_manifest_that_the_group_says_nothing_about() {
-    let (world, server) = arrived().await;
-    world.book.committed.lock().unwrap().clear();
+async fn a_peer_is_not_reported_for_a_manifest_unknown_to_the_cluster() {
+    let (world, server) = uploaded_world().await;
+    world.cluster.committed.lock().unwrap().clear();
     let other = world.serve_at(world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap());
     let filled = other.fill(world.charge(), vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap();
-    assert_eq!((filled, world.book.reported()), (Filled::default(), [].into()));
+    assert_eq!((filled, world.cluster.reported()), (Filled::default(), [].into()));
 }

@@ -57,16 +57,16 @@ async fn segments_pass_the_checks_of_packs() {
     assert_eq!(connect(&server, 2).await.err().map(|it| it.code()), Some(Code::GroupRefused));
     assert_eq!(put(&server, &chain[0]).await, Ok(()));
     assert_eq!(put(&server, &chain[1]).await, Err(Code::NoSpace));
-    *world.book.policy.lock().unwrap() = Some(residency::germany_only(RuleKind::Jurisdictions));
+    *world.cluster.policy.lock().unwrap() = Some(residency::germany_only(RuleKind::Jurisdictions));
     assert_eq!(put(&server, &chain[1]).await, Err(Code::ResidencyRefused));
-    world.book.is_agent_denied.store(true, Ordering::Relaxed);
+    world.cluster.is_agent_denied.store(true, Ordering::Relaxed);
     assert_eq!(put(&server, &chain[1]).await, Err(Code::GroupRefused));
     assert_eq!(world.depot().backend().list_segments(SOURCE, 0).unwrap().len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_needed_and_authentic_segments_are_replicated_and_damaged_ones_are_replaced() {
-    let (world, peer) = arrived().await;
+    let (world, peer) = uploaded_world().await;
     let chain = world.domain.segments(3, 3);
     for (name, bytes) in chain.iter().chain(&world.domain.segments(2, 1)) {
         world.depot().backend().put_segment(SOURCE, *name, bytes).unwrap();
@@ -110,7 +110,7 @@ async fn a_surplus_copy_stays_until_the_replica_has_all_its_unabsorbed_segments(
                 strongroom_platform::clock::pause(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(PATIENCE, pass).await.unwrap();
+        tokio::time::timeout(TIMEOUT, pass).await.unwrap();
         world.depot().backend().list_segments(SOURCE, 0).unwrap().len()
     };
     for (stored, (name, bytes)) in (1..).zip(world.domain.segments(1, 2)) {

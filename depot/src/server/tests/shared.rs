@@ -5,7 +5,7 @@ use std::path::Path;
 use strongroom_platform::disk::RealDisk;
 use tempfile::TempDir;
 
-use super::super::keyrings::{Files, KeptKeyring, keep_keyring};
+use super::super::keyrings::{KeyringState, StoredKeyring, store_keyring};
 use super::object_store::{Bucket, Daemon, settings, upload};
 use super::*;
 use crate::backend::{Backend, DirectoryBackend};
@@ -17,9 +17,9 @@ use crate::testing::frames;
 const EARLIER: SourceId = SourceId([7; 16]);
 const EARLIER_PACK: PackId = PackId([7; 16]);
 
-/// A keyring with the epochs of the test source's keyring, and one other source.
+/// Returns a keyring for `source` with the same epochs as the test source's keyring.
 fn keyring_of(world: &World, source: SourceId) -> Keyring {
-    let (signer, entropy) = (&world.book.signer, SimEntropy::from_seed(8));
+    let (signer, entropy) = (&world.cluster.signer, SimEntropy::from_seed(8));
     keyring(signer).for_source(source, &IdKey::from_bytes([2; 32]), signer, &entropy).unwrap()
 }
 
@@ -47,9 +47,9 @@ async fn is_extended_in_place_and_read_by_source(world: &World, room: &Depot, da
     upload(world, &server, 1).await;
     assert_eq!(room.backend().list_packs().unwrap().items.len(), world.packs.len() + 1);
     assert_eq!(room.sequences(SOURCE).unwrap(), [1]);
-    let (own, merged) = (keyring(&world.book.signer), room.read_keyring().unwrap().unwrap());
+    let (own, merged) = (keyring(&world.cluster.signer), room.read_keyring().unwrap().unwrap());
     assert!(own.grows_into(&merged) && keyring_of(world, EARLIER).grows_into(&merged));
-    world.assert_whole_at(&daemon.depot(SOURCE).unwrap());
+    world.assert_intact_at(&daemon.depot(SOURCE).unwrap());
     assert_eq!(daemon.scrub(world).await, Damage::default());
 
     let reader = remote(&server, "depot", 3);
@@ -61,7 +61,7 @@ async fn is_extended_in_place_and_read_by_source(world: &World, room: &Depot, da
     let replica = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
     let others = vec![(OTHER, remote(&server, "depot", 3))];
     world.serve_at(replica.clone()).fill(world.charge(), others).await.unwrap();
-    world.assert_whole_at(&replica);
+    world.assert_intact_at(&replica);
 
     let (stranger, domain) = (SourceId([9; 16]), DomainId([9; 16]));
     daemon.repositories.of(stranger, domain, Profile::Fips).unwrap();
@@ -98,16 +98,16 @@ fn concurrent_uploads_lose_no_keys_and_a_contradicting_keyring_is_refused() {
         (10..18).map(|byte| SourceId([byte; 16])).map(|it| (view(it), keyring_of(&world, it))).collect();
     std::thread::scope(|scope| {
         for (depot, keyring) in &uploads {
-            scope.spawn(move || keep_keyring(depot, keyring).unwrap());
+            scope.spawn(move || store_keyring(depot, keyring).unwrap());
         }
     });
     let merged = room.read_keyring().unwrap().unwrap();
     assert_eq!(merged.sources().count(), uploads.len() + 1);
 
     let (id_key, entropy) = (IdKey::from_bytes([9; 32]), SimEntropy::from_seed(9));
-    let contradicting = merged.for_source(EARLIER, &id_key, &world.book.signer, &entropy).unwrap();
-    assert_eq!(keep_keyring(&view(EARLIER), &contradicting).unwrap_err().code, Code::GroupRefused);
-    assert_eq!(KeptKeyring::read(&room).unwrap(), Some(KeptKeyring { keyring: merged, files: Files::Sound }));
+    let contradicting = merged.for_source(EARLIER, &id_key, &world.cluster.signer, &entropy).unwrap();
+    assert_eq!(store_keyring(&view(EARLIER), &contradicting).unwrap_err().code, Code::GroupRefused);
+    assert_eq!(StoredKeyring::read(&room).unwrap(), Some(StoredKeyring { keyring: merged, files: KeyringState::Intact }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -118,7 +118,7 @@ async fn a_source_repairs_its_own_files_and_cannot_replace_those_of_another() {
     upload(&world, &peer, 1).await;
     upload(&world, &daemon.serve(&world), 1).await;
     let disk = RealDisk::open(directory.path()).unwrap();
-    // The source id in the pack's header, and the whole keyring.
+    // Corrupt the source id in the pack's header, and the whole keyring.
     disk.open_update(&pack_path(world.packs[0].pack)).unwrap().write_at(40, &[0xff]).unwrap();
     std::fs::write(directory.path().join(&keyring_paths()[0]), "corrupt").unwrap();
     let damage = daemon.scrub(&world).await;
@@ -126,7 +126,7 @@ async fn a_source_repairs_its_own_files_and_cannot_replace_those_of_another() {
     let others = vec![(OTHER, remote(&peer, "depot", 3))];
     assert_eq!(daemon.serve(&world).mend(world.charge(), others, damage).await.unwrap(), Damage::default());
     let view = daemon.depot(SOURCE).unwrap();
-    world.assert_whole_at(&view);
+    world.assert_intact_at(&view);
     assert!(room.read_keyring().unwrap().unwrap().sources().eq([SOURCE, EARLIER]));
 
     assert!(matches!(view.backend().receive_pack(SOURCE, EARLIER_PACK, 0), Err(BackendError::PackExists { .. })));

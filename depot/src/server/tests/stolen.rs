@@ -1,4 +1,5 @@
-//! What a stolen agent tries. It has its identity, its source's keys and a live upload, and keeps to no rule.
+//! Tests against a compromised agent, which has its identity, its source's keys and a live upload, and ignores the
+//! protocol.
 
 use strongroom_core::fetch::{Part, Question};
 use strongroom_core::upload::{FrameHead, ToAgent, ToDepot};
@@ -7,11 +8,11 @@ use tokio::io::AsyncWriteExt as _;
 
 use super::*;
 
-/// One thing that it tries: what it says after its opening, or in its place.
+/// One attempt: its description, and the bytes that the agent sends after its opening frame.
 type Attempt = (&'static str, Vec<u8>);
 
-/// Files that count, with what is in them.
-fn kept(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
+/// Returns the stored packs, manifests and keyrings with their contents.
+fn stored_files(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
     let mut files = BTreeMap::new();
     let mut folders: Vec<String> = ["packs", "manifests", "keys"].map(str::to_owned).to_vec();
     while let Some(folder) = folders.pop() {
@@ -27,11 +28,12 @@ fn kept(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
     files
 }
 
-/// Says something on a lane, and gives what the depot says until it hangs up. Were this end the first to, it might not be heard.
-async fn say(server: &Arc<Server>, said: &[u8]) -> Vec<ToAgent> {
+/// Sends bytes on a new connection, and returns the depot's replies until the depot closes it. If this end closed
+/// first, the depot might not process the bytes.
+async fn exchange(server: &Arc<Server>, said: &[u8]) -> Vec<ToAgent> {
     let Connection { mut incoming, mut outgoing, .. } = dial(server, 1);
     let speaking = async {
-        // The depot may hang up before everything is said.
+        // The depot may close the connection before everything is sent.
         drop(outgoing.write_all(said).await);
     };
     let hearing = async {
@@ -41,11 +43,11 @@ async fn say(server: &Arc<Server>, said: &[u8]) -> Vec<ToAgent> {
         }
         heard
     };
-    tokio::time::timeout(PATIENCE, async { tokio::join!(speaking, hearing).1 }).await.unwrap()
+    tokio::time::timeout(TIMEOUT, async { tokio::join!(speaking, hearing).1 }).await.unwrap()
 }
 
-/// Says something under an upload, and breaks the lane off.
-async fn say_and_go(server: &Arc<Server>, said: &[u8]) {
+/// Opens an upload, sends bytes, and closes the connection.
+async fn send_and_close(server: &Arc<Server>, said: &[u8]) {
     let mut lane = dial(server, 1);
     lane.outgoing.write_all(&frames(&[ToDepot::Open(opening(9))])).await.unwrap();
     read_frame(&mut lane.incoming).await.unwrap().unwrap();
@@ -65,18 +67,18 @@ fn frames(frames: &[ToDepot]) -> Vec<u8> {
     bytes
 }
 
-/// An object as it is brought when it is said to be so long.
-fn brought(object: Object, content: &[u8], bytes: u64) -> Vec<u8> {
+/// Encodes the frames that upload an object with a declared length of `bytes`.
+fn encode_object(object: Object, content: &[u8], bytes: u64) -> Vec<u8> {
     let mut said = frames(&[ToDepot::Begin { object, bytes, offset: 0 }]);
     said.extend(content.chunks(200_000).flat_map(|piece| frames(&[ToDepot::Data(piece.to_vec())])));
     said
 }
 
 fn whole(object: Object, content: &[u8]) -> Vec<u8> {
-    brought(object, content, content.len() as u64)
+    encode_object(object, content, content.len() as u64)
 }
 
-fn asked(question: Question) -> Vec<u8> {
+fn encode_request(question: Question) -> Vec<u8> {
     let mut bytes = Vec::new();
     question.encode(&mut bytes);
     bytes
@@ -88,7 +90,7 @@ fn changed(bytes: &[u8], at: usize) -> Vec<u8> {
     changed
 }
 
-/// Packs and frames that are none.
+/// Returns attempts with malformed packs and frames.
 fn broken_frames(world: &World) -> Vec<Attempt> {
     let pack = world.packs[0].pack;
     let (new, root) = (PackId([0xee; 16]), world.packs[0].root);
@@ -100,7 +102,7 @@ fn broken_frames(world: &World) -> Vec<Attempt> {
         ("a pack that begins behind its end", frames(&[begin(Object::Pack(new), 100, 101)])),
         ("a pack that goes on where nothing is", frames(&[begin(Object::Pack(new), 10_000, 5_000)])),
         ("bytes of nothing", frames(&[ToDepot::Data(vec![1; 100])])),
-        ("more bytes than were said", brought(Object::Pack(new), &[1; 5_000], 4_000)),
+        ("more bytes than were said", encode_object(Object::Pack(new), &[1; 5_000], 4_000)),
         ("two packs at once", frames(&[begin(Object::Pack(new), 9_000, 0), begin(Object::Pack(pack), 9_000, 0)])),
         ("a receipt for a pack that ends otherwise", frames(&[ToDepot::Settle(vec![(pack, MerkleRoot([0; 32]))])])),
         ("a receipt for what is not here", frames(&[ToDepot::Settle(vec![(new, root)])])),
@@ -114,11 +116,11 @@ fn broken_frames(world: &World) -> Vec<Attempt> {
             ToAgent::Kept(Object::Pack(new)).encode(&mut said);
             said
         }),
-        ("to read in the middle of an upload", asked(Question::Read { part: Part::Pack(pack), offset: 0, bytes: 100 })),
+        ("to read in the middle of an upload", encode_request(Question::Read { part: Part::Pack(pack), offset: 0, bytes: 100 })),
     ]
 }
 
-/// Good snapshots in the way of worse ones.
+/// Returns attempts to displace valid data or to add invalid data.
 fn forgeries(world: &World) -> Vec<Attempt> {
     let (packs, manifest) = (&world.packs, &world.manifest.bytes);
     let content = |at: usize| world.spool.objects[&Object::Pack(packs[at].pack)].as_slice();
@@ -128,12 +130,12 @@ fn forgeries(world: &World) -> Vec<Attempt> {
         domain.manifest(sequence, previous.then_some(world.manifest.head_hash), packs)
     };
     let commit = |manifest: SealedManifest| {
-        world.book.committed.lock().unwrap().insert(manifest.head_hash);
+        world.cluster.committed.lock().unwrap().insert(manifest.head_hash);
         manifest.bytes
     };
     let absent = SealedPack { pack: PackId([0xee; 16]), ..packs[0].clone() };
     let longer = SealedPack { bytes: 1 << 40, ..packs[0].clone() };
-    let keyring = keyring(&world.book.signer).to_json().unwrap();
+    let keyring = keyring(&world.cluster.signer).to_json().unwrap();
     let other_source = String::from_utf8(keyring.clone()).unwrap().replace(&SOURCE.to_string(), &"07".repeat(16));
     vec![
         ("other content for a pack that is here", whole(Object::Pack(packs[0].pack), &changed(content(0), 700))),
@@ -162,13 +164,13 @@ fn forgeries(world: &World) -> Vec<Attempt> {
         ("no manifest at all", whole(Object::Manifest(2), b"{}")),
         ("no keyring at all", whole(Object::Keyring, b"{}")),
         ("the keyring of another source", whole(Object::Keyring, other_source.as_bytes())),
-        ("a keyring without an end", brought(Object::Keyring, &keyring, 1 << 40)),
+        ("a keyring without an end", encode_object(Object::Keyring, &keyring, 1 << 40)),
         ("a keyring that outgrows its bound when it is written", whole(Object::Keyring, &bloated(&keyring))),
-        ("a keyring that lacks the recovery keys", whole(Object::Keyring, &fresh_keyring(&world.book.signer))),
+        ("a keyring that lacks the recovery keys", whole(Object::Keyring, &fresh_keyring(&world.cluster.signer))),
     ]
 }
 
-/// The same keyring with nearly as many wraps as can be brought.
+/// Returns the keyring padded with wraps to just below the upload size limit.
 fn bloated(keyring: &[u8]) -> Vec<u8> {
     let mut keyring: serde_json::Value = serde_json::from_slice(keyring).unwrap();
     let wraps = &mut keyring["epochs"][0]["private_key"];
@@ -176,7 +178,7 @@ fn bloated(keyring: &[u8]) -> Vec<u8> {
     keyring.to_string().into_bytes()
 }
 
-/// A keyring of the same source that nobody who recovers can open.
+/// Returns a keyring for the same source that none of the real recovery keys can decrypt.
 fn fresh_keyring(signer: &VerifyingKey) -> Vec<u8> {
     let (disk, entropy): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::from_seed(50)), SimEntropy::from_seed(51));
     let key = KeyFile::create(&disk, "key", Profile::Blake3, None, Arc::new(SimEntropy::from_seed(52))).unwrap();
@@ -186,81 +188,81 @@ fn fresh_keyring(signer: &VerifyingKey) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stolen_agent_displaces_nothing_and_gets_no_receipt_for_what_is_not() {
-    let (world, server) = arrived().await;
-    let before = kept(&world.disk);
+async fn a_compromised_agent_cannot_replace_files_or_get_receipts_for_absent_packs() {
+    let (world, server) = uploaded_world().await;
+    let before = stored_files(&world.disk);
     assert_eq!(before.len(), 6, "three packs, a manifest, a keyring and its spare");
-    world.book.receipts.lock().unwrap().clear();
+    world.cluster.receipts.lock().unwrap().clear();
     let attempts = broken_frames(&world).into_iter().chain(forgeries(&world));
-    // Half a frame is what any lane ends with that breaks.
-    say_and_go(&server, &frames(&[ToDepot::Data(vec![0; 1_000])])[..15]).await;
+    // Any broken connection can end with half a frame.
+    send_and_close(&server, &frames(&[ToDepot::Data(vec![0; 1_000])])[..15]).await;
     let mut tried = 0;
     for (epoch, (what, said)) in (10..).zip(attempts) {
-        let heard = say(&server, &[frames(&[ToDepot::Open(opening(epoch))]), said].concat()).await;
+        let heard = exchange(&server, &[frames(&[ToDepot::Open(opening(epoch))]), said].concat()).await;
         let got = heard.iter().find(|it| matches!(it, ToAgent::Receipt(_) | ToAgent::Kept(_)));
         assert_eq!(got, None, "{what}");
-        assert_eq!(world.book.agent_reported(what).await, IncidentKind::RefusedUpload, "{what}");
-        assert_eq!(kept(&world.disk), before, "{what}");
+        assert_eq!(world.cluster.agent_reported(what).await, IncidentKind::RefusedUpload, "{what}");
+        assert_eq!(stored_files(&world.disk), before, "{what}");
         tried += 1;
     }
-    assert_eq!(world.book.receipts.lock().unwrap().len(), 0);
+    assert_eq!(world.cluster.receipts.lock().unwrap().len(), 0);
     assert_eq!(tried, 36);
-    // Whoever has the source's keys and does as it should is still served.
+    // An agent that has the source's keys and follows the protocol is still served.
     let shipping = world.shipping(100, true);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stolen_agent_reaches_no_other_source_and_reads_nothing() {
-    let (world, server) = arrived().await;
+async fn a_compromised_agent_cannot_access_other_sources_or_read() {
+    let (world, server) = uploaded_world().await;
     let other = Opening { source: SourceId([7; 16]), upload: UploadId([1; 16]), epoch: 50, base: 0 };
     let openings = [
         frames(&[ToDepot::Open(other)]),
-        // An earlier upload of its own, played again.
+        // A replay of one of the agent's earlier uploads.
         frames(&[ToDepot::Open(opening(1))]),
-        asked(Question::Open(SOURCE)),
-        asked(Question::Open(SourceId([7; 16]))),
-        asked(Question::Packs { after: None }),
+        encode_request(Question::Open(SOURCE)),
+        encode_request(Question::Open(SourceId([7; 16]))),
+        encode_request(Question::Packs { after: None }),
         frames(&[ToDepot::Ask(vec![(world.packs[0].pack, world.packs[0].root)])]),
     ];
     for said in openings {
-        let heard = say(&server, &said).await;
+        let heard = exchange(&server, &said).await;
         assert!(matches!(heard[..], [ToAgent::Refused { may_retry: false, .. }]), "{heard:?}");
-        world.book.agent_reported("an opening").await;
+        world.cluster.agent_reported("an opening").await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pack_of_a_snapshot_is_not_displaced_even_where_it_has_rotted() {
-    let (world, server) = arrived().await;
+async fn a_forged_pack_cannot_replace_a_corrupt_pack_of_a_snapshot() {
+    let (world, server) = uploaded_world().await;
     let pack = world.packs[0].pack;
     world.disk.flip_bit(&pack_path(pack), 80_000).unwrap();
-    let before = kept(&world.disk);
-    say(
+    let before = stored_files(&world.disk);
+    exchange(
         &server,
         &[frames(&[ToDepot::Open(opening(9))]), whole(Object::Pack(pack), &world.forged(SOURCE, pack))].concat(),
     )
     .await;
-    world.book.agent_reported("a pack in the place of a rotten one").await;
-    assert!(kept(&world.disk) == before);
+    world.cluster.agent_reported("a pack in the place of a rotten one").await;
+    assert!(stored_files(&world.disk) == before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stolen_agent_holds_few_files_open() {
+async fn a_compromised_agent_cannot_hold_many_files_open() {
     let world = World::new(1, 1_000);
     let server = world.serve();
     for number in 0..65 {
         let begin = ToDepot::Begin { object: Object::Pack(PackId([number; 16])), bytes: 1 << 20, offset: 0 };
-        say_and_go(&server, &frames(&[begin])).await;
+        send_and_close(&server, &frames(&[begin])).await;
     }
-    world.book.agent_reported("packs that are begun and never ended").await;
+    world.cluster.agent_reported("packs that are begun and never ended").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_depot_that_is_behind_takes_a_few_frames_and_then_no_more() {
-    let (world, server) = arrived().await;
-    let gate = world.book.gate.lock().await;
+async fn a_stalled_depot_applies_backpressure_after_a_few_frames() {
+    let (world, server) = uploaded_world().await;
+    let gate = world.cluster.gate.lock().await;
     let SealedPack { pack, root, .. } = world.packs[0];
     let flood = whole(Object::Pack(pack), &world.spool.objects[&Object::Pack(pack)]).repeat(8);
     let said = [frames(&[ToDepot::Open(opening(9)), ToDepot::Settle(vec![(pack, root)])]), flood].concat();
@@ -268,37 +270,38 @@ async fn a_depot_that_is_behind_takes_a_few_frames_and_then_no_more() {
     drop(tokio::time::timeout(Duration::from_secs(1), lane.outgoing.write_all_buf(&mut left)).await);
     assert!(said.len() - left.len() < 5 << 20, "{} of {} bytes are left", left.len(), said.len());
     drop(gate);
-    tokio::time::timeout(PATIENCE, lane.outgoing.write_all(left)).await.unwrap().unwrap();
+    tokio::time::timeout(TIMEOUT, lane.outgoing.write_all(left)).await.unwrap().unwrap();
 }
 
-/// What a depot says last on a lane that has brought one pack and half of the next, within a minute of a change.
-async fn last_word_after(world: &World, change: impl FnOnce()) -> Option<ToAgent> {
+/// Uploads one pack and half of the next, applies `change`, and returns the depot's next frame, or `None` if the depot
+/// closes the connection. Either must happen within a minute.
+async fn final_frame_after(world: &World, change: impl FnOnce()) -> Option<ToAgent> {
     let Connection { mut incoming, mut outgoing, .. } = dial(&world.serve(), 1);
     let mut hear =
         async || read_frame(&mut incoming).await.unwrap().map(|(head, it)| ToAgent::decode(head, &it).unwrap());
     let [first, second] = [0, 1].map(|at| Object::Pack(world.packs[at].pack));
-    let half = brought(second, &world.spool.objects[&second][..500], world.packs[1].bytes);
+    let half = encode_object(second, &world.spool.objects[&second][..500], world.packs[1].bytes);
     let said = [frames(&[ToDepot::Open(opening(9))]), whole(first, &world.spool.objects[&first]), half];
     outgoing.write_all(&said.concat()).await.unwrap();
     while hear().await.unwrap() != ToAgent::Kept(first) {}
     change();
     tokio::time::pause();
     let last = tokio::time::timeout(Duration::from_mins(1), hear()).await.unwrap();
-    assert_eq!(kept(&world.disk).into_keys().collect::<Vec<_>>(), [pack_path(world.packs[0].pack)]);
+    assert_eq!(stored_files(&world.disk).into_keys().collect::<Vec<_>>(), [pack_path(world.packs[0].pack)]);
     last
 }
 
 #[tokio::test]
-async fn an_agent_that_is_revoked_in_mid_upload_is_out_within_a_minute_and_told_why() {
+async fn an_agent_revoked_during_an_upload_gets_a_refusal_within_a_minute() {
     let world = World::new(2, 1_000);
-    let last = last_word_after(&world, || world.book.is_agent_denied.store(true, Ordering::Relaxed)).await;
+    let last = final_frame_after(&world, || world.cluster.is_agent_denied.store(true, Ordering::Relaxed)).await;
     assert!(matches!(last, Some(ToAgent::Refused { may_retry: false, .. })), "{last:?}");
-    world.book.agent_reported("revoked").await;
+    world.cluster.agent_reported("revoked").await;
 }
 
 #[tokio::test]
-async fn a_lane_ends_with_its_certificate_and_that_is_no_incident() {
+async fn certificate_expiry_closes_a_connection_without_an_incident() {
     let world = World::new(2, 1_000);
-    assert_eq!(last_word_after(&world, || world.clock.set_wall(WallTime(i64::MAX))).await, None);
-    assert_eq!(world.book.reported(), [].into());
+    assert_eq!(final_frame_after(&world, || world.clock.set_wall(WallTime(i64::MAX))).await, None);
+    assert_eq!(world.cluster.reported(), [].into());
 }
