@@ -1,15 +1,15 @@
-//! The courier of one source: brings what is in the spool to its depots, and has the group commit it.
+//! The uploader of one source: sends spooled snapshots to their depots, and commits them at the coordinator.
 //!
 //! ```text
-//!   spool ── packs ──► Shipping, one a depot ══ lanes ══► depots
-//!     │                       │ signed for
-//!     └── manifests ──► Delivery ── commit ──► group ── then ──► manifests to the depots ──► the spool forgets them
+//! spool ── packs ──► Shipping, one per depot ══ connections ══► depots
+//!   │                       │ receipts
+//!   └── manifests ──► Delivery ── commit ──► coordinator ──► manifests to the depots ──► removed from the spool
 //! ```
 //!
-//! Owns one upload at a time, from a backup's first pack on, so that packs leave while the source is still read. What
-//! breaks is tried again for as long as it takes. Nothing is dropped that no depot has, and what one that is away lacks is dropped
-//! only where room is needed. It decides nothing about order;
-//! `delivery` does. What a depot signs is checked before it counts.
+//! One upload is open at a time. It starts with a backup's first pack, so packs are sent while the source is still
+//! being read. Failures are retried indefinitely. Data that no depot has is never dropped, and data that an unavailable
+//! depot lacks is dropped only when the spool needs space. `delivery` decides the order of the steps. A depot's receipt
+//! counts only after its signature is verified.
 
 mod cargo;
 mod commit;
@@ -25,12 +25,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cargo::Cargo;
+use cargo::SpoolReader;
 use delivery::{Delivery, Step};
-use lanes::{Told, carry, carry_beside};
+use lanes::{DepotEvent, run_connection, run_extra_connection};
 pub use office::Office;
 use residency::ResidencyError;
-use round::{Round, Ship};
+use round::{UploadSession, DepotUpload};
 use speed::Speed;
 use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::error::Code;
@@ -50,52 +50,52 @@ use crate::folder::AgentFolder;
 use crate::group::{Destination, GroupError, OpenedUpload, Route};
 use crate::spool::{SourceSpool, SpoolError};
 
-/// The shortest and the longest wait before another attempt.
+/// The minimum and maximum delay before a retry.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
-/// How long a depot may be silent while a commit waits for it alone.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// How long a commit waits for an unresponsive depot after another depot has signed.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a commit waits for depots that are slower than the first one that has signed.
 const LAG_MAX: Duration = Duration::from_secs(30);
-/// How long they may be behind before a full spool lets go of their share. The fast one may be so because it stores nothing.
-const SHARE_KEPT_FOR: Duration = Duration::from_hours(1);
-/// How often it is looked whether one is.
-const PATIENCE_EVERY: Duration = Duration::from_secs(5);
-/// How long all depots may lack what came before, until the next snapshot is taken whole. They may be filling up.
-const FORSAKEN_AFTER: Duration = Duration::from_hours(1);
-/// How often the coordinator is asked whether the depots are still the same. While one of them is away, it is asked at
-/// [`PATIENCE_EVERY`].
-const LOOK_EVERY: Duration = Duration::from_mins(1);
-/// How long lanes may take to end once everything is said.
-const CLOSING_TIME_MAX: Duration = Duration::from_secs(10);
-/// Lanes to one depot beside the first: each gets as much of a way that loses packets, or is shared, as the first.
-const LANES_BESIDE: usize = 3;
-/// From which length on a transfer is worth another lane.
-const LONG: Duration = Duration::from_secs(10);
-/// What depots say may wait for so many turns.
-const TOLD_MAX: usize = 256;
+/// How long depots may lag before a full spool drops the data that they lack. The fastest depot may be fast because it
+/// stores nothing.
+const LAG_RETENTION: Duration = Duration::from_hours(1);
+/// Interval between checks for a lagging depot.
+const LAG_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long all depots may lack the base before the next snapshot is a full one. Replication may be in progress.
+const MISSING_BASE_TIMEOUT: Duration = Duration::from_hours(1);
+/// Interval between checks whether the coordinator still assigns the same depots. While a depot is unavailable,
+/// [`LAG_CHECK_INTERVAL`] applies instead.
+const ROUTE_CHECK_INTERVAL: Duration = Duration::from_mins(1);
+/// How long connections may take to close after everything is sent.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of extra connections per depot. On a lossy or shared link, each gets as much bandwidth as the first.
+const EXTRA_CONNECTIONS_MAX: usize = 3;
+/// The estimated remaining time above which a transfer gets an extra connection.
+const LONG_TRANSFER: Duration = Duration::from_secs(10);
+/// Capacity of the queue of depot events.
+const EVENT_QUEUE_CAPACITY: usize = 256;
 
-/// The way to depots.
+/// Opens connections to depots.
 #[async_trait]
 pub trait Reach: Send + Sync {
-    /// Connects to a depot, and to nobody else who answers there.
+    /// Connects to a depot, and rejects any other peer at its address.
     async fn dial(&self, depot: &Destination) -> std::io::Result<Connection>;
 }
 
-/// How far a courier is.
+/// The status of an uploader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
-    /// The place in the chain up to which the group has committed, as far as this process knows.
+    /// The highest committed sequence number that this process knows of.
     pub committed: u64,
-    /// The place up to which a depot keeps manifests, so that its snapshots can be restored.
+    /// The highest sequence number whose manifest a depot has stored, so that the snapshot can be restored.
     pub kept: u64,
-    /// Whether the snapshot there is protected.
+    /// Whether the newest committed snapshot is protected.
     pub is_protected: bool,
-    /// Packs that depots were brought; grows while any of them takes some.
+    /// The number of packs that depots have stored. It grows while any depot makes progress.
     pub packs_kept: u64,
-    /// How long it will take until the slowest depot has what waits for it, at the pace of the last minute; nothing while
-    /// that can't be told.
+    /// Estimated time until the slowest depot has all pending data, at the last minute's throughput; `None` if unknown.
     pub takes: Option<Duration>,
-    /// What keeps snapshots from being committed; nothing while it goes on.
+    /// The error that blocks commits; `None` while the upload makes progress.
     pub trouble: Option<(Code, String)>,
     /// Whether no depot can store the waiting snapshots, because those with their base are down, and a full one would help.
     pub needs_full_snapshot: bool,
@@ -108,9 +108,9 @@ impl Standing {
     }
 }
 
-/// Why a delivery broke off.
+/// Why an upload was aborted.
 #[derive(Debug, thiserror::Error)]
-enum Undelivered {
+enum UploadError {
     #[error(transparent)]
     Group(#[from] GroupError),
     #[error(transparent)]
@@ -128,7 +128,7 @@ enum Undelivered {
     Moved,
 }
 
-impl Undelivered {
+impl UploadError {
     fn code(&self) -> Code {
         match self {
             Self::Group(error) | Self::NotAssigned(error) => error.code(),
@@ -140,7 +140,7 @@ impl Undelivered {
     }
 }
 
-/// Brings one source's snapshots to its depots.
+/// Uploads one source's snapshots to its depots.
 pub struct Courier<O> {
     spool: SourceSpool,
     keyring: Arc<Vec<u8>>,
@@ -151,19 +151,19 @@ pub struct Courier<O> {
     pace: Option<Arc<RateLimiter>>,
     policies: Arc<PolicyStore>,
     standing: watch::Sender<Standing>,
-    /// Since when no depot that is there has what came before.
-    forsaken_since: Option<MonotonicTime>,
+    /// Since when no available depot has had the base snapshot.
+    base_missing_since: Option<MonotonicTime>,
 }
 
-/// Lanes under way, and what they need.
-struct Lanes {
+/// The running connection tasks, and the handles needed to start more.
+struct ConnectionTasks {
     reach: Arc<dyn Reach>,
-    tell: mpsc::Sender<(DepotId, Told)>,
+    events: mpsc::Sender<(DepotId, DepotEvent)>,
     tasks: JoinSet<()>,
 }
 
 impl<O: Office> Courier<O> {
-    /// A courier that has not begun. An empty keyring is not uploaded.
+    /// Creates an idle uploader. An empty keyring is not uploaded.
     pub fn new(
         spool: SourceSpool,
         keyring: Vec<u8>,
@@ -181,28 +181,28 @@ impl<O: Office> Courier<O> {
             pace: None,
             policies: Arc::default(),
             standing: watch::channel(standing).0,
-            forsaken_since: None,
+            base_missing_since: None,
         }
     }
 
-    /// The same, which reads the keyring again for each upload, because it may have got a new epoch.
+    /// Reads the keyring from this directory before each upload, because it may have a new epoch.
     pub(crate) fn with_keyring_in(self, folder: AgentFolder) -> Self {
         Self { folder: Some(folder), ..self }
     }
 
-    /// The same, which sends no faster than this.
+    /// Limits the upload rate.
     #[must_use]
     pub fn at_pace(self, pace: Option<Arc<RateLimiter>>) -> Self {
         Self { pace, ..self }
     }
 
-    /// The same, keeping the source's residency policy in this store instead of in memory.
+    /// Keeps the source's residency policy in this store instead of in memory.
     #[must_use]
     pub fn with_policies(self, policies: Arc<PolicyStore>) -> Self {
         Self { policies, ..self }
     }
 
-    /// Tells how far it is.
+    /// Subscribes to the uploader's status.
     pub fn standing(&self) -> watch::Receiver<Standing> {
         self.standing.subscribe()
     }
@@ -211,14 +211,14 @@ impl<O: Office> Courier<O> {
         self.spool.source()
     }
 
-    /// Delivers whatever comes into the spool, for good.
+    /// Uploads everything that is added to the spool. Never returns.
     pub async fn keep(mut self) {
         let mut changes = self.spool.changes();
         let mut failures = 0_u32;
         loop {
             changes.mark_unchanged();
             if !self.has_work() {
-                // This end holds the other one of the channel.
+                // The channel can't close, because `self.spool` holds the sender.
                 drop(changes.changed().await);
                 continue;
             }
@@ -228,13 +228,13 @@ impl<O: Office> Courier<O> {
                 failures = 0;
                 continue;
             };
-            if !matches!(error, Undelivered::Moved) {
+            if !matches!(error, UploadError::Moved) {
                 tracing::warn!(source = %self.source(), error = chain_of(&error), "snapshots remain in the spool");
-                self.trouble(error.code(), &error);
+                self.report_failure(error.code(), &error);
             }
             failures = failures.saturating_add(1);
             pause(BACKOFF.0).await;
-            // Whoever brings something new wants to hear of it soon.
+            // New data in the spool ends the backoff, because its backup is waiting for a result.
             changes.mark_unchanged();
             let wait = BACKOFF.0.saturating_mul(1 << failures.min(10)).min(BACKOFF.1);
             drop(tokio::time::timeout(wait, changes.changed()).await);
@@ -254,7 +254,7 @@ impl<O: Office> Courier<O> {
         Ok(())
     }
 
-    fn trouble(&self, code: Code, error: &dyn std::error::Error) {
+    fn report_failure(&self, code: Code, error: &dyn std::error::Error) {
         self.standing.send_modify(|standing| standing.trouble = Some((code, chain_of(error))));
     }
 
@@ -262,24 +262,24 @@ impl<O: Office> Courier<O> {
         self.spool.run().is_some() || !self.spool.packs().is_empty() || !self.spool.manifests().is_empty()
     }
 
-    /// Opens an upload, and brings everything to all depots until the spool is empty.
-    async fn deliver(&mut self, changes: &mut watch::Receiver<u64>) -> Result<(), Undelivered> {
+    /// Opens an upload, and sends data to all depots until the spool is empty.
+    async fn deliver(&mut self, changes: &mut watch::Receiver<u64>) -> Result<(), UploadError> {
         let route = self.route().await?;
         if route.depots.is_empty() {
-            return Err(Undelivered::NoDepot);
+            return Err(UploadError::NoDepot);
         }
         let run = self.spool.run().and_then(|it| it.run);
         let upload = self.office.open_upload(run).await?;
         let (source, run) = (self.source(), run.map(tracing::field::display));
         let span = tracing::info_span!("upload", run, upload = %upload.upload, %source);
-        self.bring(upload, route, changes).instrument(span).await
+        self.run_upload(upload, route, changes).instrument(span).await
     }
 
-    /// Asks where the snapshots go, and notes whether the next one must be a full one.
-    async fn route(&mut self) -> Result<Route, Undelivered> {
+    /// Requests the route from the coordinator, and records whether the next snapshot must be a full one.
+    async fn route(&mut self) -> Result<Route, UploadError> {
         let route = self.office.route(self.spool.delivered()).await;
         let mut route = route.map_err(|error| {
-            if error.is_refusal("not-yours") { Undelivered::NotAssigned(error) } else { error.into() }
+            if error.is_refusal("not-yours") { UploadError::NotAssigned(error) } else { error.into() }
         })?;
         residency::check_route(&self.policies, &mut self.office, self.spool.source(), &mut route).await?;
         let is_needed = route.lacks_base() && !self.spool.has_full_snapshot();
@@ -287,40 +287,40 @@ impl<O: Office> Courier<O> {
         Ok(route)
     }
 
-    /// Fails if the round's depots are no longer the source's.
-    async fn check_route(&mut self, round: &mut Round) -> Result<(), Undelivered> {
+    /// Fails if the session's depots are no longer those assigned to the source.
+    async fn check_route(&mut self, round: &mut UploadSession) -> Result<(), UploadError> {
         let route = self.route().await?;
         round.delivery.keeps_skipped = route.base_exists();
-        if round.goes_to(&route.depots) { Ok(()) } else { Err(Undelivered::Moved) }
+        if round.has_destinations(&route.depots) { Ok(()) } else { Err(UploadError::Moved) }
     }
 
-    /// Brings everything under an upload until the spool is empty.
-    async fn bring(
+    /// Runs an open upload until the spool is empty.
+    async fn run_upload(
         &mut self,
         upload: OpenedUpload,
         route: Route,
         changes: &mut watch::Receiver<u64>,
-    ) -> Result<(), Undelivered> {
+    ) -> Result<(), UploadError> {
         tracing::info!(depots = route.depots.len(), "packs are on their way");
-        let (tell, mut told) = mpsc::channel(TOLD_MAX);
-        let mut lanes = Lanes { reach: Arc::clone(&self.reach), tell, tasks: JoinSet::new() };
+        let (events, mut queue) = mpsc::channel(EVENT_QUEUE_CAPACITY);
+        let mut lanes = ConnectionTasks { reach: Arc::clone(&self.reach), events, tasks: JoinSet::new() };
         let keeps_skipped = route.base_exists();
         let mut round = self.begin(upload, route.depots);
         round.delivery.keeps_skipped = keeps_skipped;
-        for (depot, ship) in &round.ships {
+        for (depot, transfer) in &round.transfers {
             let Some(destination) = round.destinations.get(depot) else { continue };
-            let (reach, tell) = (Arc::clone(&lanes.reach), lanes.tell.clone());
-            lanes.tasks.spawn(carry(reach, destination.clone(), ship.load.clone(), tell));
+            let (reach, events) = (Arc::clone(&lanes.reach), lanes.events.clone());
+            lanes.tasks.spawn(run_connection(reach, destination.clone(), transfer.load.clone(), events));
         }
-        let (mut look, mut patience) = (tokio::time::interval(LOOK_EVERY), tokio::time::interval(PATIENCE_EVERY));
-        look.reset();
-        patience.reset();
+        let (mut route_check, mut lag_check) = (tokio::time::interval(ROUTE_CHECK_INTERVAL), tokio::time::interval(LAG_CHECK_INTERVAL));
+        route_check.reset();
+        lag_check.reset();
         while self.has_work() {
-            if round.is_void(&self.spool) {
-                return Err(Undelivered::Moved);
+            if round.is_obsolete(&self.spool) {
+                return Err(UploadError::Moved);
             }
-            if self.spool.is_short() && self.let_go(&round)? {
-                // The next round begins further on.
+            if self.spool.is_short() && self.free_spool_space(&round)? {
+                // The next session starts from a newer base.
                 return Ok(());
             }
             self.load(&mut round);
@@ -328,98 +328,99 @@ impl<O: Office> Courier<O> {
                 continue;
             }
             tokio::select! {
-                // What is rare goes first, so that nothing keeps it waiting.
+                // The rare timers come first, so that frequent events can't starve them.
                 biased;
-                _ = look.tick() => self.check_route(&mut round).await?,
-                _ = patience.tick() => {
-                    self.lose_patience(&mut round);
-                    self.reckon(&mut round, &mut lanes);
-                    if round.delivery.has_absent() {
-                        look.reset_immediately();
+                _ = route_check.tick() => self.check_route(&mut round).await?,
+                _ = lag_check.tick() => {
+                    self.check_lagging_depots(&mut round);
+                    self.update_estimate(&mut round, &mut lanes);
+                    if round.delivery.has_unavailable() {
+                        route_check.reset_immediately();
                     }
                 }
-                Some((depot, told)) = told.recv() => self.hear(&mut round, depot, told).await,
+                Some((depot, event)) = queue.recv() => self.handle_event(&mut round, depot, event).await,
                 _ = changes.changed() => {}
             }
         }
-        round.ships.values().for_each(|ship| ship.load.close());
+        round.transfers.values().for_each(|transfer| transfer.load.close());
         let ending = async { while lanes.tasks.join_next().await.is_some() {} };
-        drop(tokio::time::timeout(CLOSING_TIME_MAX, ending).await);
-        // The next one fences it, if this is not heard.
+        drop(tokio::time::timeout(CLOSE_TIMEOUT, ending).await);
+        // If this request is lost, the next upload fences this one.
         drop(self.office.close_upload(upload).await);
         Ok(())
     }
 
-    /// Waits no longer for depots that say nothing or lag behind, and sees whether any has what new snapshots build upon.
-    fn lose_patience(&mut self, round: &mut Round) {
+    /// Stops waiting for unresponsive or lagging depots, and checks whether any depot has the base of the new
+    /// snapshots.
+    fn check_lagging_depots(&mut self, round: &mut UploadSession) {
         let now = self.clock.monotonic();
         let behind = round.delivery.behind();
         round.waiting_since = round.waiting_since.or(Some(now)).filter(|_| !behind.is_empty());
         let waited = round.waiting_since.map_or(Duration::ZERO, |since| now.since(since));
         for depot in behind {
-            if round.heard.get(&depot).is_none_or(|heard| now.since(*heard) > SILENCE_MAX) {
+            if round.heard.get(&depot).is_none_or(|heard| now.since(*heard) > RESPONSE_TIMEOUT) {
                 tracing::warn!(
                     source = %self.source(),
                     %depot,
                     "a depot is not responding: snapshots are committed without it"
                 );
-                round.delivery.away(depot);
-            } else if waited > SHARE_KEPT_FOR && self.spool.is_short() {
-                round.delivery.away(depot);
+                round.delivery.mark_unavailable(depot);
+            } else if waited > LAG_RETENTION && self.spool.is_short() {
+                round.delivery.mark_unavailable(depot);
             } else if waited > LAG_MAX && round.delivery.lags(depot) {
                 tracing::warn!(source = %self.source(), %depot, "a depot is slow: snapshots are committed before it has them");
             }
         }
         if !round.delivery.is_base_lost() {
-            if self.forsaken_since.take().is_some() {
+            if self.base_missing_since.take().is_some() {
                 self.spool.set_needs_full_snapshot(false);
             }
             return;
         }
-        let since = *self.forsaken_since.get_or_insert(now);
-        if now.since(since) > FORSAKEN_AFTER {
+        let since = *self.base_missing_since.get_or_insert(now);
+        if now.since(since) > MISSING_BASE_TIMEOUT {
             tracing::warn!(
                 source = %self.source(),
                 "no depot has earlier snapshots of the source: the next one will be a full snapshot"
             );
             self.spool.set_needs_full_snapshot(true);
-            self.forsaken_since = Some(now);
+            self.base_missing_since = Some(now);
         }
     }
 
-    /// Reckons how long the rest will take, and opens another lane where that is long. Where this host keeps to a bound, more
-    /// lanes would share it.
-    fn reckon(&self, round: &mut Round, lanes: &mut Lanes) {
+    /// Estimates the remaining time, and opens an extra connection if that is long. A rate-limited host opens none,
+    /// because the connections would share the limit.
+    fn update_estimate(&self, round: &mut UploadSession, lanes: &mut ConnectionTasks) {
         while lanes.tasks.try_join_next().is_some() {}
-        let (now, there) = (self.clock.monotonic(), round.delivery.there());
-        // One of which nothing is known, though it is there, leaves the whole unknown.
-        let mut longest = (!there.is_empty()).then_some(Duration::ZERO);
-        for (depot, ship) in &mut round.ships {
-            let course = ship.load.course();
-            if ship.speed.last() < course.sent {
+        let (now, available) = (self.clock.monotonic(), round.delivery.available());
+        // If any available depot has no estimate, the overall estimate is unknown.
+        let mut longest = (!available.is_empty()).then_some(Duration::ZERO);
+        for (depot, transfer) in &mut round.transfers {
+            let course = transfer.load.course();
+            if transfer.speed.last() < course.sent {
                 round.heard.insert(*depot, now);
             }
-            ship.speed.note(now, course.sent);
-            let takes = ship.speed.time_for(course.left);
-            if !there.contains(depot) {
+            transfer.speed.note(now, course.sent);
+            let takes = transfer.speed.time_for(course.left);
+            if !available.contains(depot) {
                 continue;
             }
             longest = longest.zip(takes).map(|(longest, takes)| longest.max(takes));
-            let is_long = course.has_waiting && self.pace.is_none() && takes.is_some_and(|takes| takes > LONG);
+            let is_long = course.has_waiting && self.pace.is_none() && takes.is_some_and(|takes| takes > LONG_TRANSFER);
             if let Some(destination) = round.destinations.get(depot).filter(|_| is_long)
-                && let Ok(place) = Arc::clone(&ship.beside).try_acquire_owned()
+                && let Ok(place) = Arc::clone(&transfer.extra_connections).try_acquire_owned()
             {
-                let (reach, tell) = (Arc::clone(&lanes.reach), lanes.tell.clone());
-                lanes.tasks.spawn(carry_beside(reach, destination.clone(), ship.load.clone(), tell, place));
+                let (reach, events) = (Arc::clone(&lanes.reach), lanes.events.clone());
+                lanes.tasks.spawn(run_extra_connection(reach, destination.clone(), transfer.load.clone(), events, place));
             }
         }
         self.standing.send_if_modified(|standing| std::mem::replace(&mut standing.takes, longest) != longest);
     }
 
-    /// Makes room for new snapshots: what all depots that are there have is no longer kept for those that are away, which the
-    /// others fill up. Says whether that was anything.
-    fn let_go(&self, round: &Round) -> Result<bool, Undelivered> {
-        let Some(sequence) = round.delivery.delivered_but_to_absent() else { return Ok(false) };
+    /// Frees spool space by dropping snapshots that all available depots have. Unavailable depots will replicate them
+    /// from the others. Returns whether anything was dropped.
+    fn free_spool_space(&self, round: &UploadSession) -> Result<bool, UploadError> {
+        let Some(sequence) = round.delivery.delivered_to_available() else { return Ok(false) };
         self.spool.note_delivered(sequence)?;
         let source = self.source();
         tracing::warn!(
@@ -430,30 +431,30 @@ impl<O: Office> Courier<O> {
         Ok(true)
     }
 
-    fn begin(&self, upload: OpenedUpload, destinations: Vec<Destination>) -> Round {
+    fn begin(&self, upload: OpenedUpload, destinations: Vec<Destination>) -> UploadSession {
         let base = self.spool.delivered();
         let opening = Opening { source: self.source(), upload: upload.upload, epoch: upload.epoch, base };
         let current = self.folder.as_ref().and_then(|folder| folder.keyring(self.source()).ok()??.to_json().ok());
         let keyring = current.map_or_else(|| Arc::clone(&self.keyring), Arc::new);
-        let cargo = Arc::new(Cargo::new(self.spool.clone(), Arc::clone(&keyring), self.pace.clone()));
+        let cargo = Arc::new(SpoolReader::new(self.spool.clone(), Arc::clone(&keyring), self.pace.clone()));
         let now = self.clock.monotonic();
-        let ship = |destination: &Destination| {
+        let transfer = |destination: &Destination| {
             let load = Shipping::new(opening, Arc::clone(&cargo));
             if !keyring.is_empty() {
                 load.add(Load::Keyring, keyring.len() as u64);
             }
             let mut speed = Speed::default();
             speed.note(now, 0);
-            (destination.depot, Ship { load, speed, beside: Arc::new(Semaphore::new(LANES_BESIDE)) })
+            (destination.depot, DepotUpload { load, speed, extra_connections: Arc::new(Semaphore::new(EXTRA_CONNECTIONS_MAX)) })
         };
-        Round {
+        UploadSession {
             opening,
             upload,
             heard: destinations.iter().map(|it| (it.depot, now)).collect(),
             strays_removed: self.spool.strays_removed(),
             waiting_since: None,
             is_refused: false,
-            ships: destinations.iter().map(ship).collect(),
+            transfers: destinations.iter().map(transfer).collect(),
             delivery: Delivery::to(destinations.iter().map(|it| it.depot), base),
             destinations: destinations.into_iter().map(|it| (it.depot, it)).collect(),
             packs: BTreeMap::new(),
@@ -462,8 +463,8 @@ impl<O: Office> Courier<O> {
         }
     }
 
-    /// Hands what has come into the spool to the ships.
-    fn load(&self, round: &mut Round) {
+    /// Queues newly spooled packs for each depot, and adds new manifests to the delivery.
+    fn load(&self, round: &mut UploadSession) {
         for waiting in self.spool.packs() {
             if round.packs.contains_key(&waiting.pack) {
                 continue;
@@ -474,7 +475,7 @@ impl<O: Office> Courier<O> {
         let newest = round.newest;
         for manifest in self.spool.manifests().into_iter().filter(|manifest| manifest.sequence > newest) {
             for pack in &manifest.packs {
-                // Its file may be gone, since all depots had it: they are asked.
+                // The pack's file may have been deleted because all depots had it, so query the depots.
                 if !round.packs.contains_key(&pack.pack) {
                     round.load(pack.pack, pack.bytes, pack.root, true);
                 }
@@ -482,12 +483,12 @@ impl<O: Office> Courier<O> {
             let packs = manifest.packs.iter().map(|pack| pack.pack).collect();
             round.delivery.add(manifest.sequence, packs, manifest.stands_alone);
             round.newest = manifest.sequence;
-            round.ships.values().for_each(|ship| ship.load.settle());
+            round.transfers.values().for_each(|transfer| transfer.load.settle());
         }
     }
 
-    /// Does what can be done now; says whether that was anything.
-    async fn step(&mut self, round: &mut Round) -> Result<bool, Undelivered> {
+    /// Performs the steps that are ready. Returns whether there were any.
+    async fn step(&mut self, round: &mut UploadSession) -> Result<bool, UploadError> {
         let steps = round.delivery.steps();
         let has_steps = !steps.is_empty();
         for step in steps {
@@ -499,11 +500,11 @@ impl<O: Office> Courier<O> {
                         (standing.committed, standing.is_protected, standing.trouble) = (sequence, is_protected, None);
                     });
                 }
-                Step::Hand(depot, sequence) => {
+                Step::SendManifest(depot, sequence) => {
                     let manifests = self.spool.manifests();
                     let manifest = manifests.iter().find(|manifest| manifest.sequence == sequence);
-                    if let (Some(ship), Some(manifest)) = (round.ships.get(&depot), manifest) {
-                        ship.load.add(Load::Manifest(sequence), manifest.bytes);
+                    if let (Some(transfer), Some(manifest)) = (round.transfers.get(&depot), manifest) {
+                        transfer.load.add(Load::Manifest(sequence), manifest.bytes);
                     }
                 }
                 Step::Delivered(sequence) => {
@@ -515,13 +516,13 @@ impl<O: Office> Courier<O> {
         Ok(has_steps)
     }
 
-    async fn hear(&mut self, round: &mut Round, depot: DepotId, told: Told) {
-        if matches!(told, Told::News(_)) {
+    async fn handle_event(&mut self, round: &mut UploadSession, depot: DepotId, event: DepotEvent) {
+        if matches!(event, DepotEvent::News(_)) {
             round.heard.insert(depot, self.clock.monotonic());
             round.delivery.heard(depot);
         }
-        match told {
-            Told::News(News::Ready { has_base }) => {
+        match event {
+            DepotEvent::News(News::Ready { has_base }) => {
                 if !has_base {
                     tracing::warn!(
                         source = %self.source(), %depot,
@@ -531,17 +532,17 @@ impl<O: Office> Courier<O> {
                 }
                 round.delivery.ready(depot, has_base);
             }
-            Told::News(News::Kept(Object::Pack(pack))) => {
+            DepotEvent::News(News::Kept(Object::Pack(pack))) => {
                 self.standing.send_modify(|standing| standing.packs_kept += 1);
                 if round.is_held_by_all(depot, pack) {
                     self.spool.note_held(pack);
                 }
             }
-            Told::News(News::Kept(Object::Manifest(sequence))) => {
+            DepotEvent::News(News::Kept(Object::Manifest(sequence))) => {
                 round.delivery.kept(depot, sequence);
                 self.standing.send_modify(|standing| standing.kept = standing.kept.max(sequence));
             }
-            Told::News(News::Receipt(packs, signature)) => {
+            DepotEvent::News(News::Receipt(packs, signature)) => {
                 if round.is_signed(depot, &packs, &signature) {
                     round.delivery.signed(depot, packs);
                 } else {
@@ -550,22 +551,22 @@ impl<O: Office> Courier<O> {
                         %depot,
                         "a depot signed a receipt for data that it was not sent: the receipt is ignored"
                     );
-                    round.delivery.away(depot);
+                    round.delivery.mark_unavailable(depot);
                     self.office
                         .report(Incident::of_depot(IncidentKind::FalseReceipt, depot, self.spool.source()))
                         .await;
                 }
             }
-            Told::News(News::Kept(Object::Keyring) | News::Refused { .. }) => {}
-            Told::Refused(code, why) => {
+            DepotEvent::News(News::Kept(Object::Keyring) | News::Refused { .. }) => {}
+            DepotEvent::Refused(code, why) => {
                 tracing::warn!(source = %self.source(), %depot, why, "a depot rejected the rest of this upload");
-                round.delivery.away(depot);
+                round.delivery.mark_unavailable(depot);
                 round.is_refused = true;
                 self.standing.send_modify(|standing| standing.trouble = Some((code, why)));
             }
-            Told::Away(code, why) => {
+            DepotEvent::Unavailable(code, why) => {
                 tracing::warn!(source = %self.source(), %depot, why, "a depot is temporarily not accepting uploads");
-                round.delivery.away(depot);
+                round.delivery.mark_unavailable(depot);
                 self.standing.send_modify(|standing| standing.trouble = Some((code, why)));
             }
         }

@@ -1,15 +1,14 @@
-//! An agent as a program: its folder, how it comes to be, and its life from start to stop.
+//! The agent daemon: its directory, its enrolment, and its lifecycle from start to shutdown.
 //!
 //! ```text
-//!   enrol: token ─► certificate ─► run: spool, ledgers ─► READY ─► orders from the leader … ─► signal ─► stop
-//!                                          │                          │ run
-//!                                          │                          ▼
-//!                                          └──── courier ◄── spool ◄─ backup     one courier a source
+//! enrol: token ─► certificate ─► run: spool, checkpoints ─► READY ─► orders from the leader … ─► signal ─► stop
+//!                                      │                           │ run
+//!                                      │                           ▼
+//!                                      └──── uploader ◄── spool ◄─ backup     one uploader per source
 //! ```
 //!
-//! Owns the order of things around backups. The agent dials out, and listens for nothing but questions about its health, if
-//! its settings say where. What is in the spool goes out whatever becomes of orders, and snapshots are taken whatever becomes
-//! of the network.
+//! The agent only dials out; its one listener is the optional health endpoint. Uploads from the spool continue when the
+//! order stream fails, and snapshots are still taken when the network is down.
 
 mod alone;
 mod arguments;
@@ -51,19 +50,19 @@ use crate::folder::{AgentFolder, FolderError};
 use crate::hooks::thaw_what_is_left;
 use crate::orders::{Follower, Host, Memory};
 use crate::spool::Spool;
-use alone::keep_promises;
-use health::{AgentProblems, Pages};
+use alone::run_offline_scheduler;
+use health::{AgentProblems, HealthEndpoints};
 use job::JobContext;
-use reach::{Depots, Leaders};
+use reach::{DepotConnections, MemberDialer};
 use runs::Runs;
-use site::Site;
+use site::AgentState;
 
-/// What of the orders survives a restart.
+/// The file with the order state that survives a restart.
 const ORDERS: &str = "orders";
-/// Held by the process that runs the agent.
+/// The lock file that the running agent holds.
 pub const LOCK: &str = "agent.lock";
 
-/// Does what the command line says.
+/// Runs the command from the command line.
 pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), DaemonError> {
     if matches!(verb, Verb::Run(_)) {
         keep_little_memory()?;
@@ -86,7 +85,8 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
     }
 }
 
-/// Makes an agent in a folder, and has the group let it in. What broke off is run again with the same token.
+/// Creates an agent directory, and enrols the agent in the cluster. After an interruption, run it again with the same
+/// token.
 pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &Machine) -> Result<(), DaemonError> {
     let home = Home::create(path)?;
     if home.is_finished()? && has_expired(&home, machine) {
@@ -112,7 +112,7 @@ pub async fn renew(
     Ok(())
 }
 
-/// Gives the folder of an agent that a group knows already its identity: that of a room.
+/// Writes the identity and settings of an agent that the cluster already knows. Used for a room's agent.
 pub fn furnish(path: &Path, settings: &Settings, identity: &Identity, roots: &str) -> Result<(), DaemonError> {
     let home = Home::create(path)?;
     home.write_roots("", roots)?;
@@ -120,7 +120,7 @@ pub fn furnish(path: &Path, settings: &Settings, identity: &Identity, roots: &st
     Ok(home.write_settings(settings)?)
 }
 
-/// Runs the agent of a folder until it is told to stop.
+/// Runs the agent in a directory until `stop` completes.
 pub async fn run(
     path: &Path,
     machine: &Machine,
@@ -132,7 +132,7 @@ pub async fn run(
     run_with(JobContext::new(folder, machine.clone(), settings), notify, stop).await
 }
 
-/// The same, with settings and connectors that the caller provides.
+/// Like [`run`], with settings and connectors that the caller provides.
 pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
     let (folder, machine, settings) = (context.folder.clone(), &context.machine.clone(), context.settings.clone());
     let home = Home::open(folder.path())?;
@@ -143,51 +143,51 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     let spool = Spool::open(Arc::clone(folder.disk()), settings.spool_limits())?;
     let (memory, book) = Memory::open(Arc::clone(folder.disk()), ORDERS)?;
     let dialer = DepotDialer::new(&transport, Arc::clone(&machine.clock))?;
-    let reach = Arc::new(Depots(if settings.bbr { dialer.with_bbr() } else { dialer }));
+    let reach = Arc::new(DepotConnections(if settings.bbr { dialer.with_bbr() } else { dialer }));
     let probe = ClockProbe::new(&transport, &transport.members.with(&settings.members))?;
-    let site = Arc::new(Site::new(JobContext { corrected: Some(probe.corrected()), ..context }, spool, members, reach));
-    site.resume()?;
+    let agent = Arc::new(AgentState::new(JobContext { corrected: Some(probe.corrected()), ..context }, spool, members, reach));
+    agent.resume()?;
 
     let host = Host {
-        dial: Leaders(Arc::clone(&transport)),
-        runner: Runs::new(Arc::clone(&site)),
+        dial: MemberDialer(Arc::clone(&transport)),
+        runner: Runs::new(Arc::clone(&agent)),
         entropy: Arc::clone(&machine.entropy),
         version: strongroom_host::version::with_commit(),
         members: settings.members.clone(),
     };
     let following = Follower::new(host, memory, book).with_corrected(probe.corrected());
-    let following = following.with_jobs(Arc::new(requests::Requests(Arc::clone(&site))));
+    let following = following.with_jobs(Arc::new(requests::Requests(Arc::clone(&agent))));
     let (halt, is_halted) = watch::channel(false);
     let presence = following.presence();
-    let pages = Pages { site: Arc::clone(&site), transport: Arc::clone(&transport), is_let_in: presence.clone() };
+    let pages = HealthEndpoints { agent: Arc::clone(&agent), transport: Arc::clone(&transport), is_connected: presence.clone() };
     let asked = listen(notify.health().own_address(settings.health.as_deref())).await.map_err(DaemonError::Listen)?;
     let following = following.with_problems(Arc::new(AgentProblems::new(pages.clone())));
-    let reporting = Arc::clone(&site);
+    let reporting = Arc::clone(&agent);
     let following = following.with_journals(Arc::new(move || reporting.followers().reports(reporting.context())));
     let mut following = std::pin::pin!(following.keep(is_halted));
-    tracing::info!(agent = %site.folder().agent(), "agent started");
+    tracing::info!(agent = %agent.folder().agent(), "agent started");
     notify.ready();
     let followed = tokio::select! {
         () = stop => None,
         followed = &mut following => Some(followed),
         () = keep_renewed(&home, &transport, &settings.members, machine.clock.as_ref()) => None,
-        () = Box::pin(tasks::keep_in_sync(Arc::clone(&site), presence.clone())) => None,
-        () = Box::pin(keep_promises(Arc::clone(&site), presence)) => None,
-        () = Box::pin(continuous::supervise(Arc::clone(&site))) => None,
+        () = Box::pin(tasks::keep_in_sync(Arc::clone(&agent), presence.clone())) => None,
+        () = Box::pin(run_offline_scheduler(Arc::clone(&agent), presence)) => None,
+        () = Box::pin(continuous::supervise(Arc::clone(&agent))) => None,
         () = probe.keep() => None,
         () = notify.keep_alive() => None,
         () = notify.health().serve(pages, asked) => None,
     };
     notify.stopping();
     halt.send_replace(true);
-    site.stop().await;
+    agent.stop().await;
     match followed {
         Some(followed) => Ok(followed?),
         None => Ok(following.await?),
     }
 }
 
-/// Lets a new agent directory continue the count of starts of a lost one. The coordinator refuses a lower number.
+/// Continues a lost agent directory's start counter in a new directory. The coordinator refuses a lower number.
 #[doc(hidden)]
 pub fn continue_starts(disk: Arc<dyn strongroom_platform::disk::Disk>, last_start: u64) -> Result<(), DaemonError> {
     Ok(Memory::create_after(disk, ORDERS, last_start)?)

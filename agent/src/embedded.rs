@@ -1,8 +1,8 @@
 //! The agent of a room, hosted in the process of a command.
 //!
-//! It commits as the daemon does: a backup writes to the spool, and the [`Courier`] uploads the packs, has the coordinator
-//! commit the snapshot, and then uploads the manifest. The daemon retries for ever; here the first failure ends the command,
-//! and the snapshot waits in the spool for the next one.
+//! It commits as the daemon does: a backup writes to the spool, and the [`Courier`] uploads the packs, commits the
+//! snapshot at the coordinator, and then uploads the manifest. The daemon retries indefinitely; here the first failure
+//! ends the command, and the snapshot stays in the spool until the next command.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,7 +1,7 @@
-//! The coordinator, as an agent asks it about the sources that it protects.
+//! The agent's client for coordinator requests about its sources.
 //!
-//! Owns the questions, and that each change takes effect once: all of one source go through a session of their own, one after
-//! the other. What a member says is checked before it is used.
+//! Each change takes effect once: a source's changes are sent one at a time through their own session. Responses are
+//! validated before use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,21 +33,21 @@ use strongroom_proto::agents::v1::{
 use strongroom_proto::common::v1::Failure;
 use tonic::transport::Channel;
 
-/// How long a question may take with all its attempts.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// Pages of sources at most: far more than one host protects.
+/// The timeout of a request, including all retries.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// The maximum number of pages of sources: far more than one host needs.
 const PAGES_MAX: usize = 4_096;
 
-/// What the group did not do.
+/// A failed coordinator request.
 #[derive(Debug, thiserror::Error)]
 pub enum GroupError {
-    /// There was no answer, or a refusal.
+    /// The coordinator did not respond, or refused the request.
     #[error(transparent)]
     Unanswered(#[from] Unanswered),
-    /// What came back makes no sense.
+    /// The response is invalid.
     #[error("invalid response from the coordinator about {0}")]
     Senseless(&'static str),
-    /// No random bytes are to be had.
+    /// The random number generator failed.
     #[error(transparent)]
     Entropy(#[from] strongroom_core::entropy::EntropyError),
 }
@@ -61,31 +61,31 @@ impl GroupError {
         }
     }
 
-    /// Whether the group refused, and with this word.
+    /// Whether the coordinator refused the request with this failure code.
     pub fn is_refusal(&self, word: &str) -> bool {
         matches!(self, Self::Unanswered(Unanswered::Refused(failure)) if failure.code == word)
     }
 }
 
-/// What was promised for a source, and whether runs of it may start.
+/// A source's backup policy, and whether its runs may start.
 #[derive(Clone, Debug)]
 pub struct Protected {
     /// The source.
     pub source: SourceId,
-    /// The contract.
+    /// The backup policy.
     pub contract: Contract,
     /// Whether runs may start.
     pub is_active: bool,
 }
 
-/// A depot that packs are to be brought to.
+/// A depot to which packs must be uploaded.
 #[derive(Clone, Debug)]
 pub struct Destination {
     /// The depot.
     pub depot: DepotId,
     /// Its name.
     pub name: String,
-    /// Where it is reached.
+    /// Its network address.
     pub address: String,
     /// The key that its receipts are signed with.
     pub key: VerifyingKey,
@@ -93,12 +93,12 @@ pub struct Destination {
     pub location: Option<Location>,
 }
 
-/// Where a source's snapshots go.
+/// The depots for a source's snapshots.
 #[derive(Clone, Debug)]
 pub struct Route {
     /// The depots.
     pub depots: Vec<Destination>,
-    /// Where the snapshot is stored on which the undelivered and the next ones are based.
+    /// The availability of the snapshot on which the undelivered and future snapshots are based.
     pub base: BaseState,
     /// The source's residency policy, if the coordinator sends it.
     pub policy: Option<PolicyUpdate>,
@@ -131,7 +131,7 @@ impl Route {
     }
 }
 
-/// An upload that the group has opened.
+/// An upload that the coordinator has opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenedUpload {
     /// Its id.
@@ -140,12 +140,12 @@ pub struct OpenedUpload {
     pub epoch: u64,
 }
 
-/// The sources that this agent protects, as the group knows them.
+/// Lists the sources that the coordinator has assigned to this agent.
 pub async fn sources(members: &Members) -> Result<Vec<Protected>, GroupError> {
     Ok(sources_with_erasures(members).await?.into_iter().map(|(source, _)| source).collect())
 }
 
-/// The same, each with its list of erasures if it has one.
+/// Like [`sources`], with each source's list of erasures if it has one.
 pub(crate) async fn sources_with_erasures(
     members: &Members,
 ) -> Result<Vec<(Protected, Option<ErasureList>)>, GroupError> {
@@ -163,7 +163,7 @@ pub(crate) async fn sources_with_erasures(
     Err(GroupError::Senseless("the end of its list of sources"))
 }
 
-/// One of them. The listing is sorted by id, so only the page that starts with it is read.
+/// Looks up one source. The listing is sorted by id, so only the page that starts with that source is read.
 pub(crate) async fn find_source(members: &Members, source: SourceId) -> Result<Option<Protected>, GroupError> {
     let previous = u128::from_be_bytes(source.0).checked_sub(1).map(|id| id.to_be_bytes().to_vec());
     let page = sources_after(members, previous.unwrap_or_default()).await?;
@@ -221,7 +221,7 @@ pub(crate) async fn reach_set_step(members: &Members, request: SetStepRequest) -
     .await
 }
 
-/// One source's conversation with the group.
+/// The coordinator client of one source.
 pub struct SourceGroup {
     members: Arc<Members>,
     entropy: Arc<dyn Entropy>,
@@ -234,26 +234,26 @@ pub struct SourceGroup {
 }
 
 impl SourceGroup {
-    /// A conversation that has not begun.
+    /// Creates a client. Its session is opened with the first change.
     pub const fn new(members: Arc<Members>, entropy: Arc<dyn Entropy>, source: SourceId) -> Self {
         Self { members, entropy, source, session: None, resumed: None, only_depot: None }
     }
 
-    /// The same for an embedded agent, which reaches only its room's depot.
+    /// Configures the client for an embedded agent, which reaches only its room's depot.
     ///
-    /// It continues an earlier session. Sessions expire in cluster time, which hardly advances in a room, so a new session for
-    /// each backup would fill the coordinator's table.
+    /// The client continues an earlier session. Sessions expire in cluster time, which hardly advances in a room, so a
+    /// new session for each backup would fill the coordinator's table.
     #[must_use]
     pub fn embedded(self, depot: DepotId, session: [u8; 16], last_sequence: u64) -> Self {
         Self { resumed: Some((session, last_sequence)), only_depot: Some(depot), ..self }
     }
 
-    /// The depots that the source's packs are to be brought to.
+    /// The depots to which the source's packs must be uploaded.
     pub async fn depots(&self) -> Result<Vec<Destination>, GroupError> {
         Ok(self.route(0).await?.depots)
     }
 
-    /// The same, and where the snapshot with the sequence number `base` is stored.
+    /// The depots, and where the snapshot with the sequence number `base` is stored.
     pub async fn route(&self, base: u64) -> Result<Route, GroupError> {
         let asked = GetDepotsRequest { source: self.source.0.to_vec(), base };
         let listed = ask(&self.members, |mut client| {
@@ -267,7 +267,7 @@ impl SourceGroup {
             }
         });
         let mut route = Route::decode(listed.await?)?;
-        // An embedded agent has no other depot to turn to.
+        // An embedded agent has no other depot to fall back on.
         if let Some(only) = self.only_depot {
             route.base = BaseState::Unspecified;
             route.depots.retain(|it| it.depot == only);
@@ -318,7 +318,7 @@ impl SourceGroup {
         serde_json::from_slice(&json).map_err(|_| GroupError::Senseless("suspect snapshots"))
     }
 
-    /// Opens an upload, as part of a run if there is one, and fences the one before.
+    /// Opens an upload, as part of a run if there is one, and fences the previous upload.
     pub async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {
         let upload = UploadId(random_array(self.entropy.as_ref())?);
         let (id, source) = (upload.0.to_vec(), self.source.0.to_vec());
@@ -330,7 +330,7 @@ impl SourceGroup {
         Ok(OpenedUpload { upload, epoch: opened.await?.epoch })
     }
 
-    /// Has a snapshot made part of the source's chain; says whether it is protected.
+    /// Commits a snapshot to the source's chain. Returns whether it is protected.
     pub async fn commit(
         &mut self,
         OpenedUpload { upload, epoch }: OpenedUpload,
@@ -355,12 +355,12 @@ impl SourceGroup {
         closed.await.map(drop)
     }
 
-    /// Has an incident written into the audit log, if the group is there.
+    /// Records an incident in the audit log, if the coordinator is reachable.
     pub async fn report(&self, incident: Incident) {
         incidents::report(&self.members, incident).await;
     }
 
-    /// Asks for a change that takes effect once, however often it is sent.
+    /// Requests a change that takes effect once, however often it is retried.
     async fn change<F>(
         &mut self,
         ask_for: impl Fn(AgentsClient<Channel>, Option<Session>) -> F + Send + Sync,
@@ -375,7 +375,7 @@ impl SourceGroup {
         self.session = Some((id, sequence));
         let session = Session { id: id.to_vec(), sequence, acknowledged_below: sequence };
         let done = ask(&self.members, |client| ask_for(client, Some(session.clone()))).await;
-        // What became of it is not known, or the group has forgotten the session: the next change begins another one.
+        // If the outcome is unknown or the session has expired, the next change opens a new session.
         let is_refused = |error: &GroupError| {
             matches!(error, GroupError::Unanswered(Unanswered::Refused(_))) && !error.is_refusal("no-session")
         };
@@ -403,7 +403,7 @@ where
     F: Future<Output = Said<T>> + Send,
     T: Send,
 {
-    Ok(members.ask(PATIENCE, |channel| ask(AgentsClient::new(channel))).await?)
+    Ok(members.ask(REQUEST_TIMEOUT, |channel| ask(AgentsClient::new(channel))).await?)
 }
 
 fn outcome(reply: ChangeReply) -> Result<Done, Failure> {

@@ -1,13 +1,13 @@
 //! Hooks: an operator's programs that run around a snapshot.
 //!
 //! ```text
-//!   before ─► freeze ─► the cut is made ─► thaw ─► rows are read … ─► after, or failure ─► finally
-//!                │                          ▲
-//!                └─ noted on the disk first ┴─ whatever happens: by this process, or by the next one
+//! before ─► freeze ─► open the view ─► thaw ─► read the rows … ─► after, or failure ─► finally
+//!             │                         ▲
+//!             └─ marker written first ──┴─ always runs, in this process or the next
 //! ```
 //!
-//! Owns when each of them runs, and that what was frozen is thawed. No shell is between: a hook is a program and its arguments.
-//! Each gets what it is about as JSON on its standard input.
+//! This module decides when each hook runs, and guarantees that a frozen application is thawed. A hook is a program and
+//! its arguments; no shell is involved. Each hook receives a JSON description of the event on its standard input.
 
 mod freeze;
 mod program;
@@ -72,7 +72,7 @@ impl Default for Hooks {
 }
 
 impl Hooks {
-    /// What is wrong with them, if anything is.
+    /// Describes the problem if the hooks are invalid.
     pub fn fault(&self) -> Option<&'static str> {
         if self.freeze.is_empty() != self.thaw.is_empty() {
             return Some("`freeze` and `thaw` must be set together");
@@ -81,12 +81,12 @@ impl Hooks {
             .then_some("`timeout_s` and `frozen_s_max` must be greater than 0")
     }
 
-    const fn time_max(&self) -> Duration {
+    const fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout_s as u64)
     }
 }
 
-/// The hooks of one source, around one snapshot.
+/// Runs one source's hooks around one snapshot.
 pub struct Around {
     hooks: Hooks,
     source: SourceId,
@@ -94,9 +94,9 @@ pub struct Around {
     disk: Arc<dyn Disk>,
 }
 
-/// What a hook reads.
+/// The JSON document on a hook's standard input.
 #[derive(Serialize)]
-struct Told<'a> {
+struct HookInput<'a> {
     schema: &'static str,
     schema_version: u32,
     event: &'a str,
@@ -109,32 +109,32 @@ struct Told<'a> {
 }
 
 impl Around {
-    /// The hooks of a source. What is frozen is noted on the disk.
+    /// Wraps a source's hooks. The freeze marker is written to `disk`.
     pub const fn new(hooks: Hooks, source: SourceId, name: String, disk: Arc<dyn Disk>) -> Self {
         Self { hooks, source, name, disk }
     }
 
-    fn told(&self, event: &str, snapshot: Option<SnapshotId>, code: Option<Code>) -> Vec<u8> {
+    fn input_json(&self, event: &str, snapshot: Option<SnapshotId>, code: Option<Code>) -> Vec<u8> {
         let (source, id, code) = (self.name.as_str(), self.source, code.map(|code| code.to_string()));
-        let told = Told { schema: "strongroom-hook", schema_version: 1, event, source, id, snapshot, code };
-        // Words and numbers can always be written.
+        let told = HookInput { schema: "strongroom-hook", schema_version: 1, event, source, id, snapshot, code };
+        // Serialising strings and numbers can't fail.
         serde_json::to_vec(&told).unwrap_or_default()
     }
 
-    /// Runs what comes before a snapshot.
+    /// Runs the `before` hook.
     pub fn begin(&self) -> Result<(), HookError> {
-        program::run(&self.hooks.before, &self.told("before", None, None), self.hooks.time_max())
+        program::run(&self.hooks.before, &self.input_json("before", None, None), self.hooks.timeout())
     }
 
-    /// Runs what comes after one, or after none. What fails is told in the log, and changes nothing.
+    /// Runs the `after` or `failure` hook, and then `finally`. Their failures are only logged.
     pub fn end(&self, ended: Result<SnapshotId, Code>) {
         let (event, command) = match ended {
             Ok(_) => ("after", &self.hooks.after),
             Err(_) => ("failure", &self.hooks.failure),
         };
         for (event, command) in [(event, command), ("finally", &self.hooks.finally)] {
-            let told = self.told(event, ended.ok(), ended.err());
-            if let Err(error) = program::run(command, &told, self.hooks.time_max()) {
+            let told = self.input_json(event, ended.ok(), ended.err());
+            if let Err(error) = program::run(command, &told, self.hooks.timeout()) {
                 tracing::warn!(source = %self.source, event, error = strongroom_host::chain_of(&error), "a hook has failed");
             }
         }

@@ -1,13 +1,13 @@
-//! The agent: runs beside a source, takes its snapshots, and uploads them to depots.
+//! The agent: runs next to a source, takes its snapshots, and uploads them to depots.
 //!
 //! ```text
-//!  orders ─► backup ─► spool ─► courier ─► depots
+//! orders ─► backup ─► spool ─► uploader ─► depots
 //!    ▲                             │
 //!    └──────── coordinator ◄── commit
 //! ```
 //!
-//! The backup engine is `strongroom-backup`. An agent encrypts what leaves its host, can't decrypt it, and has no way to
-//! delete it.
+//! The backup engine is `strongroom-backup`. An agent encrypts all data that leaves its host, and can neither decrypt
+//! nor delete it.
 
 pub mod hooks;
 pub mod shipper;

@@ -1,4 +1,4 @@
-//! An agent as a program of its own.
+//! The `strongroom-agent` binary.
 
 use std::process::ExitCode;
 

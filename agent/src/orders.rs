@@ -1,16 +1,19 @@
-//! Orders from the coordinator: which runs this agent takes, and how each ended.
+//! Run orders from the coordinator: which runs this agent has accepted, and their results.
 //!
 //! ```text
-//!   leader ──StartRun, CallOffRun, EndNoted──► link ──events──► book ──effects──► Runner begins, stops
-//!          ◄──Hello, Progress, RunEnded, Alive──┘   ◄──ends──────┘ │
-//!                                                                  └─ memory: one small file, before each beginning
+//! leader ──StartRun, CallOffRun, EndNoted──► link ──events──► book ──effects──► Runner starts, stops
+//!        ◄──Hello, Progress, RunEnded, Alive──┘   ◄──results───┘ │
+//!                                                                └─ memory: one small file, saved before each start
 //! ```
 //!
-//! Owns three promises. A run is begun at most once, whatever restarts on either side: it is written down before it
-//! begins, and one that a process took and did not end is reported as lost by the next. An end is said on every stream
-//! until the leader has noted it. And nothing waits for the network: runs go on while there is no leader.
+//! There are three guarantees:
 //!
-//! What a run does is behind [`Runner`]. The book is pure; the link is the only part that touches a socket.
+//! - A run starts at most once, even if either side restarts. It is saved before it starts, and the next process
+//!   reports an unfinished run as lost.
+//! - A result is sent on every stream until the leader has acknowledged it.
+//! - Nothing waits for the network: runs continue while there is no leader.
+//!
+//! [`Runner`] performs the runs. [`Book`] is a pure state machine; only `link` uses a socket.
 
 mod book;
 mod link;

@@ -1,14 +1,14 @@
-//! What was promised for an agent's sources, as far as the agent knows: by it runs go on while there is no coordinator.
+//! The agent's cache of its sources' backup policies, from which it schedules runs while there is no coordinator.
 //!
 //! ```text
-//!   group ──contracts──► Promises ◄── runs that began and ended
-//!                           │ nobody leads for a while
-//!                           └──► core::schedule::plan ──► the same runs as the leader would start, for this host alone
+//! coordinator ──policies──► cache ◄── starts and ends of runs
+//!                             │ no leader for a while
+//!                             └──► core::schedule::plan ──► the runs that the leader would start, for this host only
 //! ```
 //!
-//! Owns what is remembered of contracts and runs, as one small document; it has no clock and no file. It decides nothing that
-//! the leader's plan would not: the rules are the same, and only the knowledge is older. Durations are counted by this agent
-//! ([`Reckoning`]), since accrued time is the group's.
+//! The policies and the last runs form one small document; this module has no clock and no file. It plans by the same
+//! rules as the leader, only from older data. The agent counts elapsed time itself ([`Reckoning`]), because only the
+//! coordinator has cluster time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,32 +25,32 @@ use strongroom_core::time::{AccruedMs, WallTime};
 
 /// The document's version.
 const VERSION: u32 = 1;
-/// Runs of one host at once, and of one database server.
-const CAPS: (u32, u32) = (2, 1);
+/// The maximum number of concurrent runs per host, and per database server.
+const CONCURRENCY_LIMITS: (u32, u32) = (2, 1);
 
-/// What this agent knows of its sources.
+/// The cached backup policies and run state of this agent's sources.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Promises {
     version: u32,
-    /// Up to when the agent has counted.
+    /// The last recorded value of the agent's time counter.
     counted: AccruedMs,
-    sources: BTreeMap<SourceId, Promise>,
+    sources: BTreeMap<SourceId, CachedSource>,
 }
 
-/// What is known of one source.
+/// The cached state of one source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Promise {
+struct CachedSource {
     contract: Contract,
     is_active: bool,
     host_group: HostGroup,
     known_since: AccruedMs,
-    last_success: Option<Cut>,
+    last_success: Option<SnapshotTime>,
     last_run: Option<Run>,
     failures: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Cut {
+struct SnapshotTime {
     at: AccruedMs,
     wall: WallTime,
 }
@@ -70,12 +70,12 @@ enum State {
     Failed(AccruedMs),
 }
 
-/// A source as the group knows it now.
+/// A source as the coordinator currently reports it.
 #[derive(Clone, Debug)]
 pub struct Told {
     /// The source.
     pub source: SourceId,
-    /// What was promised.
+    /// The backup policy.
     pub contract: Contract,
     /// Whether runs may start.
     pub is_active: bool,
@@ -83,12 +83,13 @@ pub struct Told {
     pub host_group: HostGroup,
 }
 
-/// An agent's own count of time. It never goes back; between two processes it goes by the wall clock.
+/// The base of an agent's own time counter. The counter never decreases; between two processes it follows the wall
+/// clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Reckoning(AccruedMs);
 
 impl Reckoning {
-    /// The count at a moment, some time after the process began.
+    /// The counter's value at `since_start` after the process started.
     pub const fn now(&self, since_start: Duration, wall: WallTime) -> Now {
         #[expect(clippy::cast_possible_truncation, reason = "milliseconds of a process's life")]
         let passed = since_start.as_millis() as u64;
@@ -103,35 +104,35 @@ impl Default for Promises {
 }
 
 impl Promises {
-    /// Reads the document. One that can't be read is as good as none: the group will say it all again.
+    /// Parses the document. An unreadable one counts as missing, because the coordinator will send all policies again.
     pub fn parse(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok().filter(|read: &Self| read.version == VERSION)
     }
 
-    /// The document.
+    /// Serialises the document.
     pub fn to_json(&self) -> Result<Vec<u8>, serde_json::Error> {
         serde_json::to_vec(self)
     }
 
-    /// The count of a process that begins now. What was at work in the one before has failed.
+    /// Starts the time counter of a new process, and marks the previous process's unfinished runs as failed.
     pub fn begin(&mut self, wall: WallTime) -> Reckoning {
         let by_wall = AccruedMs(u64::try_from(wall.0 / 1_000).unwrap_or_default());
         self.counted = self.counted.max(by_wall);
-        for promise in self.sources.values_mut() {
-            if let Some(run) = promise.last_run.as_mut().filter(|run| run.state == State::Running) {
+        for cached in self.sources.values_mut() {
+            if let Some(run) = cached.last_run.as_mut().filter(|run| run.state == State::Running) {
                 run.state = State::Failed(self.counted);
             }
         }
         Reckoning(self.counted)
     }
 
-    /// Takes in what the group says of all sources of this agent. Says whether that is news.
+    /// Updates the cache from the coordinator's full list of this agent's sources. Returns whether anything changed.
     pub fn learn(&mut self, told: Vec<Told>, now: Now) -> bool {
         let known: BTreeSet<SourceId> = told.iter().map(|told| told.source).collect();
         let before = self.sources.clone();
         self.sources.retain(|source, _| known.contains(source));
         for Told { source, contract, is_active, host_group } in told {
-            let promise = self.sources.entry(source).or_insert_with(|| Promise {
+            let cached = self.sources.entry(source).or_insert_with(|| CachedSource {
                 contract: contract.clone(),
                 is_active,
                 host_group,
@@ -140,7 +141,7 @@ impl Promises {
                 last_run: None,
                 failures: 0,
             });
-            (promise.contract, promise.is_active, promise.host_group) = (contract, is_active, host_group);
+            (cached.contract, cached.is_active, cached.host_group) = (contract, is_active, host_group);
         }
         self.counted = now.accrued;
         self.sources != before
@@ -151,14 +152,14 @@ impl Promises {
         self.sources.len()
     }
 
-    /// The contract of a source, as it was last known.
+    /// The last known backup policy of a source.
     pub fn contract(&self, source: SourceId) -> Option<&Contract> {
-        self.sources.get(&source).map(|promise| &promise.contract)
+        self.sources.get(&source).map(|cached| &cached.contract)
     }
 
     /// Whether any source is continuous, even if it is paused.
     pub(crate) fn has_continuous(&self) -> bool {
-        self.sources.values().any(|promise| promise.contract.is_continuous())
+        self.sources.values().any(|cached| cached.contract.is_continuous())
     }
 
     /// The policy of a source whose transaction log is to be followed.
@@ -166,55 +167,55 @@ impl Promises {
         self.sources.get(&source).filter(|it| it.is_active && it.contract.is_continuous()).map(|it| &it.contract)
     }
 
-    /// All such sources.
+    /// The policies of all sources whose transaction logs are to be followed.
     pub(crate) fn all_followed(&self) -> BTreeMap<SourceId, Contract> {
         self.sources.keys().filter_map(|source| Some((*source, self.followed(*source)?.clone()))).collect()
     }
 
-    /// How many seconds the window of a source is still open: 0 if it is closed, nothing if it has no end.
+    /// Seconds until a source's backup window closes: 0 if it is closed, `None` if it never closes.
     pub fn window_s(&self, source: SourceId, now: WallTime, zones: &TimeZoneDatabase) -> Option<u64> {
         self.contract(source)?.validate(zones).ok()?.open_s(now)
     }
 
-    /// A run has begun, whoever ordered it.
+    /// Records the start of a run, ordered or offline.
     pub fn began(&mut self, source: SourceId, (period, attempt): (Period, u32), now: Now) {
         self.counted = now.accrued;
-        if let Some(promise) = self.sources.get_mut(&source) {
-            promise.last_run = Some(Run { period, attempt, started: now.accrued, state: State::Running });
+        if let Some(cached) = self.sources.get_mut(&source) {
+            cached.last_run = Some(Run { period, attempt, started: now.accrued, state: State::Running });
         }
     }
 
-    /// The run has ended: with a complete snapshot that was cut then, or without one.
+    /// Records the end of a run. `cut` is the snapshot time if the run produced a complete snapshot.
     pub fn ended(&mut self, source: SourceId, cut: Option<WallTime>, now: Now) {
         self.counted = now.accrued;
-        let Some(promise) = self.sources.get_mut(&source) else { return };
-        let started = promise.last_run.map_or(now.accrued, |run| run.started);
+        let Some(cached) = self.sources.get_mut(&source) else { return };
+        let started = cached.last_run.map_or(now.accrued, |run| run.started);
         let state = if cut.is_some() { State::Succeeded } else { State::Failed(now.accrued) };
-        if let Some(run) = &mut promise.last_run {
+        if let Some(run) = &mut cached.last_run {
             run.state = state;
         }
         match cut {
-            Some(wall) => (promise.last_success, promise.failures) = (Some(Cut { at: started, wall }), 0),
-            None => promise.failures = promise.failures.saturating_add(1),
+            Some(wall) => (cached.last_success, cached.failures) = (Some(SnapshotTime { at: started, wall }), 0),
+            None => cached.failures = cached.failures.saturating_add(1),
         }
     }
 
-    /// What a leader would start now, if it knew no more than this agent.
+    /// The runs that a leader would start now, given only the cached data.
     pub fn plan(&self, now: Now, zones: &TimeZoneDatabase) -> Plan {
         let views: Vec<SourceView> =
-            self.sources.iter().filter_map(|(source, promise)| promise.view(*source, zones)).collect();
-        let caps = Caps { runs_max: CAPS.0, host_group_runs_max: CAPS.1, host_groups: BTreeMap::new() };
+            self.sources.iter().filter_map(|(source, cached)| cached.view(*source, zones)).collect();
+        let caps = Caps { runs_max: CONCURRENCY_LIMITS.0, host_group_runs_max: CONCURRENCY_LIMITS.1, host_groups: BTreeMap::new() };
         plan(now, views.iter(), &caps)
     }
 
-    /// What a run is called that a plan starts.
+    /// The period and attempt that identify a planned run.
     pub const fn named(start: &StartRun) -> (Period, u32) {
         (start.period, start.attempt)
     }
 }
 
-impl Promise {
-    /// The source as the planner sees it; nothing if the zones of this host don't bear its contract out.
+impl CachedSource {
+    /// The planner's view of the source; `None` if its policy is invalid with this host's time zone database.
     fn view(&self, source: SourceId, zones: &TimeZoneDatabase) -> Option<SourceView> {
         let terms = match self.contract.validate(zones) {
             Ok(terms) => Arc::new(terms),
@@ -256,7 +257,7 @@ mod tests {
     /// A midnight.
     const START_S: i64 = 1_800_057_600;
 
-    /// A promise of a snapshot each hour.
+    /// A source with an hourly backup policy.
     fn hourly() -> Told {
         let contract = serde_json::from_str(
             r#"{"rpo_s": 7200, "rto_s": 3600, "retention": {"daily": 7}, "jurisdictions": ["DE"], "copies": 1, "regions": 1,
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_go_on_by_the_last_known_contract_and_across_restarts() {
+    fn runs_follow_the_cached_policy_across_restarts() {
         let mut promises = Promises::default();
         let reckoning = promises.begin(WallTime(START_S * 1_000_000));
         assert!(promises.learn(vec![hourly()], at(reckoning, 0)));
@@ -290,7 +291,7 @@ mod tests {
         assert_eq!(due.len(), 1);
         promises.began(SOURCE, due[0], at(reckoning, 61));
 
-        // The process dies while it runs, and the next one tries again.
+        // The process dies during the run, and the next process retries it.
         let mut promises = Promises::parse(&promises.to_json().unwrap()).unwrap();
         let reckoning = promises.begin(at(reckoning, 70).wall);
         let wall = |minutes: i64| WallTime((START_S + minutes * 60) * 1_000_000);
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_tells_how_long_it_is_still_open() {
+    fn window_reports_its_remaining_time() {
         let (mut promises, mut told) = (Promises::default(), hourly());
         let reckoning = promises.begin(WallTime(START_S * 1_000_000));
         let left =
@@ -313,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_paused_or_forgotten_is_not_run() {
+    fn paused_or_removed_source_is_not_run() {
         let mut promises = Promises::default();
         let reckoning = promises.begin(WallTime(START_S * 1_000_000));
         promises.learn(vec![Told { is_active: false, ..hourly() }], at(reckoning, 0));

@@ -1,11 +1,11 @@
-//! Takes a snapshot in step with the other members of a recovery set.
+//! Takes a snapshot in sync with the other members of a recovery set.
 //!
 //! ```text
-//!   before hook ─► READY ─► freeze hook ─► FROZEN ─► open the view ─► OPENED ─► thaw hook
+//! before hook ─► READY ─► freeze hook ─► FROZEN ─► open the view ─► OPENED ─► thaw hook
 //! ```
 //!
-//! At each capital step the member waits for the others, so every view is established while every application is frozen.
-//! A wait that times out does not fail the backup: the set's window shows how far apart the members were.
+//! At each upper-case step the member waits for the others, so every view is established while every application is
+//! frozen. A wait that times out does not fail the backup: the set's window shows how far apart the members were.
 
 mod cluster;
 mod local;
@@ -25,9 +25,9 @@ use strongroom_connector::source::{
 use strongroom_connector::view_time;
 pub use strongroom_proto::agents::v1::SetStep;
 
-/// Where one member waits for the others.
+/// The barrier at which one member waits for the others.
 pub trait SetBarrier: Send + Sync {
-    /// Waits until the members have gathered. Returns `None` if the source has to be captured alone.
+    /// Waits until all members are ready. Returns `None` if the source has to be captured alone.
     fn gather(&self) -> Option<SetCapture>;
 
     /// Reports a step, and waits at most `wait` for the others. Returns whether all have reached it.
@@ -47,12 +47,12 @@ pub(crate) struct Participation<'a> {
 impl<'a> Participation<'a> {
     /// Waits for the other members.
     pub(crate) fn join(barrier: &'a dyn SetBarrier, hooks: &crate::hooks::Hooks) -> Self {
-        // There are two waits within the time that the application may stay frozen.
+        // Both waits must fit within the time that the application may stay frozen.
         let wait = Duration::from_secs(hooks.frozen_s_max.into()) * 2 / 5;
         Self { barrier, capture: barrier.gather(), wait, has_freeze: !hooks.freeze.is_empty() }
     }
 
-    /// The source, opened in step with the others. The freeze hook must run around it.
+    /// Wraps the source so that it opens in sync with the others. The freeze hook must run around it.
     pub(crate) const fn source(&'a self, inner: &'a dyn Source) -> SetSource<'a> {
         SetSource { inner, member: self }
     }
@@ -85,7 +85,7 @@ impl Source for SetSource<'_> {
                 .push(Finding::warning("the recovery set", "could not be joined, so this source was captured alone"));
             return Ok(Box::new(MemberView { view, facts }));
         };
-        // A source without one point in time needs the others frozen until it has been read.
+        // A source without a point-in-time view needs the others to stay frozen until it has been read.
         if !facts.is_spread {
             is_in_step &=
                 barrier.reach(SetStep::Opened, if *has_freeze { *wait } else { Duration::ZERO }) || !has_freeze;

@@ -29,7 +29,7 @@ use crate::spool::SegmentSpool;
 const ROUTE_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between comparisons of the spool with a depot's listing, which find segments that the depot has lost.
 const LISTING_INTERVAL: Duration = Duration::from_mins(1);
-/// The first and the longest delay after a failure.
+/// The minimum and maximum delay before a retry.
 const RETRY_MIN: Duration = Duration::from_millis(500);
 const RETRY_MAX: Duration = Duration::from_secs(10);
 
@@ -37,7 +37,7 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 pub struct Shipper<O> {
     /// The segments. It also records the receipts.
     pub spool: SegmentSpool,
-    /// The coordinator.
+    /// The coordinator client.
     pub office: O,
     /// Connects to depots.
     pub reach: Arc<dyn Reach>,
@@ -68,7 +68,7 @@ impl<O: Office> Shipper<O> {
         }
     }
 
-    /// Keeps the known depots while this agent can't reach the coordinator, because they still may.
+    /// Updates the depots. If the coordinator is unreachable, keeps the known ones, because they may still reach it.
     async fn update_route(&mut self, depots: &mut Vec<Destination>) -> Result<(), (Code, String)> {
         let route = self.office.route(0).await;
         if route.as_ref().err().is_none_or(|error| error.code() == Code::GroupRefused) {
@@ -84,8 +84,8 @@ impl<O: Office> Shipper<O> {
         Ok(())
     }
 
-    fn uploader(&self, destination: &Destination) -> Uploader {
-        Uploader {
+    fn uploader(&self, destination: &Destination) -> DepotUploader {
+        DepotUploader {
             spool: self.spool.clone(),
             reach: Arc::clone(&self.reach),
             rate_limit: self.rate_limit.clone(),
@@ -117,7 +117,7 @@ impl ShipError {
 }
 
 /// Uploads to one depot.
-struct Uploader {
+struct DepotUploader {
     spool: SegmentSpool,
     reach: Arc<dyn Reach>,
     rate_limit: Option<Arc<RateLimiter>>,
@@ -127,7 +127,7 @@ struct Uploader {
     rejected: BTreeSet<SegmentName>,
 }
 
-impl Uploader {
+impl DepotUploader {
     async fn run(mut self) {
         let (source, depot) = (self.spool.source(), self.destination.depot);
         let (mut listings, mut delay) = (interval(LISTING_INTERVAL), RETRY_MIN);
@@ -185,7 +185,7 @@ impl Uploader {
         for segment in self.pending() {
             match self.send(&mut upload, segment).await {
                 Ok(()) => self.spool.note_signed(depot, segment.name),
-                // Usually a snapshot has absorbed it meanwhile. Otherwise it stays unsigned, and is reported.
+                // Usually a snapshot has absorbed the segment meanwhile. Otherwise it stays unsigned, and is reported.
                 Err(ShipError::Spool(DiskError::NotFound { .. })) => self.rejected.extend([segment.name]),
                 Err(error) => {
                     self.rejected.extend((error.code() == Code::Damaged).then_some(segment.name));

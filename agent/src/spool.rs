@@ -1,16 +1,16 @@
-//! The spool: packs and manifests on this host that depots do not all have yet.
+//! The spool: local packs and manifests that have not yet reached all their depots.
 //!
 //! ```text
-//!   backup ─► pack durable … ─► manifest durable = the snapshot counts here
-//!                │ every depot has it                 │ every depot has it, and the group has committed it
-//!                └─► may go when space is needed      └─► its packs go; the newest manifest stays
+//! backup ─► pack synced … ─► manifest synced = the snapshot exists locally
+//!               │ every depot has it                 │ every depot has it, and it is committed
+//!               └─► evicted if space is needed       └─► its packs are removed; the newest manifest stays
 //!
-//!   spool/<source>/packs/<pack>.pack · manifests/<place in the chain>.manifest · comparisons/ · journal/ · delivered
+//! spool/<source>/packs/<pack>.pack · manifests/<sequence number>.manifest · comparisons/ · journal/ · delivered
 //! ```
 //!
-//! Owns these files, and the bound on all of them together. Whoever writes waits while the spool is full and depots still
-//! take packs, so that a source may be larger than the spool; where nothing has left for a while, the backup fails and what
-//! is there stays. After a crash, packs that no manifest lists are removed: their backup never came to its end.
+//! One size limit covers all these files. While the spool is full and depots still accept packs, a writer waits, so a
+//! source may be larger than the spool. If no space is freed for a while, the backup fails and the spooled data stays.
+//! After a crash, packs that no manifest lists are removed, because their backup never finished.
 
 mod comparisons;
 mod offline;
@@ -31,7 +31,7 @@ pub use offline::{
 };
 use segments::SpooledJournal;
 pub use segments::{SegmentSpool, ShippingProgress};
-use shelf::{PACKS, Shelf, manifest_path, pack_path};
+use shelf::{PACKS, SourceIndex, manifest_path, pack_path};
 pub use shelf::{RunUnderWay, WaitingManifest, WaitingPack};
 use strongroom_backup::anomaly::Comparison;
 use strongroom_backup::backup::disk_code;
@@ -46,7 +46,7 @@ use strongroom_platform::disk::{Disk, DiskError, DurableFile, durable_write};
 use strongroom_retention::suspects::ComparisonReport;
 use tokio::sync::watch;
 
-/// The folder of the spool.
+/// The spool's directory.
 const SPOOL: &str = "spool";
 /// A manifest's body is bounded; its head lists packs and classes.
 const MANIFEST_BYTES_MAX: u64 = 256 << 20;
@@ -55,12 +55,12 @@ const MANIFEST_BYTES_MAX: u64 = 256 << 20;
 const EMBEDDED_LIMITS: SpoolLimits =
     SpoolLimits { bytes_max: 512 << 20, free_bytes_min: 0, patience: Duration::from_hours(24) };
 
-/// How much the spool may hold.
+/// The limits of a spool.
 #[derive(Clone, Copy, Debug)]
 pub struct SpoolLimits {
-    /// Bytes of packs and manifests of all sources.
+    /// The maximum total size of the packs and manifests of all sources.
     pub bytes_max: u64,
-    /// Bytes of the volume that are left free, whatever the spool may hold.
+    /// Bytes that must stay free on the volume, regardless of `bytes_max`.
     pub free_bytes_min: u64,
     /// How long a backup waits for space while nothing leaves the spool.
     pub patience: Duration,
@@ -72,7 +72,7 @@ pub enum SpoolError {
     /// The disk failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// A manifest is not what was written.
+    /// A manifest is corrupt.
     #[error("a manifest in the spool can't be read")]
     Manifest(#[source] ManifestError),
 }
@@ -92,9 +92,9 @@ pub struct Spool {
     disk: Arc<dyn Disk>,
     limits: SpoolLimits,
     state: Mutex<State>,
-    /// Something has left.
+    /// Notified when space may have become available.
     freed: Condvar,
-    /// Bytes of packs that were read to be sent.
+    /// Bytes of packs that were read for upload.
     sent: AtomicU64,
     /// Set in the spool of an embedded agent.
     link_pack: Option<Box<PackLinker>>,
@@ -103,45 +103,45 @@ pub struct Spool {
 /// Hard-links a pack into a depot on this host, given the pack's path on the spool's disk. Returns whether it did.
 pub type PackLinker = dyn Fn(PackId, &str) -> Result<bool, RepositoryError> + Send + Sync;
 
-/// What waits in a spool, for people who watch.
+/// A summary of a spool's contents, for monitoring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waiting {
-    /// Bytes of all files, those that are being written too.
+    /// The size of all files, including those being written.
     pub bytes: u64,
-    /// Packs.
+    /// The number of packs.
     pub packs: u64,
-    /// Snapshots that are not delivered yet.
+    /// The number of undelivered snapshots.
     pub snapshots: u64,
-    /// When the oldest of them was taken, by this host's clock.
+    /// When the oldest undelivered snapshot was taken, by this host's clock.
     pub oldest: Option<WallTime>,
 }
 
 #[derive(Default)]
 struct State {
-    /// Bytes of all files, those that are being written too.
+    /// The size of all files, including those being written.
     used: u64,
-    /// Backups that wait for room.
+    /// The number of backups that are waiting for space.
     writers_waiting: u32,
-    /// Nothing will leave any more, so writers don't wait.
+    /// Uploads have stopped for good, so writers fail instead of waiting.
     is_stalled: bool,
-    shelves: BTreeMap<SourceId, Shelf>,
+    indexes: BTreeMap<SourceId, SourceIndex>,
     journals: BTreeMap<SourceId, SpooledJournal>,
 }
 
 impl Spool {
-    /// Opens the spool of a folder. Nobody else may use it.
+    /// Opens the spool in an agent's directory. The caller must have exclusive access.
     pub fn open(disk: Arc<dyn Disk>, limits: SpoolLimits) -> Result<Arc<Self>, SpoolError> {
         disk.create_dir_all(SPOOL)?;
         let mut state = State::default();
         for entry in disk.list(SPOOL)?.into_iter().filter(|entry| entry.is_dir) {
             let Ok(source) = entry.name.parse() else { continue };
-            match Shelf::open(&disk, source) {
+            match SourceIndex::open(&disk, source) {
                 Ok(shelf) => {
                     state.used += shelf.bytes();
-                    state.shelves.insert(source, shelf);
+                    state.indexes.insert(source, shelf);
                     state.journal(disk.as_ref(), source)?;
                 }
-                // It is this source's trouble alone, and told again with each of its runs.
+                // The error affects only this source, and is reported again by each of its runs.
                 Err(error @ SpoolError::Manifest(_)) => {
                     tracing::error!(%source, %error, until_restart = true, "the spooled data of a source is unusable");
                 }
@@ -159,8 +159,8 @@ impl Spool {
         source: SourceId,
         link_pack: Box<PackLinker>,
     ) -> Result<SourceSpool, SpoolError> {
-        let shelf = Shelf::open(&disk, source)?;
-        let state = State { used: shelf.bytes(), shelves: BTreeMap::from([(source, shelf)]), ..State::default() };
+        let shelf = SourceIndex::open(&disk, source)?;
+        let state = State { used: shelf.bytes(), indexes: BTreeMap::from([(source, shelf)]), ..State::default() };
         Ok(SourceSpool { spool: Self::new(disk, EMBEDDED_LIMITS, state, Some(link_pack)), source, policy: None })
     }
 
@@ -177,34 +177,34 @@ impl Spool {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The part of one source.
+    /// A handle to one source's part of the spool.
     pub fn of(self: &Arc<Self>, source: SourceId) -> Result<SourceSpool, SpoolError> {
         let mut state = self.lock();
-        if let Entry::Vacant(place) = state.shelves.entry(source) {
-            let bytes = place.insert(Shelf::open(&self.disk, source)?).bytes();
+        if let Entry::Vacant(place) = state.indexes.entry(source) {
+            let bytes = place.insert(SourceIndex::open(&self.disk, source)?).bytes();
             state.used += bytes;
         }
         drop(state);
         Ok(SourceSpool { spool: Arc::clone(self), source, policy: None })
     }
 
-    /// Forgets what it knows of a source's files, so that another process may change them. Nothing may be using them.
+    /// Drops the in-memory state of a source's files, so that another process may change them. They must not be in use.
     pub fn close(&self, source: SourceId) {
-        let closed = self.lock().shelves.remove(&source);
+        let closed = self.lock().indexes.remove(&source);
         let journal = self.lock().journals.remove(&source);
-        self.give_back(closed.map_or(0, |shelf| shelf.bytes()) + journal.map_or(0, |journal| journal.bytes()));
+        self.release_space(closed.map_or(0, |shelf| shelf.bytes()) + journal.map_or(0, |journal| journal.bytes()));
     }
 
-    /// Bytes that it holds.
+    /// The size of all spooled files.
     pub fn bytes(&self) -> u64 {
         self.lock().used
     }
 
-    /// What waits in it.
+    /// A summary of the spool's contents.
     pub fn waiting(&self) -> Waiting {
         let state = self.lock();
         let mut waiting = Waiting { bytes: state.used, ..Waiting::default() };
-        for shelf in state.shelves.values() {
+        for shelf in state.indexes.values() {
             waiting.packs += shelf.packs().len() as u64;
             let manifests = shelf.manifests();
             waiting.snapshots += manifests.len() as u64;
@@ -214,20 +214,20 @@ impl Spool {
         waiting
     }
 
-    /// Bytes of packs that this process has sent, those that were sent again included.
+    /// Bytes of packs that this process has sent, including retransmissions.
     pub fn bytes_sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 
-    /// Sets bytes aside for what is about to be written; waits for them while something leaves the spool.
+    /// Reserves space for a write. If the spool is full, waits as long as uploads keep freeing space.
     fn reserve(&self, bytes: u64) -> Result<(), RepositoryError> {
         let mut state = self.lock();
-        if self.take_room(&mut state, bytes) {
+        if self.try_reserve(&mut state, bytes) {
             return Ok(());
         }
-        // Couriers hear of it, and let go of what is kept for depots that are away.
+        // Wake the uploaders, so that they drop the data that is kept only for unavailable depots.
         state.writers_waiting += 1;
-        state.shelves.values().for_each(Shelf::change);
+        state.indexes.values().for_each(SourceIndex::change);
         let reserved = loop {
             if state.is_stalled {
                 break Err(self.full(state.used));
@@ -235,7 +235,7 @@ impl Spool {
             let (again, waited) =
                 self.freed.wait_timeout(state, self.limits.patience).unwrap_or_else(PoisonError::into_inner);
             state = again;
-            if self.take_room(&mut state, bytes) {
+            if self.try_reserve(&mut state, bytes) {
                 break Ok(());
             }
             if waited.timed_out() {
@@ -246,17 +246,17 @@ impl Spool {
         reserved
     }
 
-    /// Sets bytes aside if there is room, or can be.
-    fn take_room(&self, state: &mut State, bytes: u64) -> bool {
-        while !self.has_room(state, bytes) && (self.drop_held(state) || self.evict_segment(state)) {}
-        let has_room = self.has_room(state, bytes);
-        state.used += if has_room { bytes } else { 0 };
-        has_room
+    /// Reserves space if it is free or can be freed by eviction.
+    fn try_reserve(&self, state: &mut State, bytes: u64) -> bool {
+        while !self.has_space(state, bytes) && (self.evict_pack(state) || self.evict_segment(state)) {}
+        let has_space = self.has_space(state, bytes);
+        state.used += if has_space { bytes } else { 0 };
+        has_space
     }
 
-    /// Whether the spool may take so many bytes, and the volume has them. One that can't say is taken to have them: the write
-    /// will tell.
-    fn has_room(&self, state: &State, bytes: u64) -> bool {
+    /// Whether `bytes` fit within the spool's limit and on the volume. If the free space is unknown, assumes that they
+    /// fit and lets the write fail.
+    fn has_space(&self, state: &State, bytes: u64) -> bool {
         let wanted = self.limits.free_bytes_min.saturating_add(bytes);
         state.used.saturating_add(bytes) <= self.limits.bytes_max
             && (self.is_embedded() || self.disk.free_space().map_or(true, |free| free >= wanted))
@@ -272,23 +272,23 @@ impl Spool {
     }
 
     /// Removes a pack that every depot has, if there is one.
-    fn drop_held(&self, state: &mut State) -> bool {
-        let State { used, shelves, .. } = state;
-        let held = shelves.iter_mut().find_map(|(source, shelf)| Some((*source, shelf.take_held()?)));
+    fn evict_pack(&self, state: &mut State) -> bool {
+        let State { used, indexes, .. } = state;
+        let held = indexes.iter_mut().find_map(|(source, shelf)| Some((*source, shelf.take_held()?)));
         let Some((source, (pack, freed))) = held else { return false };
         self.remove(&pack_path(source, pack));
         *used = used.saturating_sub(freed);
         true
     }
 
-    /// Removes a file. One that stays is found by the next process.
+    /// Removes a file. If that fails, the next process finds the file.
     fn remove(&self, path: &str) {
         if let Err(error) = self.disk.remove(path) {
             tracing::warn!(%error, path, "a file can't be removed from the spool");
         }
     }
 
-    fn give_back(&self, bytes: u64) {
+    fn release_space(&self, bytes: u64) {
         let mut state = self.lock();
         state.used = state.used.saturating_sub(bytes);
         drop(state);
@@ -296,7 +296,7 @@ impl Spool {
     }
 }
 
-/// The part of the spool that belongs to one source. A handle: clones share it.
+/// A handle to one source's part of the spool. Clones share the state.
 #[derive(Clone)]
 pub struct SourceSpool {
     spool: Arc<Spool>,
@@ -311,76 +311,76 @@ impl SourceSpool {
         Self { policy: policy.cloned().map(Arc::new), ..self.clone() }
     }
 
-    fn with<T>(&self, ask: impl FnOnce(&mut Shelf) -> T) -> Option<T> {
-        self.spool.lock().shelves.get_mut(&self.source).map(ask)
+    fn with<T>(&self, ask: impl FnOnce(&mut SourceIndex) -> T) -> Option<T> {
+        self.spool.lock().indexes.get_mut(&self.source).map(ask)
     }
 
-    /// Changes whenever there is something new to deliver.
+    /// Subscribes to notifications that there is new data to deliver.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.with(|shelf| shelf.changes()).unwrap_or_else(|| watch::channel(0).1)
     }
 
-    /// Packs that are here, in the order in which they came.
+    /// The spooled packs, in the order in which they were added.
     pub fn packs(&self) -> Vec<WaitingPack> {
         self.with(|shelf| shelf.packs()).unwrap_or_default()
     }
 
-    /// Manifests that are not delivered yet, in the order of the chain.
+    /// The undelivered manifests, in chain order.
     pub fn manifests(&self) -> Vec<Arc<WaitingManifest>> {
         self.with(|shelf| shelf.manifests()).unwrap_or_default()
     }
 
-    /// The place in the chain up to which everything is delivered.
+    /// The sequence number up to which everything is delivered.
     pub fn delivered(&self) -> u64 {
         self.with(|shelf| shelf.delivered()).unwrap_or_default()
     }
 
-    /// Whose it is.
+    /// The source's id.
     pub const fn source(&self) -> SourceId {
         self.source
     }
 
-    /// A backup begins to write here, or has ended.
+    /// Records that a backup has started writing to the spool, or with `None` that it has ended.
     pub fn set_run(&self, run: Option<RunUnderWay>) {
         self.with(|shelf| shelf.set_run(run));
     }
 
-    /// The backup that writes here.
+    /// The backup that is writing to the spool.
     pub fn run(&self) -> Option<RunUnderWay> {
         self.with(|shelf| shelf.run()).flatten()
     }
 
-    /// Whether a backup, of whatever source, waits for room.
+    /// Whether a backup of any source is waiting for space.
     pub fn is_short(&self) -> bool {
         self.spool.lock().writers_waiting > 0
     }
 
-    /// Notes that a pack is about to be sent.
+    /// Records that a pack is about to be sent.
     pub fn note_offered(&self, pack: PackId) {
         self.with(|shelf| shelf.note_offered(pack));
     }
 
-    /// Notes that every depot has a pack: it may go as soon as its space is needed.
+    /// Records that every depot has a pack, so that it may be evicted when space is needed.
     pub fn note_held(&self, pack: PackId) {
         if self.with(|shelf| shelf.note_held(pack)) == Some(true) {
             if self.spool.is_embedded() {
-                self.spool.drop_held(&mut self.spool.lock());
+                self.spool.evict_pack(&mut self.spool.lock());
             }
             self.spool.freed.notify_all();
         }
     }
 
-    /// Notes that nothing uploads any more: a backup that waits for space fails.
+    /// Records that uploads have stopped for good, so that a backup that waits for space fails.
     pub fn note_stalled(&self) {
         self.spool.lock().is_stalled = true;
         self.spool.freed.notify_all();
     }
 
-    /// Notes that the group has committed a manifest and all before it, and that all depots have them: what they brought is
-    /// removed. The newest manifest stays, so that it is known what the next one follows.
+    /// Records that all snapshots up to `sequence` are committed and stored by all depots, and removes their files. The
+    /// newest manifest stays, as the predecessor of the next one.
     pub fn note_delivered(&self, sequence: u64) -> Result<(), SpoolError> {
         let (spool, source) = (&self.spool, self.source);
-        Shelf::write_delivered(&spool.disk, source, sequence)?;
+        SourceIndex::write_delivered(&spool.disk, source, sequence)?;
         let gone = self.with(|shelf| shelf.deliver(sequence)).unwrap_or_default();
         self.clear(gone);
         let absorbed = spool.lock().journals.get_mut(&source).map(|journal| journal.take_before(source, sequence));
@@ -391,7 +391,7 @@ impl SourceSpool {
         Ok(())
     }
 
-    /// How often packs were removed that nobody will list. Whoever sends them must begin anew.
+    /// The number of times that stray packs were removed. When it changes, an upload in progress must restart.
     pub fn strays_removed(&self) -> u64 {
         self.with(|shelf| shelf.strays_removed()).unwrap_or_default()
     }
@@ -401,7 +401,7 @@ impl SourceSpool {
         self.with(|shelf| shelf.set_needs_full_snapshot(is_needed));
     }
 
-    /// The former name of [`Self::set_needs_full_snapshot`].
+    /// An alias of [`Self::set_needs_full_snapshot`].
     pub fn set_forsaken(&self, is_forsaken: bool) {
         self.set_needs_full_snapshot(is_forsaken);
     }
@@ -411,9 +411,9 @@ impl SourceSpool {
         self.manifests().iter().any(|manifest| manifest.stands_alone)
     }
 
-    /// Removes packs that no manifest lists: the backup that wrote them has failed. Only while none is under way.
+    /// Removes the packs of a failed backup, which no manifest lists. Must not be called while a backup is running.
     pub fn remove_strays(&self) {
-        let gone = self.with(Shelf::take_strays).unwrap_or_default();
+        let gone = self.with(SourceIndex::take_strays).unwrap_or_default();
         self.clear(gone);
     }
 
@@ -425,10 +425,10 @@ impl SourceSpool {
         for (path, _) in gone {
             self.spool.remove(&path);
         }
-        self.spool.give_back(bytes);
+        self.spool.release_space(bytes);
     }
 
-    /// Appends bytes of a pack that are to be sent.
+    /// Reads a range of a pack for upload, and appends it to `into`.
     pub fn read_pack(&self, pack: PackId, offset: u64, len: usize, into: &mut Vec<u8>) -> Result<(), DiskError> {
         let file = self.spool.disk.open_read(&pack_path(self.source, pack))?;
         let at = into.len();
@@ -457,7 +457,7 @@ impl Repository for SourceSpool {
     fn pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, RepositoryError> {
         let file = DurableFile::create(&self.spool.disk, &pack_path(self.source, pack));
         let file = file.map_err(|error| failed("failed to create a pack in the spool", error))?;
-        Ok(Box::new(Sink { spool: self.clone(), pack, file: Some(file), bytes: 0, end: Vec::new() }))
+        Ok(Box::new(SpoolPackSink { spool: self.clone(), pack, file: Some(file), bytes: 0, end: Vec::new() }))
     }
 
     fn put_comparison(
@@ -480,7 +480,7 @@ impl Repository for SourceSpool {
         let manifest = UnverifiedManifest::parse(bytes).map_err(unreadable)?;
         self.spool.reserve(bytes.len() as u64)?;
         if let Err(error) = durable_write(&self.spool.disk, &manifest_path(self.source, sequence), bytes) {
-            self.spool.give_back(bytes.len() as u64);
+            self.spool.release_space(bytes.len() as u64);
             return Err(failed("failed to write the manifest to the spool", error));
         }
         let waiting = WaitingManifest::new(manifest.claimed_head(), bytes.len() as u64);
@@ -497,17 +497,17 @@ impl Repository for SourceSpool {
     }
 }
 
-/// A pack on its way into the spool.
-struct Sink {
+/// Writes one pack to the spool.
+struct SpoolPackSink {
     spool: SourceSpool,
     pack: PackId,
     file: Option<DurableFile>,
     bytes: u64,
-    /// The last bytes, which are the pack's root once it is whole.
+    /// The last bytes written, which are the pack's root once it is complete.
     end: Vec<u8>,
 }
 
-impl PackSink for Sink {
+impl PackSink for SpoolPackSink {
     fn write(&mut self, bytes: &[u8]) -> Result<(), RepositoryError> {
         self.spool.spool.reserve(bytes.len() as u64)?;
         self.bytes += bytes.len() as u64;
@@ -524,25 +524,25 @@ impl PackSink for Sink {
         let root = MerkleRoot(self.end.as_slice().try_into().unwrap_or_default());
         let link_pack = self.spool.spool.link_pack.as_ref();
         let linked = link_pack.map_or(Ok(false), |link| link(pack, &pack_path(self.spool.source, pack)));
-        // The uploader asks the depot about a pack in doubt, and finds a linked one there.
+        // The uploader queries the depot about a pack that is in doubt, and finds a linked pack already there.
         let is_in_doubt = matches!(linked, Ok(true));
         self.spool.with(|shelf| shelf.add_pack(WaitingPack { pack, bytes, root, is_in_doubt }));
         linked.map(drop)
     }
 }
 
-impl Drop for Sink {
+impl Drop for SpoolPackSink {
     fn drop(&mut self) {
-        // The file goes with its handle.
+        // Dropping the handle deletes an uncommitted file.
         self.file = None;
         if self.bytes > 0 {
-            self.spool.spool.give_back(self.bytes);
+            self.spool.spool.release_space(self.bytes);
         }
     }
 }
 
-/// Makes the folders of a source's part.
-fn make_folders(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), DiskError> {
+/// Creates the spool directories of a source.
+fn create_directories(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), DiskError> {
     disk.create_dir_all(&format!("{SPOOL}/{source}/{PACKS}"))?;
     disk.create_dir_all(&format!("{SPOOL}/{source}/{}", shelf::MANIFESTS))
 }

@@ -1,4 +1,4 @@
-//! What ships carry, read from the spool when it can leave.
+//! Reads upload data from the spool just before it is sent.
 
 use std::io;
 use std::sync::Arc;
@@ -10,20 +10,20 @@ use strongroom_platform::threads;
 
 use crate::spool::SourceSpool;
 
-/// The objects of one source.
-pub(super) struct Cargo {
+/// Reads the packs, manifests and keyring of one source.
+pub(super) struct SpoolReader {
     spool: SourceSpool,
     keyring: Arc<Vec<u8>>,
     pace: Option<Arc<RateLimiter>>,
 }
 
-impl Cargo {
+impl SpoolReader {
     pub(super) const fn new(spool: SourceSpool, keyring: Arc<Vec<u8>>, pace: Option<Arc<RateLimiter>>) -> Self {
         Self { spool, keyring, pace }
     }
 }
 
-impl Contents for Cargo {
+impl Contents for SpoolReader {
     fn is_at_hand(&self) -> bool {
         threads::are_one()
     }

@@ -1,8 +1,8 @@
-//! Commits spooled snapshots. One that waits for an absent depot is committed again by each upload.
+//! Commits spooled snapshots. A snapshot that waits for an unavailable depot is committed again by each upload.
 
 use strongroom_core::manifest::SignedHead;
 
-use super::{Courier, Office, Round, Undelivered};
+use super::{Courier, Office, UploadSession, UploadError};
 use crate::spool::SpoolError;
 
 impl<O: Office> Courier<O> {
@@ -10,7 +10,7 @@ impl<O: Office> Courier<O> {
     ///
     /// If retention has pruned it meanwhile, the next spooled snapshot that the coordinator knows proves its commit, because
     /// each head names the hash of the one before.
-    pub(super) async fn commit(&mut self, round: &mut Round, wanted: u64) -> Result<bool, Undelivered> {
+    pub(super) async fn commit(&mut self, round: &mut UploadSession, wanted: u64) -> Result<bool, UploadError> {
         let (manifests, mut sequence) = (self.spool.manifests(), wanted);
         while round.known_committed < wanted {
             let started = manifests.iter().find(|it| it.sequence == sequence).map(|manifest| manifest.started);

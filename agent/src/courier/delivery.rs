@@ -1,34 +1,35 @@
-//! What is to be done next so that the snapshots of a source come to all of its depots.
+//! Decides the next steps in delivering a source's snapshots to all of its depots.
 //!
 //! ```text
-//!   spooled ─► its packs are signed for ─► committed by the group ─► its manifest is kept ─► delivered
-//!                by each depot that is there                          by each depot that can take it
+//! spooled ─► packs signed for ─► committed by the coordinator ─► manifest stored ─► delivered
+//!            by each available depot                             by each depot that can accept it
 //! ```
 //!
-//! Owns this order, as a state machine without a clock or a socket. A depot that is away, or lags, holds up no commit. Nothing is
-//! delivered without it, unless there is no more room for what it lacks: then it is left to the other depots to fill it up. One that lacks what came before signs for packs, and can't take manifests until it is filled up by
-//! another depot.
+//! This is a state machine without a clock or I/O. An unavailable or lagging depot does not block a commit. A snapshot
+//! is not delivered until that depot has it, unless the spool runs out of space; the depot then replicates it from the
+//! other depots. A depot that lacks the base signs for packs, but can't accept manifests until it has replicated the
+//! base from another depot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::id::{DepotId, PackId};
 use strongroom_platform::mutant::{Mutant, is_active};
 
-/// Something to do.
+/// An action for the uploader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Step {
-    /// Have the group commit the snapshot at this place of the chain.
+    /// Commit the snapshot with this sequence number at the coordinator.
     Commit(u64),
-    /// Bring its manifest to a depot.
-    Hand(DepotId, u64),
-    /// Everything up to this place is where it should be.
+    /// Send the manifest with this sequence number to a depot.
+    SendManifest(DepotId, u64),
+    /// All snapshots up to this sequence number are delivered.
     Delivered(u64),
 }
 
-/// How things stand with the snapshots that are not delivered yet.
+/// The state of the snapshots that are not yet delivered.
 #[derive(Default)]
 pub(super) struct Delivery {
-    /// The place in the chain that new snapshots build upon.
+    /// The sequence number of the snapshot on which the new snapshots build.
     base: u64,
     /// Whether snapshots that a depot has skipped stay until it has their base, which another depot still holds.
     pub(super) keeps_skipped: bool,
@@ -40,17 +41,17 @@ pub(super) struct Delivery {
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a depot")]
 struct Depot {
     signed: BTreeSet<PackId>,
-    /// Manifests that it was given, and the newest that it keeps.
-    handed: u64,
+    /// The newest manifest that was sent to the depot, and the newest that it has stored.
+    sent: u64,
     kept: u64,
-    is_away: bool,
+    is_unavailable: bool,
     lags: bool,
-    /// It has said whether it has the base.
+    /// The depot has reported whether it has the base.
     is_ready: bool,
     lacks_base: bool,
-    /// It went on with a full snapshot, and lacks manifests before that.
+    /// The depot continued from a full snapshot, and lacks the manifests before it.
     has_skipped: bool,
-    /// It has skipped, and has received the base since.
+    /// The depot has skipped manifests, and has since received the base.
     can_fill_gap: bool,
 }
 
@@ -68,52 +69,52 @@ enum Commit {
 }
 
 impl Delivery {
-    /// Nothing yet, for these depots. Everything up to `delivered` is where it should be.
+    /// Creates an empty delivery to these depots. All snapshots up to `delivered` are already delivered.
     pub(super) fn to(depots: impl IntoIterator<Item = DepotId>, delivered: u64) -> Self {
-        let depot = || Depot { handed: delivered, kept: delivered, ..Depot::default() };
+        let depot = || Depot { sent: delivered, kept: delivered, ..Depot::default() };
         let depots = depots.into_iter().map(|id| (id, depot())).collect();
         Self { base: delivered, keeps_skipped: false, depots, snapshots: BTreeMap::new() }
     }
 
-    /// A snapshot is in the spool: the packs that it brought, and whether it needs none of those before.
+    /// Adds a spooled snapshot with its new packs. `stands_alone` means that it needs no earlier snapshot.
     pub(super) fn add(&mut self, sequence: u64, packs: Vec<PackId>, stands_alone: bool) {
         self.snapshots.insert(sequence, Snapshot { packs, stands_alone, commit: Commit::Open });
     }
 
-    /// A depot takes the upload, and has or lacks what came before.
+    /// Records that a depot has accepted the upload, and whether it has the base.
     pub(super) fn ready(&mut self, depot: DepotId, has_base: bool) {
         if let Some(depot) = self.depots.get_mut(&depot) {
-            // One that was given a later manifest since needs the base no more.
-            (depot.is_away, depot.lacks_base) = (false, !has_base && depot.handed == self.base);
+            // A depot that has since been sent a later manifest no longer needs the base.
+            (depot.is_unavailable, depot.lacks_base) = (false, !has_base && depot.sent == self.base);
             depot.is_ready = true;
             depot.can_fill_gap = has_base && depot.has_skipped;
         }
     }
 
-    /// A depot said something: it is there.
+    /// Marks a depot as available after a message from it.
     pub(super) fn heard(&mut self, depot: DepotId) {
         if let Some(depot) = self.depots.get_mut(&depot) {
-            depot.is_away = false;
+            depot.is_unavailable = false;
         }
     }
 
-    /// The depots that are there, and have not signed for a snapshot for which another one has.
+    /// The available depots that have not signed for a snapshot for which another depot has.
     pub(super) fn behind(&self) -> Vec<DepotId> {
         let is_signed = |snapshot: &&Snapshot| self.depots.values().any(|depot| depot.has_signed(snapshot));
         let signed: Vec<&Snapshot> = self.snapshots.values().filter(is_signed).collect();
-        let is_behind = |depot: &Depot| !depot.is_away && !signed.iter().all(|snapshot| depot.has_signed(snapshot));
+        let is_behind = |depot: &Depot| !depot.is_unavailable && !signed.iter().all(|snapshot| depot.has_signed(snapshot));
         self.depots.iter().filter(|(_, depot)| is_behind(depot)).map(|(id, _)| *id).collect()
     }
 
-    /// A depot is not waited for until it has caught up; says whether that is news.
+    /// Stops waiting for a depot until it has caught up. Returns `false` if it was already marked as lagging.
     pub(super) fn lags(&mut self, depot: DepotId) -> bool {
         self.depots.get_mut(&depot).is_some_and(|depot| !std::mem::replace(&mut depot.lags, true))
     }
 
-    /// Whether all depots that are there lack what came before, so that no snapshot which builds upon it can be restored.
+    /// Whether all available depots lack the base, so that no snapshot that builds on it can be restored.
     pub(super) fn is_base_lost(&self) -> bool {
-        let mut there = self.depots.values().filter(|depot| !depot.is_away).peekable();
-        there.peek().is_some() && there.all(|depot| depot.lacks_base)
+        let mut available = self.depots.values().filter(|depot| !depot.is_unavailable).peekable();
+        available.peek().is_some() && available.all(|depot| depot.lacks_base)
     }
 
     /// Whether a new delivery could give a depot the manifests that it has skipped.
@@ -121,36 +122,36 @@ impl Delivery {
         self.keeps_skipped && self.depots.values().any(|depot| depot.can_fill_gap)
     }
 
-    /// Whether any depot is away.
-    pub(super) fn has_absent(&self) -> bool {
-        self.depots.values().any(|depot| depot.is_away)
+    /// Whether any depot is unavailable.
+    pub(super) fn has_unavailable(&self) -> bool {
+        self.depots.values().any(|depot| depot.is_unavailable)
     }
 
-    /// The depots that are there.
-    pub(super) fn there(&self) -> BTreeSet<DepotId> {
-        self.depots.iter().filter(|(_, depot)| !depot.is_away).map(|(id, _)| *id).collect()
+    /// The available depots.
+    pub(super) fn available(&self) -> BTreeSet<DepotId> {
+        self.depots.iter().filter(|(_, depot)| !depot.is_unavailable).map(|(id, _)| *id).collect()
     }
 
-    /// Whether no depot is there.
-    pub(super) fn is_alone(&self) -> bool {
-        self.depots.values().all(|depot| depot.is_away)
+    /// Whether no depot is available.
+    pub(super) fn all_unavailable(&self) -> bool {
+        self.depots.values().all(|depot| depot.is_unavailable)
     }
 
-    /// The newest place up to which all that are there have the manifests, if any is there and others are not.
-    pub(super) fn delivered_but_to_absent(&self) -> Option<u64> {
-        let takers = self.depots.values().filter(|depot| !depot.is_away && !depot.lacks_base);
-        let kept = takers.map(|depot| depot.kept).min().filter(|_| self.has_absent())?;
-        self.over_up_to(kept)
+    /// The highest sequence number whose manifest all available depots have, if only some depots are available.
+    pub(super) fn delivered_to_available(&self) -> Option<u64> {
+        let takers = self.depots.values().filter(|depot| !depot.is_unavailable && !depot.lacks_base);
+        let kept = takers.map(|depot| depot.kept).min().filter(|_| self.has_unavailable())?;
+        self.committed_up_to(kept)
     }
 
-    /// A depot can't be reached, or takes nothing.
-    pub(super) fn away(&mut self, depot: DepotId) {
+    /// Records that a depot is unreachable or refuses uploads.
+    pub(super) fn mark_unavailable(&mut self, depot: DepotId) {
         if let Some(depot) = self.depots.get_mut(&depot) {
-            depot.is_away = true;
+            depot.is_unavailable = true;
         }
     }
 
-    /// A depot has signed for packs.
+    /// Records a depot's receipt for packs.
     pub(super) fn signed(&mut self, depot: DepotId, packs: impl IntoIterator<Item = PackId>) {
         if let Some(depot) = self.depots.get_mut(&depot) {
             depot.is_ready = true;
@@ -159,37 +160,38 @@ impl Delivery {
         }
     }
 
-    /// A depot keeps a manifest.
+    /// Records that a depot has stored a manifest.
     pub(super) fn kept(&mut self, depot: DepotId, sequence: u64) {
         if let Some(depot) = self.depots.get_mut(&depot) {
             depot.kept = depot.kept.max(sequence);
         }
     }
 
-    /// The group has committed a snapshot.
+    /// Records that the coordinator has committed a snapshot.
     pub(super) fn committed(&mut self, sequence: u64) {
         if let Some(snapshot) = self.snapshots.get_mut(&sequence) {
             snapshot.commit = Commit::Done;
         }
     }
 
-    /// What can be done now, and was not said before.
+    /// Returns the steps that are ready and have not been returned before.
     pub(super) fn steps(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
         steps.extend(self.next_commit().map(Step::Commit));
         for (id, depot) in &mut self.depots {
-            steps.extend(depot.next_manifest(&self.snapshots).map(|sequence| Step::Hand(*id, sequence)));
+            steps.extend(depot.next_manifest(&self.snapshots).map(|sequence| Step::SendManifest(*id, sequence)));
         }
         steps.extend(self.take_delivered().map(Step::Delivered));
         steps
     }
 
-    /// The oldest snapshot that is not committed, if all that keep up have signed for it, and at least one has.
+    /// The oldest uncommitted snapshot, if at least one depot has signed for it and the rest are unavailable or
+    /// lagging.
     fn next_commit(&mut self) -> Option<u64> {
         let (sequence, snapshot) = self.snapshots.iter_mut().find(|(_, snapshot)| snapshot.commit != Commit::Done)?;
         let has_signed = |depot: &Depot| depot.has_signed(snapshot);
         let is_ready = self.depots.values().any(has_signed)
-            && self.depots.values().all(|depot| depot.is_away || depot.lags || has_signed(depot));
+            && self.depots.values().all(|depot| depot.is_unavailable || depot.lags || has_signed(depot));
         let is_ready = is_ready || is_active(Mutant::CommitUnsigned);
         if snapshot.commit == Commit::Asked || !is_ready {
             return None;
@@ -198,15 +200,15 @@ impl Delivery {
         Some(*sequence)
     }
 
-    /// The newest snapshot up to a place behind which nothing waits for the group.
-    fn over_up_to(&self, kept: u64) -> Option<u64> {
+    /// The newest snapshot up to `kept` that is committed, as are all before it.
+    fn committed_up_to(&self, kept: u64) -> Option<u64> {
         let is_over = |(sequence, snapshot): (&u64, &Snapshot)| {
             (*sequence <= kept && snapshot.commit == Commit::Done).then_some(*sequence)
         };
         self.snapshots.iter().map_while(is_over).last()
     }
 
-    /// The newest place up to which every depot that can has the manifests, if that is news.
+    /// Removes the snapshots whose manifests every depot with the base has, and returns the newest, if any.
     fn take_delivered(&mut self) -> Option<u64> {
         let takers = || self.depots.values().filter(|depot| !depot.lacks_base);
         if self.keeps_skipped && takers().all(|depot| depot.has_skipped) {
@@ -215,7 +217,7 @@ impl Delivery {
         }
         let kept = takers().map(|depot| depot.kept);
         let kept = if is_active(Mutant::DeliveredToOne) { kept.max() } else { kept.min() }?;
-        let newest = self.over_up_to(kept)?;
+        let newest = self.committed_up_to(kept)?;
         for (_, snapshot) in self.snapshots.extract_if(..=newest, |_, _| true) {
             for depot in self.depots.values_mut() {
                 depot.signed.retain(|pack| !snapshot.packs.contains(pack));
@@ -230,19 +232,19 @@ impl Depot {
         snapshot.packs.iter().all(|pack| self.signed.contains(pack))
     }
 
-    /// The manifest that it is to be given next: it keeps the one before, and has signed for the packs. One that lacks what came
-    /// before goes on with the first that needs none of it.
+    /// The next manifest to send, once the depot has stored the previous one and signed for the packs. A depot that
+    /// lacks the base continues with the first full snapshot.
     fn next_manifest(&mut self, snapshots: &BTreeMap<u64, Snapshot>) -> Option<u64> {
-        let mut waiting = snapshots.range(self.handed + 1..);
+        let mut waiting = snapshots.range(self.sent + 1..);
         let (sequence, snapshot) = waiting.find(|(_, snapshot)| !self.lacks_base || snapshot.stands_alone)?;
-        let has_before = self.kept >= self.handed;
+        let has_before = self.kept >= self.sent;
         // The snapshot of an unchanged source has no packs, and must not arrive before the depot says that it lacks the base.
         let has_packs = self.is_ready && self.has_signed(snapshot);
-        if snapshot.commit != Commit::Done || self.is_away || !has_before || !has_packs {
+        if snapshot.commit != Commit::Done || self.is_unavailable || !has_before || !has_packs {
             return None;
         }
-        self.has_skipped |= *sequence > self.handed + 1;
-        self.handed = *sequence;
+        self.has_skipped |= *sequence > self.sent + 1;
+        self.sent = *sequence;
         self.lacks_base = false;
         Some(*sequence)
     }
@@ -260,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_committed_once_all_that_are_there_have_signed_and_then_handed_out() {
+    fn snapshot_is_committed_after_all_available_depots_sign_and_then_manifests_are_sent() {
         let mut delivery = Delivery::to([A, B], 3);
         delivery.add(4, vec![pack(1), pack(2)], false);
         delivery.signed(A, [pack(1), pack(2)]);
@@ -270,7 +272,7 @@ mod tests {
         assert_eq!(delivery.steps(), [Step::Commit(4)]);
         assert_eq!(delivery.steps(), [], "asked for once");
         delivery.committed(4);
-        assert_eq!(delivery.steps(), [Step::Hand(A, 4), Step::Hand(B, 4)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 4), Step::SendManifest(B, 4)]);
         delivery.kept(A, 4);
         assert_eq!(delivery.steps(), []);
         delivery.kept(B, 4);
@@ -279,62 +281,62 @@ mod tests {
     }
 
     #[test]
-    fn a_depot_that_is_away_holds_up_no_commit_and_gets_everything_later() {
+    fn unavailable_depot_does_not_block_a_commit_and_catches_up_later() {
         let mut delivery = Delivery::to([A, B], 0);
         delivery.add(1, vec![pack(1)], true);
-        delivery.away(A);
-        delivery.away(B);
+        delivery.mark_unavailable(A);
+        delivery.mark_unavailable(B);
         assert_eq!(delivery.steps(), [], "nobody has it");
         delivery.ready(A, true);
         delivery.signed(A, [pack(1)]);
         assert_eq!(delivery.steps(), [Step::Commit(1)]);
         delivery.committed(1);
-        assert_eq!(delivery.steps(), [Step::Hand(A, 1)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 1)]);
         delivery.kept(A, 1);
         assert_eq!(delivery.steps(), []);
         delivery.ready(B, true);
         delivery.signed(B, [pack(1)]);
-        assert_eq!(delivery.steps(), [Step::Hand(B, 1)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(B, 1)]);
         delivery.kept(B, 1);
         assert_eq!(delivery.steps(), [Step::Delivered(1)]);
     }
 
     #[test]
-    fn what_all_that_are_there_have_can_be_let_go_of_though_one_is_away() {
+    fn snapshots_that_all_available_depots_have_can_be_dropped() {
         let mut delivery = Delivery::to([A, B], 0);
         delivery.ready(A, true);
         delivery.ready(B, true);
         for sequence in 1..=2 {
             delivery.add(sequence, vec![], sequence == 1);
         }
-        assert_eq!(delivery.delivered_but_to_absent(), None);
-        delivery.away(B);
-        assert_eq!((delivery.steps(), delivery.delivered_but_to_absent()), (vec![Step::Commit(1)], None));
+        assert_eq!(delivery.delivered_to_available(), None);
+        delivery.mark_unavailable(B);
+        assert_eq!((delivery.steps(), delivery.delivered_to_available()), (vec![Step::Commit(1)], None));
         delivery.committed(1);
         delivery.steps();
         delivery.kept(A, 1);
-        assert_eq!(delivery.delivered_but_to_absent(), Some(1));
-        delivery.away(A);
-        assert_eq!(delivery.delivered_but_to_absent(), None, "nobody is there who could pass it on");
+        assert_eq!(delivery.delivered_to_available(), Some(1));
+        delivery.mark_unavailable(A);
+        assert_eq!(delivery.delivered_to_available(), None, "nobody is there who could pass it on");
     }
 
     #[test]
-    fn one_that_is_silent_is_waited_for_only_while_the_courier_wants_it() {
+    fn unresponsive_depot_blocks_a_commit_until_it_is_marked_unavailable() {
         let mut delivery = Delivery::to([A, B], 0);
         delivery.add(1, vec![pack(1)], true);
         assert_eq!(delivery.behind(), [], "nobody has signed");
         delivery.signed(A, [pack(1)]);
         assert_eq!((delivery.behind(), delivery.steps()), (vec![B], vec![]));
-        delivery.away(B);
+        delivery.mark_unavailable(B);
         assert_eq!(delivery.steps(), [Step::Commit(1)]);
         delivery.heard(B);
         delivery.committed(1);
         delivery.signed(B, [pack(1)]);
-        assert_eq!(delivery.steps(), [Step::Hand(A, 1), Step::Hand(B, 1)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 1), Step::SendManifest(B, 1)]);
     }
 
     #[test]
-    fn one_that_lags_holds_up_no_commit_whatever_it_says_until_it_has_caught_up() {
+    fn lagging_depot_does_not_block_commits_until_it_has_caught_up() {
         let mut delivery = Delivery::to([A, B], 0);
         delivery.add(1, vec![pack(1)], true);
         delivery.signed(A, [pack(1)]);
@@ -342,17 +344,17 @@ mod tests {
         delivery.heard(B);
         assert_eq!(delivery.steps(), [Step::Commit(1)]);
         delivery.committed(1);
-        assert_eq!(delivery.steps(), [Step::Hand(A, 1)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 1)]);
         delivery.kept(A, 1);
-        assert_eq!((delivery.steps(), delivery.delivered_but_to_absent()), (vec![], None), "its share is kept");
+        assert_eq!((delivery.steps(), delivery.delivered_to_available()), (vec![], None), "its share is kept");
         delivery.signed(B, [pack(1)]);
         delivery.add(2, vec![pack(2)], false);
         delivery.signed(A, [pack(2)]);
-        assert_eq!(delivery.steps(), [Step::Hand(B, 1)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(B, 1)]);
     }
 
     #[test]
-    fn where_nobody_has_what_came_before_a_snapshot_that_stands_alone_goes_first() {
+    fn full_snapshot_is_sent_first_if_no_depot_has_the_base() {
         let mut delivery = Delivery::to([A], 5);
         assert!(!delivery.is_base_lost());
         delivery.ready(A, false);
@@ -362,7 +364,7 @@ mod tests {
             assert_eq!(delivery.steps()[0], Step::Commit(sequence));
             delivery.committed(sequence);
         }
-        assert_eq!(delivery.steps(), [Step::Hand(A, 7)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 7)]);
         delivery.ready(A, false);
         delivery.kept(A, 7);
         assert!(!delivery.is_base_lost());
@@ -377,7 +379,7 @@ mod tests {
             delivery.add(sequence, vec![], stands_alone);
             delivery.committed(sequence);
         }
-        assert_eq!(delivery.steps(), [Step::Hand(A, 7)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 7)]);
         delivery.kept(A, 7);
         assert_eq!((delivery.steps(), delivery.can_fill_gap()), (vec![], false));
         delivery.ready(A, true);
@@ -393,28 +395,28 @@ mod tests {
         delivery.committed(2);
         assert_eq!(delivery.steps(), []);
         delivery.ready(A, true);
-        assert_eq!(delivery.steps(), [Step::Hand(A, 2)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 2)]);
     }
 
     #[test]
-    fn manifests_follow_each_other_and_commits_too() {
+    fn commits_and_manifests_are_sent_in_order() {
         let mut delivery = Delivery::to([A], 0);
         delivery.add(1, vec![pack(1)], true);
         delivery.add(2, vec![], false);
         delivery.signed(A, [pack(1)]);
         assert_eq!(delivery.steps(), [Step::Commit(1)]);
         delivery.committed(1);
-        assert_eq!(delivery.steps(), [Step::Commit(2), Step::Hand(A, 1)]);
+        assert_eq!(delivery.steps(), [Step::Commit(2), Step::SendManifest(A, 1)]);
         delivery.committed(2);
         assert_eq!(delivery.steps(), []);
         delivery.kept(A, 1);
-        assert_eq!(delivery.steps(), [Step::Hand(A, 2), Step::Delivered(1)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 2), Step::Delivered(1)]);
         delivery.kept(A, 2);
         assert_eq!(delivery.steps(), [Step::Delivered(2)]);
     }
 
     #[test]
-    fn one_that_lacks_what_came_before_signs_and_gets_no_manifest_until_a_snapshot_stands_alone() {
+    fn depot_without_the_base_signs_but_gets_no_manifest_until_a_full_snapshot() {
         let mut delivery = Delivery::to([A, B], 5);
         delivery.ready(B, false);
         delivery.add(6, vec![pack(6)], false);
@@ -423,7 +425,7 @@ mod tests {
         }
         assert_eq!(delivery.steps(), [Step::Commit(6)]);
         delivery.committed(6);
-        assert_eq!(delivery.steps(), [Step::Hand(A, 6)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 6)]);
         delivery.kept(A, 6);
         assert_eq!(delivery.steps(), [Step::Delivered(6)]);
         delivery.add(7, vec![pack(7)], true);
@@ -432,6 +434,6 @@ mod tests {
         }
         assert_eq!(delivery.steps(), [Step::Commit(7)]);
         delivery.committed(7);
-        assert_eq!(delivery.steps(), [Step::Hand(A, 7), Step::Hand(B, 7)]);
+        assert_eq!(delivery.steps(), [Step::SendManifest(A, 7), Step::SendManifest(B, 7)]);
     }
 }

@@ -1,6 +1,6 @@
-//! The way to one depot, kept open for as long as something is to be said.
+//! The upload connections to one depot, which stay open while there is data to send.
 //!
-//! Owns one connection at a time, and the waits between them: twice as long after each failure, up to a minute.
+//! A failed connection is reopened with exponential backoff, up to a minute.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,150 +15,150 @@ use strongroom_platform::clock::pause;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::Reach;
-use super::cargo::Cargo;
+use super::cargo::SpoolReader;
 use crate::group::Destination;
 
-/// The shortest and the longest wait before another attempt.
+/// The minimum and maximum delay before a retry.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_mins(1));
 
-/// Frames of a depot whose news may wait for so many turns.
-const NEWS_MAX: usize = 64;
+/// Capacity of the queue of a depot's responses, in frames.
+const RESPONSE_QUEUE_CAPACITY: usize = 64;
 
-/// How soon a depot that lacks earlier snapshots is asked whether it has them by now, and how seldom in the end: whoever asks
-/// interrupts it while it copies them.
-const LOOK_AGAIN: (Duration, Duration) = (Duration::from_mins(1), Duration::from_mins(16));
+/// The initial and maximum interval between checks whether a depot has received the earlier snapshots that it lacked.
+/// Each check interrupts the depot's replication.
+const BASE_CHECK_INTERVAL: (Duration, Duration) = (Duration::from_mins(1), Duration::from_mins(16));
 
-/// What there is to say of a depot.
-pub(super) enum Told {
-    /// Something became of what it was brought.
+/// An event on the connection to a depot.
+pub(super) enum DepotEvent {
+    /// The depot responded to the upload.
     News(News),
-    /// It can't be reached, or takes nothing.
-    Away(Code, String),
-    /// It takes nothing of this upload any more, whatever comes.
+    /// The depot is unreachable, or temporarily refuses uploads.
+    Unavailable(Code, String),
+    /// The depot has permanently refused the rest of this upload.
     Refused(Code, String),
 }
 
-/// How a lane ended.
-struct Ended {
-    /// Nothing if there was nothing more to say.
-    over: Option<Told>,
-    /// Whether the depot took part in it.
-    was_heard: bool,
-    /// Whether it said that it lacks earlier snapshots.
+/// The outcome of a connection.
+struct ConnectionOutcome {
+    /// The failure that ended the connection; `None` if there was nothing left to send.
+    over: Option<DepotEvent>,
+    /// Whether the depot responded.
+    has_responded: bool,
+    /// Whether the depot reported that it lacks earlier snapshots.
     lacks_base: bool,
 }
 
-/// Carries a ship's load to a depot until it is closed and everything is done. The way is open while there is something to say.
-pub(super) async fn carry(
+/// Sends queued objects to a depot until the queue is closed and drained. Connects only while there is work.
+pub(super) async fn run_connection(
     reach: Arc<dyn Reach>,
     destination: Destination,
-    ship: Shipping<Cargo>,
-    tell: mpsc::Sender<(DepotId, Told)>,
+    transfer: Shipping<SpoolReader>,
+    events: mpsc::Sender<(DepotId, DepotEvent)>,
 ) {
-    let (mut failures, mut look_again) = (0_u32, LOOK_AGAIN.0);
+    let (mut failures, mut interval) = (0_u32, BASE_CHECK_INTERVAL.0);
     loop {
-        let Ended { over, was_heard, lacks_base } = carry_once(reach.as_ref(), &destination, &ship, &tell).await;
+        let ConnectionOutcome { over, has_responded, lacks_base } = connect_and_send(reach.as_ref(), &destination, &transfer, &events).await;
         let Some(over) = over else {
-            if ship.is_over() {
+            if transfer.is_over() {
                 return;
             }
             failures = 0;
-            // It may have been filled up meanwhile, and says so when it is asked.
-            let patience = if lacks_base { look_again } else { Duration::MAX };
-            look_again = if lacks_base { (look_again * 2).min(LOOK_AGAIN.1) } else { LOOK_AGAIN.0 };
-            drop(tokio::time::timeout(patience, ship.wait_for_work()).await);
+            // The depot may replicate the base in the meantime, but reports that only on a new connection.
+            let idle_timeout = if lacks_base { interval } else { Duration::MAX };
+            interval = if lacks_base { (interval * 2).min(BASE_CHECK_INTERVAL.1) } else { BASE_CHECK_INTERVAL.0 };
+            drop(tokio::time::timeout(idle_timeout, transfer.wait_for_work()).await);
             continue;
         };
-        failures = if was_heard { 1 } else { failures.saturating_add(1) };
-        // A lane that breaks is opened again; a depot is away once that does not help.
-        let is_worth_telling = failures > 1 || !was_heard || matches!(over, Told::Refused(..));
-        if is_worth_telling && tell.send((destination.depot, named(over, &destination))).await.is_err() {
+        failures = if has_responded { 1 } else { failures.saturating_add(1) };
+        // A broken connection is reopened; the depot counts as unavailable only if that fails too.
+        let should_report = failures > 1 || !has_responded || matches!(over, DepotEvent::Refused(..));
+        if should_report && events.send((destination.depot, with_depot_name(over, &destination))).await.is_err() {
             return;
         }
         pause(BACKOFF.0.saturating_mul(1 << failures.min(10)).min(BACKOFF.1)).await;
     }
 }
 
-/// Carries some of a ship's load over a lane of its own, beside the first one, until there is nothing to say on it. What it
-/// drops when it breaks goes on over another, and how the depot stands is told by the first.
-pub(super) async fn carry_beside(
+/// Sends queued objects over an extra connection until none are left for it. If it breaks, its objects move to another
+/// connection. Only the main connection reports the depot as unavailable.
+pub(super) async fn run_extra_connection(
     reach: Arc<dyn Reach>,
     destination: Destination,
-    ship: Shipping<Cargo>,
-    tell: mpsc::Sender<(DepotId, Told)>,
-    place: OwnedSemaphorePermit,
+    transfer: Shipping<SpoolReader>,
+    events: mpsc::Sender<(DepotId, DepotEvent)>,
+    permit: OwnedSemaphorePermit,
 ) {
-    if carry_once(reach.as_ref(), &destination, &ship, &tell).await.over.is_some() {
-        // Its place stays taken for a while, so that a depot which takes no more lanes is not asked again and again.
+    if connect_and_send(reach.as_ref(), &destination, &transfer, &events).await.over.is_some() {
+        // Hold the permit for a while, to avoid repeated attempts on a depot that accepts no more connections.
         pause(BACKOFF.1).await;
     }
-    drop(place);
+    drop(permit);
 }
 
-/// Says of whom it is told.
-fn named(told: Told, of: &Destination) -> Told {
+/// Prefixes a failure's message with the depot's name and address.
+fn with_depot_name(event: DepotEvent, of: &Destination) -> DepotEvent {
     let name = |why: String| format!("{} at {}: {why}", of.name, of.address);
-    match told {
-        Told::News(news) => Told::News(news),
+    match event {
+        DepotEvent::News(news) => DepotEvent::News(news),
         // The quota is the source's, whichever depot reports it.
-        Told::Away(code, ref why) | Told::Refused(code, ref why) if is_quota_refusal(code, why) => told,
-        Told::Away(code, why) => Told::Away(code, name(why)),
-        Told::Refused(code, why) => Told::Refused(code, name(why)),
+        DepotEvent::Unavailable(code, ref why) | DepotEvent::Refused(code, ref why) if is_quota_refusal(code, why) => event,
+        DepotEvent::Unavailable(code, why) => DepotEvent::Unavailable(code, name(why)),
+        DepotEvent::Refused(code, why) => DepotEvent::Refused(code, name(why)),
     }
 }
 
-/// One lane, from dialling to its end.
-async fn carry_once(
+/// Runs one connection from dial to close.
+async fn connect_and_send(
     reach: &dyn Reach,
     destination: &Destination,
-    ship: &Shipping<Cargo>,
-    tell: &mpsc::Sender<(DepotId, Told)>,
-) -> Ended {
-    let mut ended = Ended { over: None, was_heard: false, lacks_base: false };
+    transfer: &Shipping<SpoolReader>,
+    events: &mpsc::Sender<(DepotId, DepotEvent)>,
+) -> ConnectionOutcome {
+    let mut ended = ConnectionOutcome { over: None, has_responded: false, lacks_base: false };
     let lane = match reach.dial(destination).await {
         Ok(lane) => lane,
         Err(error) => {
-            ended.over = Some(Told::Away(Code::DepotUnreachable, chain_of(&error)));
+            ended.over = Some(DepotEvent::Unavailable(Code::DepotUnreachable, chain_of(&error)));
             return ended;
         }
     };
-    let (news, mut heard) = mpsc::channel(NEWS_MAX);
-    let mut carrying = std::pin::pin!(ship.carry(lane.incoming, lane.outgoing, &news));
+    let (news, mut heard) = mpsc::channel(RESPONSE_QUEUE_CAPACITY);
+    let mut carrying = std::pin::pin!(transfer.carry(lane.incoming, lane.outgoing, &news));
     let over = loop {
         tokio::select! {
             biased;
-            Some(news) = heard.recv() => ended.pass_on(news, destination.depot, tell).await,
+            Some(news) = heard.recv() => ended.forward(news, destination.depot, events).await,
             over = &mut carrying => break over,
         }
     };
     while let Ok(news) = heard.try_recv() {
-        ended.pass_on(news, destination.depot, tell).await;
+        ended.forward(news, destination.depot, events).await;
     }
     ended.over = match over {
         Ok(()) => None,
-        // It was heard, and takes nothing.
+        // The depot responded, but only to refuse the upload.
         Err(LaneOver::Refused { code, message, may_retry }) => {
-            ended.was_heard = false;
+            ended.has_responded = false;
             let code = Code::of_number(code).unwrap_or(Code::DepotRefused);
-            Some(if may_retry { Told::Away(code, message) } else { Told::Refused(code, message) })
+            Some(if may_retry { DepotEvent::Unavailable(code, message) } else { DepotEvent::Refused(code, message) })
         }
         Err(error) => {
-            // What can't be read here won't be on another lane: others must not wait for this depot.
-            ended.was_heard &= !matches!(error, LaneOver::Unreadable(_));
-            Some(Told::Away(Code::DepotUnreachable, chain_of(&error)))
+            // A local read error would recur on a new connection, so the other depots must not wait for this one.
+            ended.has_responded &= !matches!(error, LaneOver::Unreadable(_));
+            Some(DepotEvent::Unavailable(Code::DepotUnreachable, chain_of(&error)))
         }
     };
     ended
 }
 
-impl Ended {
-    async fn pass_on(&mut self, news: Vec<News>, depot: DepotId, tell: &mpsc::Sender<(DepotId, Told)>) {
-        self.was_heard = true;
+impl ConnectionOutcome {
+    async fn forward(&mut self, news: Vec<News>, depot: DepotId, events: &mpsc::Sender<(DepotId, DepotEvent)>) {
+        self.has_responded = true;
         for news in news {
             if let News::Ready { has_base } = news {
                 self.lacks_base = !has_base;
             }
-            drop(tell.send((depot, Told::News(news))).await);
+            drop(events.send((depot, DepotEvent::News(news))).await);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a courier asks of the group: the seam at which a simulation puts its own.
+//! The uploader's requests to the coordinator, as an interface that a simulation can replace.
 
 use async_trait::async_trait;
 use strongroom_core::id::RunId;
@@ -8,21 +8,21 @@ use strongroom_retention::suspects::ComparisonReport;
 
 use crate::group::{BaseState, Destination, GroupError, OpenedUpload, Route, SourceGroup};
 
-/// The group, as a courier needs it.
+/// The coordinator client that an uploader needs.
 #[async_trait]
 pub trait Office: Send {
-    /// The depots that packs of the source are to be brought to.
+    /// The depots to which the source's packs must be uploaded.
     async fn depots(&self) -> Result<Vec<Destination>, GroupError>;
 
-    /// The same, and where the snapshot with the sequence number `base` is stored, if that is known.
+    /// The depots, and where the snapshot with the sequence number `base` is stored, if that is known.
     async fn route(&mut self, _base: u64) -> Result<Route, GroupError> {
         Ok(Route { depots: self.depots().await?, base: BaseState::Unspecified, policy: None })
     }
 
-    /// Opens an upload, and fences the one before.
+    /// Opens an upload, and fences the previous one.
     async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError>;
 
-    /// Has a snapshot made part of the source's chain; says whether it is protected.
+    /// Commits a snapshot to the source's chain. Returns whether it is protected.
     async fn commit(&mut self, upload: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError>;
 
     /// Reports how the snapshot that is committed next compares with the one before it.
@@ -33,10 +33,10 @@ pub trait Office: Send {
     /// Closes an upload.
     async fn close_upload(&mut self, upload: OpenedUpload) -> Result<(), GroupError>;
 
-    /// Has an incident written into the audit log, if the group is there.
+    /// Records an incident in the audit log, if the coordinator is reachable.
     async fn report(&mut self, incident: Incident);
 
-    /// Records the result of the agent's own check of a residency policy that a route has brought.
+    /// Records the result of the agent's own check of the residency policy in a route.
     async fn report_policy(&mut self, _report: HostReport) -> Result<(), GroupError> {
         Ok(())
     }

@@ -28,7 +28,7 @@ impl ResidencyError {
     }
 }
 
-/// Takes over the policy of a route, and removes the depots that it refuses. The coordinator is informed of the result.
+/// Stores the route's policy, removes the depots that it refuses, and reports the result to the coordinator.
 pub async fn check_route(
     policies: &PolicyStore,
     office: &mut impl Office,

@@ -10,54 +10,54 @@ use strongroom_host::uploads::Shipping;
 use strongroom_platform::clock::MonotonicTime;
 use tokio::sync::Semaphore;
 
-use super::cargo::Cargo;
+use super::cargo::SpoolReader;
 use super::delivery::Delivery;
 use super::speed::Speed;
 use crate::group::{Destination, OpenedUpload};
 use crate::spool::SourceSpool;
 
-/// What goes to one depot.
-pub(super) struct Ship {
-    pub(super) load: Shipping<Cargo>,
+/// The upload to one depot.
+pub(super) struct DepotUpload {
+    pub(super) load: Shipping<SpoolReader>,
     pub(super) speed: Speed,
-    /// Places of lanes beside the first.
-    pub(super) beside: Arc<Semaphore>,
+    /// Permits for extra connections.
+    pub(super) extra_connections: Arc<Semaphore>,
 }
 
-/// A delivery under way.
-pub(super) struct Round {
+/// An upload in progress.
+pub(super) struct UploadSession {
     pub(super) opening: Opening,
     pub(super) upload: OpenedUpload,
     pub(super) destinations: BTreeMap<DepotId, Destination>,
-    pub(super) ships: BTreeMap<DepotId, Ship>,
+    pub(super) transfers: BTreeMap<DepotId, DepotUpload>,
     pub(super) delivery: Delivery,
-    /// Packs that were handed to the ships, with their roots and the depots that hold them.
+    /// The packs that were queued for upload, with their roots and the depots that hold them.
     pub(super) packs: BTreeMap<PackId, (MerkleRoot, BTreeSet<DepotId>)>,
-    /// The newest manifest that the delivery knows.
+    /// The sequence number of the newest manifest in `delivery`.
     pub(super) newest: u64,
-    /// A snapshot that an earlier upload has committed, and with it all before it.
+    /// The sequence number up to which an earlier upload is known to have committed all snapshots.
     pub(super) known_committed: u64,
-    /// When each depot said something last, or took bytes.
+    /// When each depot last responded or accepted bytes.
     pub(super) heard: BTreeMap<DepotId, MonotonicTime>,
-    /// Since when some depots are behind another one.
+    /// Since when some depots have lagged behind another.
     pub(super) waiting_since: Option<MonotonicTime>,
-    /// What the spool had removed when this began.
+    /// The spool's count of removed stray packs when this session began.
     pub(super) strays_removed: u64,
-    /// Whether a depot takes nothing of this upload any more.
+    /// Whether a depot has refused the rest of this upload.
     pub(super) is_refused: bool,
 }
 
-impl Round {
-    /// Whether nothing can come of it any more: what is sent is gone here, a newer upload has taken its place, or a depot
-    /// can now take manifests that this one has skipped.
-    pub(super) fn is_void(&self, spool: &SourceSpool) -> bool {
+impl UploadSession {
+    /// Whether the session must restart: queued packs were removed from the spool, a newer upload has fenced this one,
+    /// or a depot can now accept manifests that this session skipped.
+    pub(super) fn is_obsolete(&self, spool: &SourceSpool) -> bool {
         spool.strays_removed() != self.strays_removed
-            || (self.is_refused && self.delivery.is_alone())
+            || (self.is_refused && self.delivery.all_unavailable())
             || self.delivery.can_fill_gap()
     }
 
-    /// Whether these are its depots, at the addresses that it knows.
-    pub(super) fn goes_to(&self, now: &[Destination]) -> bool {
+    /// Whether the session uploads to exactly these depots, at these addresses.
+    pub(super) fn has_destinations(&self, now: &[Destination]) -> bool {
         let is_known =
             |it: &Destination| self.destinations.get(&it.depot).is_some_and(|known| known.address == it.address);
         now.len() == self.destinations.len() && now.iter().all(is_known)
@@ -65,18 +65,18 @@ impl Round {
 
     pub(super) fn load(&mut self, pack: PackId, bytes: u64, root: MerkleRoot, is_in_doubt: bool) {
         self.packs.insert(pack, (root, BTreeSet::new()));
-        for ship in self.ships.values() {
-            ship.load.add(Load::Pack { pack, root, is_in_doubt }, bytes);
+        for transfer in self.transfers.values() {
+            transfer.load.add(Load::Pack { pack, root, is_in_doubt }, bytes);
         }
     }
 
-    /// Notes that a depot has a pack; says whether all have it now.
+    /// Records that a depot has a pack. Returns whether all depots now have it.
     pub(super) fn is_held_by_all(&mut self, depot: DepotId, pack: PackId) -> bool {
-        let ships = self.ships.len();
-        self.packs.get_mut(&pack).is_some_and(|(_, holders)| holders.insert(depot) && holders.len() == ships)
+        let transfers = self.transfers.len();
+        self.packs.get_mut(&pack).is_some_and(|(_, holders)| holders.insert(depot) && holders.len() == transfers)
     }
 
-    /// Whether a depot's signature is that of its key, over these very packs.
+    /// Verifies a depot's receipt signature for exactly these packs.
     pub(super) fn is_signed(&self, depot: DepotId, packs: &[PackId], signature: &[u8]) -> bool {
         let roots = packs.iter().map(|pack| Some((*pack, self.packs.get(pack)?.0))).collect::<Option<Vec<_>>>();
         let (Some(roots), Some(destination)) = (roots, self.destinations.get(&depot)) else { return false };

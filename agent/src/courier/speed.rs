@@ -1,34 +1,34 @@
-//! How fast a depot is brought what waits for it, and how long the rest will take.
+//! Measures the upload throughput to a depot, and estimates the remaining time.
 //!
-//! Owns the reckoning, and has no clock. It remembers a minute, so that it follows the way as it is now.
+//! The caller supplies the time. Only the last minute counts, so the estimate follows current network conditions.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use strongroom_platform::clock::MonotonicTime;
 
-/// How far back it looks.
-const REMEMBERED: Duration = Duration::from_mins(1);
+/// The length of the sliding window.
+const WINDOW: Duration = Duration::from_mins(1);
 
-/// What was sent up to some moments.
+/// Samples of the total number of bytes sent.
 #[derive(Debug, Default)]
 pub(super) struct Speed(VecDeque<(MonotonicTime, u64)>);
 
 impl Speed {
-    /// Notes how many bytes were sent up to now.
+    /// Records the total number of bytes sent so far.
     pub(super) fn note(&mut self, now: MonotonicTime, sent: u64) {
-        while self.0.len() > 1 && self.0.get(1).is_some_and(|(at, _)| now.since(*at) >= REMEMBERED) {
+        while self.0.len() > 1 && self.0.get(1).is_some_and(|(at, _)| now.since(*at) >= WINDOW) {
             self.0.pop_front();
         }
         self.0.push_back((now, sent));
     }
 
-    /// Bytes that were sent when it was noted last.
+    /// The total in the newest sample.
     pub(super) fn last(&self) -> u64 {
         self.0.back().map_or(0, |(_, sent)| *sent)
     }
 
-    /// How long so many bytes will take; nothing while that can't be told, since none moved.
+    /// The estimated time to send `bytes`; `None` if nothing was sent within the window.
     pub(super) fn time_for(&self, bytes: u64) -> Option<Duration> {
         if bytes == 0 {
             return Some(Duration::ZERO);
@@ -46,14 +46,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_minute_tells_how_long_the_rest_will_take() {
+    fn estimate_uses_only_the_last_minute() {
         let (mut speed, at) = (Speed::default(), |s| MonotonicTime::ORIGIN.plus(Duration::from_secs(s)));
         assert_eq!(speed.time_for(1), None);
         speed.note(at(0), 0);
         assert_eq!(speed.time_for(1), None);
         speed.note(at(10), 1_000);
         assert_eq!(speed.time_for(500), Some(Duration::from_secs(5)));
-        // Ten times as fast from then on, and after a minute nothing else counts.
+        // The throughput rises tenfold, and after a minute the older samples no longer count.
         (2..=8).for_each(|ten| speed.note(at(ten * 10), 1_000 + (ten - 1) * 10_000));
         assert_eq!(speed.time_for(500), Some(Duration::from_millis(500)));
         (9..=16).for_each(|ten| speed.note(at(ten * 10), 71_000));

@@ -1,7 +1,8 @@
-//! What an agent does while nobody leads: it takes the snapshots that were promised, and keeps them until somebody is there.
+//! Offline operation: without a leader, the agent takes the snapshots that the backup policies require, and spools
+//! them.
 //!
-//! Owns the change between the two. While a leader is there, the agent learns what is promised; when none has been for a while,
-//! it plans by what it learnt.
+//! While a leader is connected, the agent caches the policies. After a period without one, it schedules runs from that
+//! cache.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,54 +11,54 @@ use strongroom_platform::clock::pause;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::runs::{close_gap_alone, run_alone};
-use super::site::Site;
+use super::runs::{close_gap_offline, run_offline};
+use super::site::AgentState;
 
-/// How often it is asked what is promised, while somebody can say it.
-const LEARN_EVERY: Duration = Duration::from_mins(10);
-/// The least time between snapshots that close gaps in journals.
+/// Interval between policy refreshes while a leader is connected.
+const POLICY_REFRESH_INTERVAL: Duration = Duration::from_mins(10);
+/// The minimum interval between snapshots that close gaps in journals.
 const GAP_SNAPSHOT_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Learns while a leader is there, and goes on alone while none is.
-pub(super) async fn keep_promises(site: Arc<Site>, mut presence: watch::Receiver<bool>) {
+/// Refreshes the cached policies while a leader is connected, and schedules runs locally otherwise.
+pub(super) async fn run_offline_scheduler(agent: Arc<AgentState>, mut presence: watch::Receiver<bool>) {
     loop {
         if *presence.borrow_and_update() {
-            site.learn_policies().await;
+            agent.fetch_policies().await;
             tokio::select! {
-                // The follower has the other end, and lives as long.
+                // The order follower holds the sender, and lives as long as this task.
                 _ = presence.changed() => {}
-                () = pause(LEARN_EVERY) => {}
+                () = pause(POLICY_REFRESH_INTERVAL) => {}
             }
             continue;
         }
-        let patience = site.settings().alone_after();
-        if tokio::time::timeout(patience, presence.wait_for(|is_led| *is_led)).await.is_ok() {
+        let offline_after = agent.settings().alone_after();
+        if tokio::time::timeout(offline_after, presence.wait_for(|is_led| *is_led)).await.is_ok() {
             continue;
         }
         tracing::warn!(
             "no coordinator is reachable: snapshots follow the last known backup policy and wait in the spool"
         );
-        go_on_alone(&site, &mut presence).await;
+        schedule_offline(&agent, &mut presence).await;
         tracing::info!("a coordinator is there again, and orders runs");
     }
 }
 
-/// Starts what is due, until a leader is there. What is under way then comes to its end.
-async fn go_on_alone(site: &Arc<Site>, presence: &mut watch::Receiver<bool>) {
+/// Starts runs as they become due, until a leader is connected. Runs in progress then continue to completion.
+async fn schedule_offline(agent: &Arc<AgentState>, presence: &mut watch::Receiver<bool>) {
     let mut runs = JoinSet::new();
     let mut gaps = tokio::time::interval(GAP_SNAPSHOT_INTERVAL);
     gaps.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     while !*presence.borrow_and_update() {
-        let plan = site.promises().plan(site.now(), jiff::tz::db());
+        let plan = agent.policy_cache().plan(agent.now(), jiff::tz::db());
         for start in plan.start {
-            let site = Arc::clone(site);
-            runs.spawn(async move { run_alone(&site, &start).await });
+            let agent = Arc::clone(agent);
+            runs.spawn(async move { run_offline(&agent, &start).await });
         }
         tokio::select! {
             _ = presence.changed() => {}
             _ = gaps.tick() => {
-                for source in site.followers().wanting_snapshots() {
-                    runs.spawn(close_gap_alone(Arc::clone(site), source));
+                for source in agent.followers().wanting_snapshots() {
+                    runs.spawn(close_gap_offline(Arc::clone(agent), source));
                 }
             }
             Some(_) = runs.join_next() => {}

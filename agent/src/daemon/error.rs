@@ -1,4 +1,4 @@
-//! What keeps an agent from being made or from running, with the code that people and scripts meet.
+//! Errors in creating or running an agent, with their stable codes.
 
 use strongroom_backup::backup::disk_code;
 use strongroom_core::error::Code;
@@ -10,37 +10,37 @@ use crate::folder::FolderError;
 use crate::orders::OrdersError;
 use crate::spool::SpoolError;
 
-/// What a verb of the daemon ends with when it could not do what it was asked.
+/// The error of a daemon command.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
     /// The host has no identity, or can't use it.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// The folder can't be used.
+    /// The agent's directory can't be used.
     #[error(transparent)]
     Folder(#[from] FolderError),
     /// The spool can't be used.
     #[error(transparent)]
     Spool(#[from] SpoolError),
-    /// What of the orders is kept can't be used.
+    /// The stored order state can't be used.
     #[error(transparent)]
     Orders(#[from] OrdersError),
     /// Another process runs this agent.
     #[error("the agent's directory is in use")]
     Lock(#[source] DiskError),
-    /// A file of the folder does not say what it should.
+    /// A file in the agent's directory has invalid contents.
     #[error("the agent's directory can't be used: {what}")]
     Settings {
-        /// What is wrong.
+        /// A description of the problem.
         what: String,
     },
-    /// The address of the pages on health can't be listened at.
+    /// The health address can't be bound.
     #[error("failed to listen on the health address")]
     Listen(#[source] std::io::Error),
-    /// The process can't begin anew with limits for its memory.
+    /// The process can't re-execute itself with the allocator limits.
     #[error("failed to re-execute the process; set MALLOC_ARENA_MAX=1 in its environment to skip that step")]
     Again(#[source] std::io::Error),
-    /// There is no runtime to be had.
+    /// The async runtime can't be started.
     #[error("failed to start the async runtime")]
     Runtime(#[source] std::io::Error),
 }

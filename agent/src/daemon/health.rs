@@ -1,7 +1,7 @@
-//! What an agent says of its health.
+//! The agent's health endpoints.
 //!
-//! Owns when it is ready: while a leader lets it in. It goes on without one, by what it was told last, and brings everything
-//! once there is one again.
+//! The agent is ready while it is connected to a leader. Without a leader it follows the last known backup policies,
+//! and uploads the snapshots once it has reconnected.
 
 mod metrics;
 mod problems;
@@ -13,68 +13,68 @@ use strongroom_host::Transport;
 use strongroom_host::health::{Health, Page, certificate_left, put_certificate, put_clock};
 use tokio::sync::watch;
 
-use super::site::Site;
-use metrics::{Facts, Uploading};
+use super::site::AgentState;
+use metrics::{AgentStatus, Uploading};
 pub(super) use problems::AgentProblems;
 
-/// What the pages are made of.
+/// The data sources of the health endpoints.
 #[derive(Clone)]
-pub(super) struct Pages {
-    pub(super) site: Arc<Site>,
+pub(super) struct HealthEndpoints {
+    pub(super) agent: Arc<AgentState>,
     pub(super) transport: Arc<Transport>,
-    /// Whether a leader lets it in.
-    pub(super) is_let_in: watch::Receiver<bool>,
+    /// Whether the agent is connected to a leader.
+    pub(super) is_connected: watch::Receiver<bool>,
 }
 
-impl Pages {
-    fn facts(&self) -> Facts {
-        let (site, settings) = (&self.site, self.site.settings());
-        let now = site.machine().clock.wall();
-        let mut held_up: BTreeMap<_, u64> = BTreeMap::new();
+impl HealthEndpoints {
+    fn status(&self) -> AgentStatus {
+        let (agent, settings) = (&self.agent, self.agent.settings());
+        let now = agent.machine().clock.wall();
+        let mut blocked_sources: BTreeMap<_, u64> = BTreeMap::new();
         let mut uploads = BTreeMap::new();
-        for (source, standing) in site.standings() {
+        for (source, standing) in agent.upload_statuses() {
             if let Some((code, _)) = standing.trouble {
-                *held_up.entry(code).or_default() += 1;
+                *blocked_sources.entry(code).or_default() += 1;
             }
             if let Some(takes) = standing.takes {
-                let window_s = site.promises().window_s(source, now, jiff::tz::db());
+                let window_s = agent.policy_cache().window_s(source, now, jiff::tz::db());
                 uploads.insert(source, Uploading { takes, window_s });
             }
         }
-        Facts {
-            waiting: site.spool().waiting(),
+        AgentStatus {
+            waiting: agent.spool().waiting(),
             spool_bytes_max: settings.spool_bytes_max,
-            free_bytes: site.folder().disk().free_space().ok(),
+            free_bytes: agent.folder().disk().free_space().ok(),
             free_bytes_min: settings.spool_free_bytes_min,
-            bytes_sent: site.spool().bytes_sent(),
-            held_up,
+            bytes_sent: agent.spool().bytes_sent(),
+            blocked_sources,
             uploads,
-            backups: site.tally().read(),
-            is_let_in: *self.is_let_in.borrow(),
+            backups: agent.counters().read(),
+            is_connected: *self.is_connected.borrow(),
             now,
         }
     }
 }
 
-impl Health for Pages {
+impl Health for HealthEndpoints {
     async fn alive(&self) -> Result<(), &'static str> {
         Ok(())
     }
 
     async fn ready(&self) -> Result<(), &'static str> {
-        if certificate_left(&self.transport, self.site.machine().clock.as_ref()).is_zero() {
+        if certificate_left(&self.transport, self.agent.machine().clock.as_ref()).is_zero() {
             return Err("its certificate has expired, so its connections are rejected");
         }
-        let is_let_in = *self.is_let_in.borrow();
-        if is_let_in { Ok(()) } else { Err("not connected to a coordinator leader, so no runs are scheduled") }
+        let is_connected = *self.is_connected.borrow();
+        if is_connected { Ok(()) } else { Err("not connected to a coordinator leader, so no runs are scheduled") }
     }
 
     async fn page(&self) -> Result<Page, &'static str> {
-        let mut page = self.facts().to_page();
-        if let Some(clock) = self.site.context().corrected.as_ref() {
+        let mut page = self.status().to_page();
+        if let Some(clock) = self.agent.context().corrected.as_ref() {
             put_clock(&mut page, clock);
         }
-        put_certificate(&mut page, &self.transport, self.site.machine().clock.as_ref());
+        put_certificate(&mut page, &self.transport, self.agent.machine().clock.as_ref());
         Ok(page)
     }
 }

@@ -88,7 +88,7 @@ impl From<JobError> for Failed {
     }
 }
 
-/// What all jobs of an agent share.
+/// The state that all jobs of an agent share.
 #[derive(Clone)]
 pub struct JobContext {
     /// The agent's state.
@@ -101,9 +101,9 @@ pub struct JobContext {
     pub connectors: Arc<Registry>,
     /// Paths of external programs by name. They take precedence over the settings.
     pub tools: BTreeMap<String, PathBuf>,
-    /// The directory that a backup of files leaves out.
+    /// The directory that a file backup excludes.
     pub own_dir: PathBuf,
-    /// Corrected time, where it is measured.
+    /// The corrected clock, if the clock offset is measured.
     pub corrected: Option<CorrectedClock>,
 }
 
@@ -112,7 +112,7 @@ pub struct JobContext {
 pub struct JobOptions<'a> {
     /// The source.
     pub source: &'a RegisteredSource,
-    /// Where packs and the manifest go.
+    /// The destination of the packs and the manifest.
     pub repository: &'a dyn Repository,
     /// The backup policy. A comparison stores nothing, and needs none.
     pub policy: Option<&'a Contract>,
@@ -124,9 +124,9 @@ pub struct JobOptions<'a> {
     pub readers: Option<usize>,
     /// Whether to start a new chain with a full snapshot.
     pub is_full: bool,
-    /// Counters to keep.
+    /// The progress counters to update.
     pub progress: &'a Progress,
-    /// Where to wait for the other members, if the source is captured with its recovery set.
+    /// The barrier shared with the other members, if the source is captured with its recovery set.
     pub set: Option<&'a dyn SetBarrier>,
 }
 
@@ -149,7 +149,7 @@ impl JobContext {
         self.take_with(options, &ComparisonContext::default(), ScanMode::Auto, markers, on_findings)
     }
 
-    /// The same, with what the coordinator knows of the source's findings and restores.
+    /// Like [`Self::take`], with the coordinator's record of the source's findings and restores.
     pub fn take_with(
         &self,
         options: &JobOptions<'_>,
@@ -161,7 +161,7 @@ impl JobContext {
         self.take_controlled(options, known, scan, markers, on_findings, None)
     }
 
-    /// The same, in step with the source's follower.
+    /// Like [`Self::take_with`], synchronised with the source's follower.
     pub(super) fn take_controlled(
         &self,
         options: &JobOptions<'_>,
@@ -182,7 +182,7 @@ impl JobContext {
         let hooks = self.settings.hooks_of(name);
         let around = Around::new(hooks.clone(), facts.id, name.clone(), Arc::clone(markers));
         let began = around.begin();
-        // A member that has failed already joins too, so that the others need not wait for it.
+        // A member that has already failed joins too, so that the others need not wait for it.
         let member = options.set.map(|barrier| Participation::join(barrier, &hooks));
         let taken = began.map_err(JobError::from).and_then(|()| {
             let opened = self.open_source(options.source, options.profile)?;
@@ -204,7 +204,7 @@ impl JobContext {
         taken
     }
 
-    /// Captures the dump that `import` has staged. No hook runs, and changes of the past raise no alarm.
+    /// Captures the dump that `import` has staged. No hooks run, and the thresholds for suspect snapshots are off.
     fn take_dump(&self, options: &JobOptions<'_>, known: &ComparisonContext) -> Result<BackupOutcome, JobError> {
         let RegisteredSource { name, facts, .. } = options.source;
         let dump = self.folder.imports(facts.id)?.staged.ok_or_else(|| no_database(name))?;
@@ -222,7 +222,7 @@ impl JobContext {
         })
     }
 
-    /// The inputs of the detection of suspect snapshots. Unreadable thresholds cause a warning, and stop no backup.
+    /// The inputs for detecting suspect snapshots. Unreadable thresholds cause a warning, but do not stop the backup.
     fn detection(&self, name: &str, known: &ComparisonContext) -> (Detection, Option<Finding>) {
         let thresholds = self.folder.thresholds(name);
         let warning = thresholds.as_ref().err().map(|error| {
@@ -248,7 +248,7 @@ impl JobContext {
         Ok(self.drift(options, newest)?.map(|drift| drift.classes))
     }
 
-    /// The same with the definitions that differ.
+    /// Like [`Self::compare`], and also returns the definitions that differ.
     pub fn drift(&self, options: &JobOptions<'_>, newest: &ManifestHead) -> Result<Option<SourceDrift>, JobError> {
         // A comparison leaves out what the snapshot left out, and needs a profile only for masking.
         let opened =
@@ -315,13 +315,13 @@ impl JobContext {
     pub(super) fn release_unused_slots(&self, id: SourceId, is_followed: bool) -> Result<(), Failure> {
         match self.folder.source(id) {
             Ok(Some(source)) if is_followed => self.folder.release_former_slots(&source, &|it| self.drop_slot(it)),
-            // Its follower reports that.
+            // The source's follower reports this error.
             Err(_) if is_followed => Ok(()),
             _ => self.folder.release_slots(id, &|it| self.drop_slot(it)),
         }
     }
 
-    /// What the encryption of a source's packs is bound to.
+    /// The scope to which the encryption of a source's packs is bound.
     pub(super) fn scope(&self, keyring: &Keyring, policy: Option<&Contract>) -> Scope {
         let places: Vec<String> =
             policy.iter().flat_map(|policy| &policy.jurisdictions).map(ToString::to_string).collect();

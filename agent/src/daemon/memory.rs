@@ -1,8 +1,8 @@
-//! How much memory a process keeps that it does not use.
+//! Limits the unused memory that the allocator retains.
 //!
-//! A snapshot takes many threads for some seconds. The C library keeps a pool for each of them and gives next to nothing back,
-//! so that an agent would grow from day to day (`docs/reference/benchmarks.md`). It hears of limits through the environment alone, before
-//! it gives out anything: a process that was started without them begins anew, once.
+//! A snapshot uses many threads for a few seconds. glibc keeps an arena for each and returns almost nothing to the
+//! system, so an agent would grow from day to day (`docs/reference/benchmarks.md`). glibc reads its limits only from
+//! the environment, before the first allocation, so a process that was started without them re-executes itself once.
 
 use std::env;
 use std::os::unix::process::CommandExt as _;
@@ -10,19 +10,19 @@ use std::process::Command;
 
 use super::DaemonError;
 
-/// One pool for all threads; what is large, or free at its end, goes back to the system. Programs that an operator has this one
-/// start are not meant by it.
+/// One arena for all threads; large blocks and free space at the top of the heap are returned to the system. These
+/// variables are not meant for the operator's programs that the agent starts.
 pub(crate) const LIMITS: [(&str, &str); 3] =
     [("MALLOC_ARENA_MAX", "1"), ("MALLOC_TRIM_THRESHOLD_", "1048576"), ("MALLOC_MMAP_THRESHOLD_", "262144")];
 
-/// Has this process keep little memory. To be called before anything else is begun, by a program alone: it only returns if
-/// nothing is to be done, or nothing can be. Whoever has set any of the limits himself is left with what he chose.
+/// Re-executes the process with the allocator limits. Call it only from a binary, before anything else is started: it
+/// returns only if re-executing is unnecessary or impossible. If the user has set any of the limits, nothing changes.
 pub fn keep_little_memory() -> Result<(), DaemonError> {
     if !cfg!(target_env = "gnu") || LIMITS.iter().any(|(name, _)| env::var_os(name).is_some()) {
         return Ok(());
     }
     let mut words = env::args_os();
     let (Ok(program), Some(name)) = (env::current_exe(), words.next()) else { return Ok(()) };
-    // The standard library has readied signals for another program, so that this one must not go on.
+    // A failed `exec` has already reset the signal handling for the new program, so this process must not continue.
     Err(DaemonError::Again(Command::new(program).arg0(name).args(words).envs(LIMITS).exec()))
 }

@@ -24,39 +24,39 @@ use strongroom_proto::common::v1::JobKind;
 
 use super::job::{JobError, JobOptions};
 use super::requests::{Job, Report};
-use super::site::Site;
+use super::site::AgentState;
 use crate::folder::AgentFolder;
 use crate::report::Failed;
 
 /// The interval between checks whether the agent is stopping.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// The most examples of one kind of violation.
+/// The maximum number of examples of one kind of violation.
 const EXAMPLES_MAX: usize = 1_000;
 
 /// Runs a job to its end, and publishes the result.
-pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
+pub(super) async fn run(agent: Arc<AgentState>, job: Arc<Job>) {
     let kind = job.request.kind();
     if matches!(kind, JobKind::Policy | JobKind::Release) {
-        super::continuous::refresh(&site, job.source).await;
+        super::continuous::refresh(&agent, job.source).await;
     }
     if kind == JobKind::Policy {
-        let refreshed = site.refresh_policy(job.source).await;
-        return job.finish(&site, refreshed.and_then(|()| Report::new(&(), &(), 0)));
+        let refreshed = agent.refresh_policy(job.source).await;
+        return job.finish(&agent, refreshed.and_then(|()| Report::new(&(), &(), 0)));
     }
-    // These use the source's cache directory, as a backup does.
-    let _turn =
-        if matches!(kind, JobKind::Inspect | JobKind::Continuous) { None } else { Some(site.turn(job.source).await) };
+    // The other jobs take the source's lock, because they use its cache directory as a backup does.
+    let _source_lock =
+        if matches!(kind, JobKind::Inspect | JobKind::Continuous) { None } else { Some(agent.source_lock(job.source).await) };
     if kind == JobKind::Release {
-        site.release(job.source).await;
-        return job.finish(&site, Report::new(&(), &(), 0));
+        agent.release(job.source).await;
+        return job.finish(&agent, Report::new(&(), &(), 0));
     }
-    let (own_site, own_job) = (Arc::clone(&site), Arc::clone(&job));
+    let (own_agent, own_job) = (Arc::clone(&agent), Arc::clone(&job));
     let mut running = tokio::task::spawn_blocking(move || match kind {
-        JobKind::Drift => compare(&own_site, &own_job),
-        JobKind::Inspect => inspect(&own_site, &own_job),
-        JobKind::Continuous => check_log(&own_site, &own_job),
-        JobKind::Test => test(&own_site, &own_job),
-        JobKind::References => check_references(&own_site, &own_job),
+        JobKind::Drift => compare(&own_agent, &own_job),
+        JobKind::Inspect => inspect(&own_agent, &own_job),
+        JobKind::Continuous => check_log(&own_agent, &own_job),
+        JobKind::Test => test(&own_agent, &own_job),
+        JobKind::References => check_references(&own_agent, &own_job),
         JobKind::Backup
         | JobKind::History
         | JobKind::Describe
@@ -71,25 +71,25 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
     let outcome = loop {
         tokio::select! {
             outcome = &mut running => break outcome.unwrap_or_else(|_| Err(JobError::Died.into())),
-            () = pause(STOP_CHECK_INTERVAL) => drop(job.progress.stop.fetch_or(site.is_stopping(), Ordering::Relaxed)),
+            () = pause(STOP_CHECK_INTERVAL) => drop(job.progress.stop.fetch_or(agent.is_stopping(), Ordering::Relaxed)),
         }
     };
     if let Err(failed) = &outcome {
         tracing::warn!(source = %job.source, job = kind.as_str_name(), code = %failed.code, why = failed.why(), "a job has failed");
     }
-    job.finish(&site, outcome);
+    job.finish(&agent, outcome);
 }
 
-fn inspect(site: &Site, job: &Job) -> Result<Report, Failed> {
-    let registered = site.context().registered(job.source)?;
-    let source = site.context().open_source(&registered, job.profile())?;
+fn inspect(agent: &AgentState, job: &Job) -> Result<Report, Failed> {
+    let registered = agent.context().registered(job.source)?;
+    let source = agent.context().open_source(&registered, job.profile())?;
     let report = InspectionReport::from(source.inspect().map_err(JobError::from)?);
     let report = report.with_access_rules(job.profile().unwrap_or(&registered.facts.profile));
     Report::new(&report.redacted(), &report, 0)
 }
 
-fn check_log(site: &Site, job: &Job) -> Result<Report, Failed> {
-    let context = site.context();
+fn check_log(agent: &AgentState, job: &Job) -> Result<Report, Failed> {
+    let context = agent.context();
     let registered = context.registered(job.source)?;
     if is_masking(&registered.facts.profile) {
         return Err(JobError::from(masked_refusal()).into());
@@ -100,8 +100,8 @@ fn check_log(site: &Site, job: &Job) -> Result<Report, Failed> {
     Report::new(&redacted, &readiness, readiness.findings.len())
 }
 
-fn test(site: &Site, job: &Job) -> Result<Report, Failed> {
-    let context = site.context();
+fn test(agent: &AgentState, job: &Job) -> Result<Report, Failed> {
+    let context = agent.context();
     let registered = context.registered(job.source)?;
     let (source, options) = (context.open_source(&registered, None)?, context.connect_options(&registered)?);
     let url = &registered.secrets.url;
@@ -110,8 +110,8 @@ fn test(site: &Site, job: &Job) -> Result<Report, Failed> {
     Report::new(&report, &details, 0)
 }
 
-fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
-    let (folder, source) = (site.folder(), site.context().registered(job.source)?);
+fn compare(agent: &AgentState, job: &Job) -> Result<Report, Failed> {
+    let (folder, source) = (agent.folder(), agent.context().registered(job.source)?);
     let host = folder.ensure_host_key().map_err(JobError::from)?;
     let store =
         CheckpointStore::new(Arc::clone(folder.disk()), &AgentFolder::dir_of(job.source), host.clone(), job.source);
@@ -132,7 +132,7 @@ fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
     };
     let newest = newest.ok_or_else(no_snapshot)?;
     job.progress.expected.store(newest.totals.records, Ordering::Relaxed);
-    let spool = site.spool_of(job.source).map_err(|error| super::runs::failed(&error))?;
+    let spool = agent.spool_of(job.source).map_err(|error| super::runs::failed(&error))?;
     let (readers, progress) = (job.readers(), job.progress.as_ref());
     let options = JobOptions {
         is_full: false,
@@ -145,25 +145,25 @@ fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
         progress,
         set: None,
     };
-    let (totals, items) = site.context().drift(&options, &newest)?.ok_or_else(no_snapshot)?.into_wire();
+    let (totals, items) = agent.context().drift(&options, &newest)?.ok_or_else(no_snapshot)?.into_wire();
     Report::new(&(newest.snapshot, totals), &items, items.len())
 }
 
-fn check_references(site: &Site, job: &Job) -> Result<Report, Failed> {
-    let (folder, entropy) = (site.folder(), site.machine().entropy.as_ref());
-    let source = site.context().registered(job.source)?;
-    let readers = job.readers().unwrap_or(site.settings().readers).max(1);
+fn check_references(agent: &AgentState, job: &Job) -> Result<Report, Failed> {
+    let (folder, entropy) = (agent.folder(), agent.machine().entropy.as_ref());
+    let source = agent.context().registered(job.source)?;
+    let readers = job.readers().unwrap_or(agent.settings().readers).max(1);
     let spill = format!("{}/spill", AgentFolder::cache_of(job.source));
     folder.create_cache_dir(&spill).map_err(JobError::from)?;
     let spool = SpillArea::new(Arc::clone(folder.disk()), &spill, entropy)
         .map_err(|error| Failed::of(Code::VolumeFailed, &error))?;
     let key = TupleKey(random_array(entropy).map_err(|error| Failed::of(Code::Internal, &error))?);
     let options = CaptureOptions { readers, records_only: true, ..CaptureOptions::default() };
-    let view = site.context().open_source(&source, None)?.open(&options).map_err(JobError::from)?;
+    let view = agent.context().open_source(&source, None)?.open(&options).map_err(JobError::from)?;
     let classes = view.classes().iter().map(|class| class.schema.name.clone());
     let known = ProductRules::new(None, view.profile().map(|applied| applied.profile()), classes);
     let check = CheckJob {
-        connectors: &site.context().connectors,
+        connectors: &agent.context().connectors,
         rules: &known.rules,
         naming: &known.naming,
         baseline: None,

@@ -1,4 +1,4 @@
-//! The ways out of this host: to members of the coordinator, and to depots.
+//! Outgoing connections to coordinator members and to depots.
 
 use std::io;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::courier::Reach;
 use crate::group::Destination;
 use crate::orders::Dial;
 
-/// To members.
-pub(super) struct Leaders(pub(super) Arc<Transport>);
+/// Dials coordinator members.
+pub(super) struct MemberDialer(pub(super) Arc<Transport>);
 
-impl Dial for Leaders {
+impl Dial for MemberDialer {
     type Error = DialError;
 
     async fn dial(&self, address: &str) -> Result<Channel, DialError> {
@@ -29,11 +29,11 @@ impl Dial for Leaders {
     }
 }
 
-/// To depots.
-pub(super) struct Depots(pub(super) DepotDialer);
+/// Dials depots.
+pub(super) struct DepotConnections(pub(super) DepotDialer);
 
 #[async_trait]
-impl Reach for Depots {
+impl Reach for DepotConnections {
     async fn dial(&self, depot: &Destination) -> io::Result<Connection> {
         self.0.dial(depot.depot, &depot.address).await
     }

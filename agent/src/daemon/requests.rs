@@ -1,7 +1,7 @@
 //! The jobs that operators have requested, and their results until they are fetched.
 //!
-//! Jobs live in memory only. A request waits briefly for the result, so the operator's client polls without pausing. A job
-//! that nobody has asked about for a while is forgotten, and stopped unless it is a backup.
+//! Jobs are kept only in memory. A request waits briefly for the result, so the operator's client polls without
+//! pausing. A job that is not polled for a while expires, and is stopped unless it is a backup.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -19,7 +19,7 @@ use strongroom_proto::common::v1::{JobKind, JobRequest, JobResult, JobState, Job
 use tokio::sync::watch;
 
 use super::queries;
-use super::site::Site;
+use super::site::AgentState;
 use crate::history::{self, RunRecord};
 use crate::orders::JobHandler;
 use crate::report::{Failed, encrypt};
@@ -29,11 +29,11 @@ use crate::spool::waiting_snapshots;
 const POLL_TIME: Duration = Duration::from_millis(500);
 /// How long a job is kept after the last request for it.
 const EXPIRY: Duration = Duration::from_mins(2);
-/// The most unfinished jobs.
+/// The maximum number of unfinished jobs.
 const JOBS_MAX: usize = 64;
-/// The most parallel connections that a request may ask for.
+/// The maximum number of parallel connections that a request may ask for.
 const READERS_MAX: usize = 64;
-/// The most bytes of a result; gRPC carries 4 MiB.
+/// The maximum size of a result; gRPC limits a message to 4 MiB.
 const RESULT_BYTES_MAX: usize = 3 << 20;
 
 /// One job.
@@ -52,7 +52,7 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// `totals` must hold no name and no value of the source.
+    /// `totals` must not contain any name or value from the source.
     pub(super) fn new(totals: &impl Serialize, details: &impl Serialize, warnings: usize) -> Result<Self, Failed> {
         let failed = |error: serde_json::Error| Failed::of(Code::Internal, &error);
         let (totals, details) =
@@ -76,13 +76,13 @@ impl Job {
     }
 
     /// Publishes the result.
-    pub(super) fn finish(&self, site: &Site, outcome: Result<Report, Failed>) {
-        self.result.send_replace(Some(result(site, &self.request, outcome)));
+    pub(super) fn finish(&self, agent: &AgentState, outcome: Result<Report, Failed>) {
+        self.result.send_replace(Some(result(agent, &self.request, outcome)));
     }
 }
 
 /// The result for a request, with its details encrypted to the source's keyring.
-fn result(site: &Site, request: &JobRequest, outcome: Result<Report, Failed>) -> JobResult {
+fn result(agent: &AgentState, request: &JobRequest, outcome: Result<Report, Failed>) -> JobResult {
     let (failed, report) = match outcome {
         Ok(report) => (0, report),
         Err(Failed { code, details }) => {
@@ -91,8 +91,8 @@ fn result(site: &Site, request: &JobRequest, outcome: Result<Report, Failed>) ->
         }
     };
     let encrypted = source_of(request).and_then(|source| {
-        let keyring = site.folder().keyring(source).ok()??;
-        let details = encrypt(&keyring, request, &report.details, site.machine().entropy.as_ref()).ok()?;
+        let keyring = agent.folder().keyring(source).ok()??;
+        let details = encrypt(&keyring, request, &report.details, agent.machine().entropy.as_ref()).ok()?;
         Some((details, keyring.to_json().ok()?))
     });
     let fits = |(details, keyring): &(Vec<u8>, Vec<u8>)| {
@@ -108,22 +108,22 @@ fn source_of(request: &JobRequest) -> Option<SourceId> {
 }
 
 /// Answers the kinds of request that only read the agent's own files.
-fn answer_at_once(site: &Site, request: &JobRequest) -> Option<Result<Report, Failed>> {
+fn answer_at_once(agent: &AgentState, request: &JobRequest) -> Option<Result<Report, Failed>> {
     match request.kind() {
         JobKind::History => {
-            let runs = history::read(site.folder(), source_of(request)?);
+            let runs = history::read(agent.folder(), source_of(request)?);
             Some(Report::new(&runs.iter().map(RunRecord::redacted).collect::<Vec<_>>(), &runs, 0))
         }
         JobKind::Describe => {
-            let described = site.context().describe(&request.name).map_err(Failed::from);
+            let described = agent.context().describe(&request.name).map_err(Failed::from);
             Some(described.and_then(|description| Report::new(&description, &(), 0)))
         }
         JobKind::Sync => {
-            site.sync_request().notify_one();
+            agent.sync_request().notify_one();
             Some(Report::new(&(), &(), 0))
         }
         JobKind::Unsent => {
-            let waiting = waiting_snapshots(site.folder().disk().as_ref(), source_of(request)?);
+            let waiting = waiting_snapshots(agent.folder().disk().as_ref(), source_of(request)?);
             Some(waiting.map_err(|error| Failed::of(error.code(), &error)).and_then(|ids| Report::new(&ids, &(), 0)))
         }
         _ => None,
@@ -138,7 +138,7 @@ type Entry = (Arc<Job>, MonotonicTime);
 pub(super) struct Jobs(Mutex<BTreeMap<Vec<u8>, Entry>>);
 
 impl Jobs {
-    /// The backup job that follows a run, if an operator has registered one.
+    /// The backup job that tracks a run, if an operator has registered one.
     pub(super) fn of_run(&self, run: RunId, source: SourceId) -> Option<Arc<Job>> {
         let jobs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (job, _) = jobs.get(run.0.as_slice())?;
@@ -146,8 +146,8 @@ impl Jobs {
     }
 
     /// The job of a request, and whether it is new.
-    fn find_or_add(&self, site: &Site, request: JobRequest) -> Result<(Arc<Job>, bool), Code> {
-        let now = site.machine().clock.monotonic();
+    fn find_or_add(&self, agent: &AgentState, request: JobRequest) -> Result<(Arc<Job>, bool), Code> {
+        let now = agent.machine().clock.monotonic();
         let mut jobs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for (_, (job, _)) in jobs.extract_if(.., |_, (_, asked)| now.since(*asked) > EXPIRY) {
             job.progress.stop.fetch_or(job.request.kind() != JobKind::Backup, Ordering::Relaxed);
@@ -167,7 +167,7 @@ impl Jobs {
             return Err(Code::Usage);
         }
         let source = source_of(&request).ok_or(Code::Usage)?;
-        let progress = Arc::new(Progress { pace: site.reading(), ..Progress::default() });
+        let progress = Arc::new(Progress { pace: agent.reading(), ..Progress::default() });
         let job = Arc::new(Job { request, source, progress, result: watch::channel(None).0 });
         jobs.insert(job.request.job.clone(), (Arc::clone(&job), now));
         Ok((job, true))
@@ -175,16 +175,16 @@ impl Jobs {
 }
 
 /// Answers the requests that the leader relays.
-pub(super) struct Requests(pub(super) Arc<Site>);
+pub(super) struct Requests(pub(super) Arc<AgentState>);
 
 #[async_trait]
 impl JobHandler for Requests {
     async fn answer(&self, request: JobRequest) -> JobState {
-        let (site, step) = (&self.0, request.step());
-        if let Some(outcome) = answer_at_once(site, &request) {
-            return JobState { result: Some(result(site, &request, outcome)), ..JobState::default() };
+        let (agent, step) = (&self.0, request.step());
+        if let Some(outcome) = answer_at_once(agent, &request) {
+            return JobState { result: Some(result(agent, &request, outcome)), ..JobState::default() };
         }
-        let (job, is_new) = match site.jobs().find_or_add(site, request) {
+        let (job, is_new) = match agent.jobs().find_or_add(agent, request) {
             Ok(found) => found,
             Err(code) => {
                 let result = JobResult { failed: code.number().into(), ..JobResult::default() };
@@ -193,7 +193,7 @@ impl JobHandler for Requests {
         };
         let is_backup = job.request.kind() == JobKind::Backup;
         if is_new && !is_backup {
-            tokio::spawn(queries::run(Arc::clone(site), Arc::clone(&job)));
+            tokio::spawn(queries::run(Arc::clone(agent), Arc::clone(&job)));
         }
         job.progress.stop.fetch_or(step == JobStep::Cancel, Ordering::Relaxed);
         // The run of a new backup job has not been requested yet.

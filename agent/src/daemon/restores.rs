@@ -9,7 +9,7 @@ use super::job::JobContext;
 use crate::registered::RegisteredSource;
 
 impl JobContext {
-    /// The context without the restores into other databases. Nothing connects.
+    /// Removes the restores into other databases from the context. Opens no connection.
     pub fn with_own_restores(&self, source: &RegisteredSource, mut known: ComparisonContext) -> ComparisonContext {
         let own = || {
             let (url, options) = (&source.secrets.url, self.settings.connect_options(Arc::clone(&self.machine.clock)));

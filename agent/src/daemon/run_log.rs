@@ -5,13 +5,13 @@ use strongroom_core::id::{RunId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_host::program::BACKUP_TARGET;
 
-use super::site::Site;
+use super::site::AgentState;
 use crate::history::{self, RunRecord};
 use crate::report::Failed;
 
 /// A run that has started.
 pub(super) struct RunLog<'a> {
-    site: &'a Site,
+    agent: &'a AgentState,
     source: SourceId,
     name: String,
     run: Option<RunId>,
@@ -20,16 +20,16 @@ pub(super) struct RunLog<'a> {
 
 impl<'a> RunLog<'a> {
     /// Logs the start. A run that no coordinator ordered has no id.
-    pub(super) fn start(site: &'a Site, source: SourceId, run: Option<RunId>) -> Self {
-        let name = site.context().registered(source).map_or_else(|_| source.to_string(), |it| it.name);
+    pub(super) fn start(agent: &'a AgentState, source: SourceId, run: Option<RunId>) -> Self {
+        let name = agent.context().registered(source).map_or_else(|_| source.to_string(), |it| it.name);
         tracing::info!(name, with_coordinator = run.is_some(), "run started");
-        Self { site, source, name, run, started: site.machine().clock.wall() }
+        Self { agent, source, name, run, started: agent.machine().clock.wall() }
     }
 
     /// Logs and records the result.
     pub(super) fn finish(self, outcome: Result<&BackupOutcome, &Failed>) {
-        let Self { site, source, name, run, started } = self;
-        let ended = site.machine().clock.wall();
+        let Self { agent, source, name, run, started } = self;
+        let ended = agent.machine().clock.wall();
         let duration_ms = ended.0.saturating_sub(started.0) / 1_000;
         let record = match outcome {
             Ok(outcome) => {
@@ -47,6 +47,6 @@ impl<'a> RunLog<'a> {
                 RunRecord { run, started, ended, snapshot: None, failed: failed.code.number(), error }
             }
         };
-        history::append(site.folder(), source, record, site.machine().entropy.as_ref());
+        history::append(agent.folder(), source, record, agent.machine().entropy.as_ref());
     }
 }

@@ -1,9 +1,9 @@
-//! Runs as the group orders them: a backup into the spool, and the wait until the group has its snapshot.
+//! Performs the runs that the coordinator orders: a backup into the spool, and then a wait for its commit.
 //!
-//! A run that nobody could order, because nobody led, is the same without the wait.
+//! An offline run, which the agent starts while there is no leader, does not wait.
 //!
-//! Owns how a run ends. It has succeeded once its snapshot is committed, and lasts as long as depots take its packs. Where
-//! none does for a while it has failed, so that it holds no place on its host; the snapshot goes on its way without it.
+//! A run succeeds once its snapshot is committed, and keeps waiting as long as depots accept its packs. If none does
+//! for a while, the run fails, so that it frees its slot on the host; the upload continues without it.
 
 use super::requests::{Job, Report};
 use crate::report::Failed;
@@ -26,7 +26,7 @@ use tracing::{Instrument as _, Span};
 
 use super::job::{JobError, JobOptions};
 use super::run_log::RunLog;
-use super::site::Site;
+use super::site::AgentState;
 use crate::courier::Standing;
 use crate::group::{BaseState, find_source};
 use crate::orders::{RunCause, RunEnd, RunHandle, RunOrder, Runner};
@@ -34,34 +34,34 @@ use crate::promises::Promises;
 use crate::sets::ClusterBarrier;
 use crate::spool::{RunUnderWay, SourceSpool};
 
-/// How often it is said how far a run is, and looked whether it is called off.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long a run waits for its snapshot to be with a depot while nothing of it leaves and something is known to be wrong; and
-/// how many times as long where nothing is, since a pack may take its time on a slow line.
-const COMMIT_TIME_MAX: Duration = Duration::from_mins(3);
-const SLOW: u32 = 10;
-/// How long it waits after a refusal by the source's policy, in case another depot accepts the snapshot.
-const REFUSED_TIME_MAX: Duration = Duration::from_secs(15);
+/// Interval between progress reports and checks for cancellation.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a run waits without upload progress while the uploader reports an error. Without an error it waits
+/// [`SLOW_LINK_FACTOR`] times as long, because one pack may take long on a slow link.
+const COMMIT_TIMEOUT: Duration = Duration::from_mins(3);
+const SLOW_LINK_FACTOR: u32 = 10;
+/// How long a run waits after a refusal by the source's policy, in case another depot accepts the snapshot.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(15);
 const QUOTA_ADVICE: &str = "Raise the quota with `strongroom schedule set SOURCE --quota SIZE`, or forget snapshots. \
                             The snapshot waits in the agent's spool.";
 
-/// Takes runs.
-pub(super) struct Runs(Arc<Site>);
+/// Performs ordered runs.
+pub(super) struct Runs(Arc<AgentState>);
 
 impl Runs {
-    pub(super) const fn new(site: Arc<Site>) -> Self {
-        Self(site)
+    pub(super) const fn new(agent: Arc<AgentState>) -> Self {
+        Self(agent)
     }
 }
 
 impl Runner for Runs {
     fn begin(&self, order: RunOrder, handle: RunHandle) {
-        let site = Arc::clone(&self.0);
+        let agent = Arc::clone(&self.0);
         let span = tracing::info_span!("run", run = %order.run, source = %order.source);
         let running = async move {
-            let job = site.jobs().of_run(order.run, order.source);
-            let log = RunLog::start(&site, order.source, Some(order.run));
-            let outcome = run(&site, Ordered { order, handle: &handle, job: job.as_ref() }).await;
+            let job = agent.jobs().of_run(order.run, order.source);
+            let log = RunLog::start(&agent, order.source, Some(order.run));
+            let outcome = run(&agent, OrderedRun { order, handle: &handle, job: job.as_ref() }).await;
             log.finish(outcome.as_ref());
             let end = match &outcome {
                 Ok(outcome) if outcome.complete => RunEnd::Snapshot(outcome.snapshot),
@@ -70,7 +70,7 @@ impl Runner for Runs {
             };
             handle.end(end);
             if let Some(job) = job {
-                job.finish(&site, outcome.and_then(|outcome| report(&outcome)));
+                job.finish(&agent, outcome.and_then(|outcome| report(&outcome)));
             }
         };
         tokio::spawn(running.instrument(span));
@@ -79,10 +79,10 @@ impl Runner for Runs {
 
 /// A run that the coordinator has ordered.
 #[derive(Clone, Copy)]
-struct Ordered<'a> {
+struct OrderedRun<'a> {
     order: RunOrder,
     handle: &'a RunHandle,
-    /// The request of an operator who follows it.
+    /// The job of an operator who is tracking the run.
     job: Option<&'a Arc<Job>>,
 }
 
@@ -91,34 +91,34 @@ fn report(outcome: &BackupOutcome) -> Result<Report, Failed> {
     Report::new(&outcome.totals(), &outcome.details(), warnings)
 }
 
-async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Failed> {
-    let Ordered { order, handle, .. } = ordered;
+async fn run(agent: &Arc<AgentState>, ordered: OrderedRun<'_>) -> Result<BackupOutcome, Failed> {
+    let OrderedRun { order, handle, .. } = ordered;
     let mut may_repeat = true;
     loop {
-        // One that began while nobody led comes to its end first.
-        let turn = site.turn(order.source).await;
+        // An offline run of the same source finishes first.
+        let source_lock = agent.source_lock(order.source).await;
         let (contract, _) =
-            tokio::join!(contract(site, order.source), Box::pin(super::tasks::sync(site, Some(order.source))));
+            tokio::join!(contract(agent, order.source), Box::pin(super::tasks::sync(agent, Some(order.source))));
         let contract = contract?;
-        if contract.is_continuous() != site.followers().is_following(order.source) {
-            super::continuous::refresh(site, order.source).await;
+        if contract.is_continuous() != agent.followers().is_following(order.source) {
+            super::continuous::refresh(agent, order.source).await;
         }
-        check_base(site, order.source).await?;
+        check_base(agent, order.source).await?;
         let named = (Period(order.period), order.attempt);
-        let (outcome, mut standing) = snapshot(site, order.source, &contract, named, Some(ordered)).await?;
-        drop(turn);
-        let may_need_full = may_repeat && !site.spool_of(order.source).is_ok_and(|spool| spool.has_full_snapshot());
+        let (outcome, mut standing) = snapshot(agent, order.source, &contract, named, Some(ordered)).await?;
+        drop(source_lock);
+        let may_need_full = may_repeat && !agent.spool_of(order.source).is_ok_and(|spool| spool.has_full_snapshot());
         let mut base = standing.clone();
         let is_stored = tokio::select! {
             biased;
             is_stored = is_committed(&mut standing, outcome.sequence, handle) => is_stored,
-            // The depots with its base went down before they had it.
+            // The depots with the snapshot's base went down before they had stored the snapshot.
             true = async { base.wait_for(|it| it.needs_full_snapshot).await.is_ok() }, if may_need_full => {
                 may_repeat = false;
                 continue;
             }
         };
-        if is_stored && may_repeat && restart_damaged_chain(site, order.source, outcome.sequence).await? {
+        if is_stored && may_repeat && restart_damaged_chain(agent, order.source, outcome.sequence).await? {
             may_repeat = false;
             continue;
         }
@@ -136,9 +136,9 @@ async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Fa
 }
 
 /// Makes the next snapshot a full one if its depots can't get the earlier ones.
-async fn check_base(site: &Site, source: SourceId) -> Result<(), Failed> {
-    let spool = site.spool_of(source).map_err(|error| failed(&error))?;
-    if let Ok(route) = site.group_of(source).route(spool.delivered()).await
+async fn check_base(agent: &AgentState, source: SourceId) -> Result<(), Failed> {
+    let spool = agent.spool_of(source).map_err(|error| failed(&error))?;
+    if let Ok(route) = agent.client_for(source).route(spool.delivered()).await
         && route.lacks_base()
         && !spool.has_full_snapshot()
     {
@@ -147,63 +147,63 @@ async fn check_base(site: &Site, source: SourceId) -> Result<(), Failed> {
     Ok(())
 }
 
-/// Makes the next snapshot a full one if a stored snapshot has no intact copy, and returns whether it did. Depots check a
-/// chain when they store its increment, so that is not known earlier.
-async fn restart_damaged_chain(site: &Site, source: SourceId, sequence: u64) -> Result<bool, Failed> {
-    let is_damaged = site.group_of(source).route(sequence).await.is_ok_and(|route| route.base == BaseState::Lost);
+/// Makes the next snapshot a full one if a stored snapshot has no intact copy, and returns whether it did. This can't
+/// be known earlier, because depots check a chain when they store its increment.
+async fn restart_damaged_chain(agent: &AgentState, source: SourceId, sequence: u64) -> Result<bool, Failed> {
+    let is_damaged = agent.client_for(source).route(sequence).await.is_ok_and(|route| route.base == BaseState::Lost);
     if is_damaged {
-        site.spool_of(source).map_err(|error| failed(&error))?.set_needs_full_snapshot(true);
+        agent.spool_of(source).map_err(|error| failed(&error))?.set_needs_full_snapshot(true);
     }
     Ok(is_damaged)
 }
 
-/// Takes a snapshot that nobody ordered, by what was promised last. It goes out when somebody is there to take it.
-pub(super) async fn run_alone(site: &Arc<Site>, start: &StartRun) {
-    let (source, _turn) = (start.source, site.turn(start.source).await);
-    let Some(contract) = site.promises().contract(source).cloned() else { return };
-    let log = RunLog::start(site, source, None);
-    let taken = snapshot(site, source, &contract, Promises::named(start), None).await;
+/// Takes a snapshot under the last known backup policy, without an order. It is uploaded once the cluster is reachable.
+pub(super) async fn run_offline(agent: &Arc<AgentState>, start: &StartRun) {
+    let (source, _source_lock) = (start.source, agent.source_lock(start.source).await);
+    let Some(contract) = agent.policy_cache().contract(source).cloned() else { return };
+    let log = RunLog::start(agent, source, None);
+    let taken = snapshot(agent, source, &contract, Promises::named(start), None).await;
     log.finish(taken.as_ref().map(|(outcome, _)| outcome));
 }
 
 /// Takes the snapshot that a journal needs after a gap, while there is no leader to order it.
-pub(super) async fn close_gap_alone(site: Arc<Site>, source: SourceId) {
-    let _turn = site.turn(source).await;
-    let is_allowed = site.promises().window_s(source, site.now().wall, jiff::tz::db()) != Some(0);
-    let Some(contract) = site.promises().followed(source).cloned() else { return };
-    if is_allowed && site.followers().wanting_snapshots().contains(&source) {
-        let log = RunLog::start(&site, source, None);
-        let taken = spooled(&site, source, &contract, None).await;
+pub(super) async fn close_gap_offline(agent: Arc<AgentState>, source: SourceId) {
+    let _source_lock = agent.source_lock(source).await;
+    let is_allowed = agent.policy_cache().window_s(source, agent.now().wall, jiff::tz::db()) != Some(0);
+    let Some(contract) = agent.policy_cache().followed(source).cloned() else { return };
+    if is_allowed && agent.followers().wanting_snapshots().contains(&source) {
+        let log = RunLog::start(&agent, source, None);
+        let taken = spooled(&agent, source, &contract, None).await;
         log.finish(taken.as_ref().map(|(outcome, _)| outcome));
     }
 }
 
 /// Takes a snapshot into the spool.
 async fn snapshot(
-    site: &Arc<Site>,
+    agent: &Arc<AgentState>,
     source: SourceId,
     contract: &Contract,
     named: (Period, u32),
-    order: Option<Ordered<'_>>,
+    order: Option<OrderedRun<'_>>,
 ) -> Result<(BackupOutcome, watch::Receiver<Standing>), Failed> {
-    site.remember_run(|promises, now| promises.began(source, named, now));
-    let cut = site.machine().clock.wall();
-    let taken = spooled(site, source, contract, order).await;
+    agent.record_run(|promises, now| promises.began(source, named, now));
+    let cut = agent.machine().clock.wall();
+    let taken = spooled(agent, source, contract, order).await;
     let is_complete = taken.as_ref().is_ok_and(|(outcome, _)| outcome.complete);
-    site.remember_run(|promises, now| promises.ended(source, is_complete.then_some(cut), now));
+    agent.record_run(|promises, now| promises.ended(source, is_complete.then_some(cut), now));
     taken
 }
 
 async fn spooled(
-    site: &Arc<Site>,
+    agent: &Arc<AgentState>,
     source: SourceId,
     contract: &Contract,
-    order: Option<Ordered<'_>>,
+    order: Option<OrderedRun<'_>>,
 ) -> Result<(BackupOutcome, watch::Receiver<Standing>), Failed> {
-    let spool = site.spool_of(source).map_err(|error| failed(&error))?;
-    let standing = site.courier(&spool).map_err(|error| failed(&error))?;
+    let spool = agent.spool_of(source).map_err(|error| failed(&error))?;
+    let standing = agent.ensure_uploader(&spool).map_err(|error| failed(&error))?;
     spool.set_run(Some(RunUnderWay { run: order.map(|it| it.order.run) }));
-    let outcome = capture(site, &spool, contract.clone(), order).await;
+    let outcome = capture(agent, &spool, contract.clone(), order).await;
     spool.set_run(None);
     let outcome = outcome.map_err(|error| {
         spool.remove_strays();
@@ -214,54 +214,54 @@ async fn spooled(
     Ok((outcome, standing))
 }
 
-/// What was promised for a source, as the group says now, or as it was last known.
-async fn contract(site: &Site, source: SourceId) -> Result<Contract, Failed> {
-    match find_source(site.members(), source).await {
+/// A source's current backup policy, or the cached one if the coordinator is unreachable.
+async fn contract(agent: &AgentState, source: SourceId) -> Result<Contract, Failed> {
+    match find_source(agent.members(), source).await {
         Ok(known) => {
             let found = known.map(|it| it.contract);
             found.ok_or_else(|| Failed::new(Code::NotFound, "the cluster has no such source for this agent"))
         }
-        Err(error) => site.promises().contract(source).cloned().ok_or_else(|| Failed::of(error.code(), &error)),
+        Err(error) => agent.policy_cache().contract(source).cloned().ok_or_else(|| Failed::of(error.code(), &error)),
     }
 }
 
-/// What the coordinator contributes to a run.
+/// The inputs of a run that come from the coordinator.
 struct RunInputs {
     policy: Contract,
     known: ComparisonContext,
 }
 
-/// A backup does not need it: the next one catches up on accepted snapshots and restores.
-async fn comparison_context(site: &Site, source: SourceId) -> Option<ComparisonContext> {
-    let context = site.group_of(source).comparison_context().await;
+/// Fetches the comparison context. It is optional: the next backup catches up on accepted snapshots and restores.
+async fn comparison_context(agent: &AgentState, source: SourceId) -> Option<ComparisonContext> {
+    let context = agent.client_for(source).comparison_context().await;
     context.inspect_err(|error| tracing::warn!(%error, "failed to read the source's suspect snapshots")).ok()
 }
 
-/// Takes the snapshot on a thread of its own, and stops it when the run is called off.
+/// Takes the snapshot on a blocking thread, and stops it if the run is cancelled.
 async fn capture(
-    site: &Arc<Site>,
+    agent: &Arc<AgentState>,
     spool: &SourceSpool,
     contract: Contract,
-    order: Option<Ordered<'_>>,
+    order: Option<OrderedRun<'_>>,
 ) -> Result<BackupOutcome, JobError> {
     let (handle, job) = (order.map(|it| it.handle), order.and_then(|it| it.job).cloned());
-    let own = || Arc::new(Progress { pace: site.reading(), ..Progress::default() });
+    let own = || Arc::new(Progress { pace: agent.reading(), ..Progress::default() });
     let progress = job.as_ref().map_or_else(own, |job| Arc::clone(&job.progress));
-    let known = if order.is_some() { comparison_context(site, spool.source()).await } else { None };
+    let known = if order.is_some() { comparison_context(agent, spool.source()).await } else { None };
     let inputs = RunInputs { policy: contract, known: known.unwrap_or_default() };
-    let (place, spool, seen) = (Arc::clone(site), spool.clone(), Arc::clone(&progress));
+    let (place, spool, seen) = (Arc::clone(agent), spool.clone(), Arc::clone(&progress));
     let span = Span::current();
-    let barrier = order.and_then(|order| set_barrier(site, &inputs.policy, order));
+    let barrier = order.and_then(|order| set_barrier(agent, &inputs.policy, order));
     let taking = move || span.in_scope(|| take(&place, &spool, &inputs, job.as_deref(), &seen, barrier.as_ref()));
     let mut taking = tokio::task::spawn_blocking(taking);
     loop {
         tokio::select! {
             taken = &mut taking => {
-                // A panic is told by the runtime, and ends this run alone.
+                // The runtime reports a panic, which ends only this run.
                 return taken.unwrap_or_else(|_| Err(JobError::Died));
             }
-            () = pause(LOOK_EVERY) => {
-                if site.is_stopping() || handle.is_some_and(|handle| *handle.stop().borrow()) {
+            () = pause(PROGRESS_INTERVAL) => {
+                if agent.is_stopping() || handle.is_some_and(|handle| *handle.stop().borrow()) {
                     progress.stop.store(true, Ordering::Relaxed);
                 }
                 let Some(handle) = handle else { continue };
@@ -271,24 +271,24 @@ async fn capture(
     }
 }
 
-/// The barrier of a run that is part of a capture of a recovery set: a scheduled one, or one of `backup --set`.
-fn set_barrier(site: &Site, policy: &Contract, Ordered { order, job, .. }: Ordered<'_>) -> Option<ClusterBarrier> {
+/// The barrier of a run that captures a recovery set, either on schedule or for `backup --set`.
+fn set_barrier(agent: &AgentState, policy: &Contract, OrderedRun { order, job, .. }: OrderedRun<'_>) -> Option<ClusterBarrier> {
     let is_scheduled = matches!(order.cause, RunCause::Schedule | RunCause::Retry);
     let set = policy.set.as_ref().filter(|_| is_scheduled || job.is_some_and(|job| job.request.with_set))?;
-    let (members, runtime) = (Arc::clone(site.members()), tokio::runtime::Handle::current());
+    let (members, runtime) = (Arc::clone(agent.members()), tokio::runtime::Handle::current());
     Some(ClusterBarrier { members, runtime, set: set.name.as_str().to_owned(), source: order.source, run: order.run })
 }
 
 /// Takes a snapshot into the spool, and counts the outcome.
 fn take(
-    site: &Site,
+    agent: &AgentState,
     spool: &SourceSpool,
     RunInputs { policy, known }: &RunInputs,
     request: Option<&Job>,
     progress: &Progress,
     barrier: Option<&ClusterBarrier>,
 ) -> Result<BackupOutcome, JobError> {
-    let (context, clock) = (site.context(), &site.machine().clock);
+    let (context, clock) = (agent.context(), &agent.machine().clock);
     let begun = clock.monotonic();
     let taken = context.registered(spool.source()).and_then(|source| {
         let options = JobOptions {
@@ -307,22 +307,22 @@ fn take(
             &options,
             &context.with_own_restores(&source, known.clone()),
             scan,
-            site.folder().disk(),
+            agent.folder().disk(),
             &|_| {},
-            Some(&site.followers().control(spool.source())),
+            Some(&agent.followers().control(spool.source())),
         )
     });
-    site.tally().note(spool.source(), clock.monotonic().since(begun), &taken);
+    agent.counters().note(spool.source(), clock.monotonic().since(begun), &taken);
     taken
 }
 
-/// Waits until the group has committed a snapshot and a depot has all of it; not for ever, if nothing moves, nor if the run is
-/// called off.
+/// Waits until a snapshot is committed and a depot has stored all of it. Returns `false` if the upload stalls or the
+/// run is cancelled.
 async fn is_committed(standing: &mut watch::Receiver<Standing>, sequence: u64, handle: &RunHandle) -> bool {
-    let (mut stop, mut silent, mut reached, mut was_refused) = (handle.stop(), 0, None, false);
-    let mut patience = Box::pin(pause(COMMIT_TIME_MAX));
+    let (mut stop, mut timeouts, mut reached, mut was_refused) = (handle.stop(), 0, None, false);
+    let mut deadline = Box::pin(pause(COMMIT_TIMEOUT));
     loop {
-        let (moved, is_in_trouble, is_refused) = {
+        let (moved, has_error, is_refused) = {
             let status = standing.borrow_and_update();
             let Standing { committed, kept, packs_kept, ref trouble, .. } = *status;
             if committed.min(kept) >= sequence {
@@ -331,10 +331,10 @@ async fn is_committed(standing: &mut watch::Receiver<Standing>, sequence: u64, h
             let by_policy = matches!(trouble, Some((Code::ResidencyRefused, _))) || status.is_over_quota();
             (Some((committed, kept, packs_kept)), trouble.is_some(), by_policy)
         };
-        // Trouble that is told again and again moves nothing.
+        // A repeated error is not progress, and does not reset the timeout.
         if moved > reached || is_refused != was_refused {
-            let time = if is_refused { REFUSED_TIME_MAX } else { COMMIT_TIME_MAX };
-            (reached, silent, patience, was_refused) = (moved.max(reached), 0, Box::pin(pause(time)), is_refused);
+            let time = if is_refused { REFUSAL_TIMEOUT } else { COMMIT_TIMEOUT };
+            (reached, timeouts, deadline, was_refused) = (moved.max(reached), 0, Box::pin(pause(time)), is_refused);
         }
         tokio::select! {
             changed = standing.changed() => {
@@ -342,12 +342,12 @@ async fn is_committed(standing: &mut watch::Receiver<Standing>, sequence: u64, h
                     return false;
                 }
             }
-            () = &mut patience => {
-                silent += 1;
-                if is_in_trouble || silent >= SLOW {
+            () = &mut deadline => {
+                timeouts += 1;
+                if has_error || timeouts >= SLOW_LINK_FACTOR {
                     return false;
                 }
-                patience = Box::pin(pause(COMMIT_TIME_MAX));
+                deadline = Box::pin(pause(COMMIT_TIMEOUT));
             }
             _ = stop.wait_for(|stop| *stop) => return false,
         }

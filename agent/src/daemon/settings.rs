@@ -19,9 +19,9 @@ use crate::hooks::{AfterRestoreHook, HookTable, Hooks};
 use crate::spool::SpoolLimits;
 
 const VERSION: u32 = 1;
-/// How long a backup waits for space while nothing leaves the spool: no longer, since a cut that is held open costs the
-/// database.
-const PATIENCE: Duration = Duration::from_mins(2);
+/// How long a backup waits for space while nothing leaves the spool. It is short because an open consistent view
+/// burdens the database.
+const SPOOL_FULL_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The agent's configuration: coordinator addresses, resource limits and hooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,28 +62,28 @@ pub struct Settings {
     after_restore: BTreeMap<String, Vec<String>>,
 }
 
-/// Some days of increments, and the first snapshot of most databases.
+/// Enough for several days of increments, and for the first snapshot of most databases.
 const fn spool_bytes_max() -> u64 {
     16 << 30
 }
 
-/// What a database beside it may need at once.
+/// Space that a database on the same volume may need at short notice.
 const fn spool_free_bytes_min() -> u64 {
     2 << 30
 }
 
-/// Longer than a change of leaders takes, or a restart.
+/// Longer than a leader election or a restart takes.
 const fn alone_after_s() -> u32 {
     600
 }
 
-/// Enough to keep one core busy with what they read.
+/// Enough readers to keep one core busy.
 const fn readers() -> usize {
     2
 }
 
 impl Settings {
-    /// Settings of this version.
+    /// Default settings in the current format version.
     pub const fn new(name: String, members: Vec<String>) -> Self {
         Self {
             version: VERSION,
@@ -104,7 +104,7 @@ impl Settings {
         }
     }
 
-    /// How long a coordinator is waited for.
+    /// How long the agent waits for a coordinator before it schedules snapshots itself.
     pub const fn alone_after(&self) -> Duration {
         Duration::from_secs(self.alone_after_s as u64)
     }
@@ -139,10 +139,10 @@ impl Settings {
         self.after_restore.retain(|_, command| !command.is_empty());
     }
 
-    /// How much the spool may hold.
+    /// The size limits of the spool.
     pub const fn spool_limits(&self) -> SpoolLimits {
         let (bytes_max, free_bytes_min) = (self.spool_bytes_max, self.spool_free_bytes_min);
-        SpoolLimits { bytes_max, free_bytes_min, patience: PATIENCE }
+        SpoolLimits { bytes_max, free_bytes_min, patience: SPOOL_FULL_TIMEOUT }
     }
 }
 
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_and_an_unknown_key_is_an_error() {
+    fn settings_round_trip_and_an_unknown_key_is_an_error() {
         let settings = Settings::new("web-1".into(), vec!["m1.example:7411".into()]);
         let text = to_text(&settings).unwrap();
         assert_eq!(parse::<Settings>(&text).unwrap(), settings);

@@ -1,6 +1,7 @@
-//! What backups and couriers of one agent share.
+//! The state that an agent's backups and uploaders share.
 //!
-//! Owns what was promised, the turns of those who take snapshots of one source, and the couriers: one for each source that has a spool, from the first use on until the agent stops.
+//! It holds the cached backup policies, a lock per source that serialises its snapshots, and the uploaders. Each source
+//! with a spool has one uploader, which runs from its first use until the agent stops.
 
 use super::requests::Jobs;
 use std::collections::BTreeMap;
@@ -19,8 +20,8 @@ use tokio::task::JoinHandle;
 
 use super::continuous::Followers;
 use super::job::JobContext;
-use super::reach::Depots;
-use super::tally::Tally;
+use super::reach::DepotConnections;
+use super::tally::BackupCounters;
 use super::{DaemonError, Settings};
 use crate::courier::residency::check_route;
 use crate::courier::{Courier, Standing};
@@ -31,57 +32,57 @@ use crate::report::Failed;
 use crate::shipper::Shipper;
 use crate::spool::{SegmentSpool, SourceSpool, Spool};
 
-/// What was promised, as far as this agent knows.
-const PROMISES: &str = "promises.json";
-const PROMISES_BYTES_MAX: u64 = 64 << 20;
-/// The file holds all sources, so one change of a run may stay unsaved for every so many. A crash then costs an agent without
-/// a coordinator a few early backups.
+/// The file with the cached backup policies.
+const POLICY_CACHE_FILE: &str = "promises.json";
+const POLICY_CACHE_BYTES_MAX: u64 = 64 << 20;
+/// The file holds all sources, so one run's start or end may stay unsaved per this many sources. After a crash, an
+/// offline agent then takes a few backups early.
 const SOURCES_PER_UNSAVED_CHANGE: usize = 32;
 
-/// An agent on its host.
-pub(super) struct Site {
+/// The shared state of a running agent.
+pub(super) struct AgentState {
     context: JobContext,
     spool: Arc<Spool>,
     members: Arc<Members>,
-    reach: Arc<Depots>,
-    /// How fast packs of all sources may leave.
+    reach: Arc<DepotConnections>,
+    /// The upload rate limit, shared by all sources.
     pace: Option<Arc<RateLimiter>>,
-    /// How fast sources may be read.
+    /// The read rate limit, shared by all sources.
     reading: Option<Arc<RateLimiter>>,
-    tally: Tally,
+    counters: BackupCounters,
     jobs: Jobs,
     followers: Followers,
     sync_request: Notify,
     /// Held while the policies are requested, so that an older reply never replaces a newer one.
-    learning: tokio::sync::Mutex<()>,
+    policy_refresh_lock: tokio::sync::Mutex<()>,
     policies: Arc<PolicyStore>,
-    couriers: Mutex<BTreeMap<SourceId, CourierTask>>,
-    /// Who takes a snapshot of a source.
-    turns: Mutex<BTreeMap<SourceId, Turn>>,
-    promises: Mutex<Promises>,
+    uploaders: Mutex<BTreeMap<SourceId, UploaderTask>>,
+    /// The lock of each source.
+    source_locks: Mutex<BTreeMap<SourceId, SourceLock>>,
+    policy_cache: Mutex<Promises>,
     unsaved_changes: AtomicUsize,
     is_stopping: AtomicBool,
-    /// When this process began, and how it counts time since.
+    /// When this process started, and the base from which it counts elapsed time.
     began: MonotonicTime,
-    reckoning: Reckoning,
+    time_base: Reckoning,
 }
 
-/// The right to take a snapshot of a source.
-type Turn = Arc<tokio::sync::Mutex<()>>;
+/// The lock that is held while a snapshot of a source is taken.
+type SourceLock = Arc<tokio::sync::Mutex<()>>;
 
-/// How far a courier is, and what ends it.
-type CourierTask = (watch::Receiver<Standing>, JoinHandle<()>);
+/// An uploader's status and its task handle.
+type UploaderTask = (watch::Receiver<Standing>, JoinHandle<()>);
 
-impl Site {
-    pub(super) fn new(context: JobContext, spool: Arc<Spool>, members: Arc<Members>, reach: Arc<Depots>) -> Self {
+impl AgentState {
+    pub(super) fn new(context: JobContext, spool: Arc<Spool>, members: Arc<Members>, reach: Arc<DepotConnections>) -> Self {
         let JobContext { folder, machine, settings, .. } = &context;
-        let kept = folder.disk().read_if_there(PROMISES, PROMISES_BYTES_MAX).ok().flatten();
-        let mut promises = kept.and_then(|json| Promises::parse(&json)).unwrap_or_default();
-        let (began, reckoning) = (machine.clock.monotonic(), promises.begin(machine.clock.wall()));
-        let (couriers, turns, promises) = (Mutex::default(), Mutex::default(), Mutex::new(promises));
+        let kept = folder.disk().read_if_there(POLICY_CACHE_FILE, POLICY_CACHE_BYTES_MAX).ok().flatten();
+        let mut policy_cache = kept.and_then(|json| Promises::parse(&json)).unwrap_or_default();
+        let (began, time_base) = (machine.clock.monotonic(), policy_cache.begin(machine.clock.wall()));
+        let (uploaders, source_locks, policy_cache) = (Mutex::default(), Mutex::default(), Mutex::new(policy_cache));
         let bound = |most: Option<u64>| most.map(|most| Arc::new(RateLimiter::new(most, Arc::clone(&machine.clock))));
         let (pace, reading) = (bound(settings.bandwidth_bytes_s_max), bound(settings.read_bytes_s_max));
-        let (tally, is_stopping) = (Tally::default(), AtomicBool::new(false));
+        let (counters, is_stopping) = (BackupCounters::default(), AtomicBool::new(false));
         let policies = Arc::new(PolicyStore::new(Arc::clone(folder.disk()), &folder.agent().0));
         Self {
             context,
@@ -90,61 +91,62 @@ impl Site {
             reach,
             pace,
             reading,
-            tally,
+            counters,
             jobs: Jobs::default(),
             followers: Followers::default(),
             sync_request: Notify::new(),
-            learning: tokio::sync::Mutex::default(),
+            policy_refresh_lock: tokio::sync::Mutex::default(),
             policies,
-            couriers,
-            turns,
-            promises,
+            uploaders,
+            source_locks,
+            policy_cache,
             unsaved_changes: AtomicUsize::new(0),
             is_stopping,
             began,
-            reckoning,
+            time_base,
         }
     }
 
-    /// The time, as this agent counts it.
+    /// The current time, by this agent's own count.
     pub(super) fn now(&self) -> Now {
         let clock = &self.context.machine.clock;
-        self.reckoning.now(clock.monotonic().since(self.began), clock.wall())
+        self.time_base.now(clock.monotonic().since(self.began), clock.wall())
     }
 
-    /// What is promised, as far as this agent knows.
-    pub(super) fn promises(&self) -> MutexGuard<'_, Promises> {
-        self.promises.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The cached backup policies.
+    pub(super) fn policy_cache(&self) -> MutexGuard<'_, Promises> {
+        self.policy_cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes something of what is promised, for the next process too. What can't be written is noted by this one alone.
-    pub(super) fn remember<T>(&self, note: impl FnOnce(&mut Promises, Now) -> T) {
+    /// Updates the cached policies, and saves them. If saving fails, only this process sees the update.
+    pub(super) fn update_policy_cache<T>(&self, note: impl FnOnce(&mut Promises, Now) -> T) {
         let json = {
-            let mut promises = self.promises();
-            note(&mut promises, self.now());
+            let mut policy_cache = self.policy_cache();
+            note(&mut policy_cache, self.now());
             self.unsaved_changes.store(0, Ordering::Relaxed);
-            promises.to_json()
+            policy_cache.to_json()
         };
         let Ok(json) = json else { return };
-        if let Err(error) = durable_replace(self.context.folder.disk(), PROMISES, &json) {
+        if let Err(error) = durable_replace(self.context.folder.disk(), POLICY_CACHE_FILE, &json) {
             self.unsaved_changes.fetch_add(1, Ordering::Relaxed);
             tracing::warn!(%error, "failed to save the backup policies");
         }
     }
 
-    /// The same for the start or the end of a run, at a cost that does not grow with the number of sources.
-    pub(super) fn remember_run(&self, note: impl FnOnce(&mut Promises, Now)) {
-        let allowed = self.promises().source_count() / SOURCES_PER_UNSAVED_CHANGE;
+    /// Like [`Self::update_policy_cache`], for the start or end of a run, at a cost that does not grow with the number
+    /// of sources.
+    pub(super) fn record_run(&self, note: impl FnOnce(&mut Promises, Now)) {
+        let allowed = self.policy_cache().source_count() / SOURCES_PER_UNSAVED_CHANGE;
         if self.unsaved_changes.fetch_add(1, Ordering::Relaxed) < allowed {
-            note(&mut self.promises(), self.now());
+            note(&mut self.policy_cache(), self.now());
         } else {
-            self.remember(note);
+            self.update_policy_cache(note);
         }
     }
 
     /// Requests the policies of all sources, and saves them if they have changed.
-    pub(super) async fn learn_policies(&self) {
-        let _learning = self.learning.lock().await;
+    pub(super) async fn fetch_policies(&self) {
+        let _refresh_guard = self.policy_refresh_lock.lock().await;
         let listed = match sources_with_erasures(&self.members).await {
             Ok(listed) => listed,
             Err(error) => return tracing::info!(error = chain_of(&error), "failed to refresh the backup policies"),
@@ -162,9 +164,9 @@ impl Site {
             is_active: it.is_active,
         });
         let told = told.collect();
-        let has_changed = self.promises().learn(told, self.now());
+        let has_changed = self.policy_cache().learn(told, self.now());
         if has_changed || self.unsaved_changes.load(Ordering::Relaxed) > 0 {
-            self.remember(|_, _| ());
+            self.update_policy_cache(|_, _| ());
         }
     }
 
@@ -174,27 +176,27 @@ impl Site {
 
     /// The uploader of a source's journal segments.
     pub(super) fn shipper(&self, source: SourceId, spool: SegmentSpool) -> Shipper<SourceGroup> {
-        let (office, policies) = (self.group_of(source), Arc::clone(&self.policies));
+        let (office, policies) = (self.client_for(source), Arc::clone(&self.policies));
         Shipper { spool, office, reach: Arc::clone(&self.reach) as _, policies, rate_limit: self.pace.clone() }
     }
 
-    /// How fast sources may be read, if there is a bound.
+    /// The read rate limit, if there is one.
     pub(super) fn reading(&self) -> Option<Arc<RateLimiter>> {
         self.reading.clone()
     }
 
-    /// Waits for the right to take a snapshot of a source.
-    pub(super) async fn turn(&self, source: SourceId) -> OwnedMutexGuard<()> {
-        self.turn_of(source).lock_owned().await
+    /// Waits for a source's lock, which is needed to take its snapshot.
+    pub(super) async fn source_lock(&self, source: SourceId) -> OwnedMutexGuard<()> {
+        self.source_mutex(source).lock_owned().await
     }
 
-    /// The same without waiting.
-    pub(super) fn try_turn(&self, source: SourceId) -> Option<OwnedMutexGuard<()>> {
-        self.turn_of(source).try_lock_owned().ok()
+    /// Takes a source's lock if it is free.
+    pub(super) fn try_source_lock(&self, source: SourceId) -> Option<OwnedMutexGuard<()>> {
+        self.source_mutex(source).try_lock_owned().ok()
     }
 
-    fn turn_of(&self, source: SourceId) -> Turn {
-        Arc::clone(self.turns.lock().unwrap_or_else(PoisonError::into_inner).entry(source).or_default())
+    fn source_mutex(&self, source: SourceId) -> SourceLock {
+        Arc::clone(self.source_locks.lock().unwrap_or_else(PoisonError::into_inner).entry(source).or_default())
     }
 
     /// Notified when the leader has tasks for this agent.
@@ -222,25 +224,25 @@ impl Site {
         &self.jobs
     }
 
-    pub(super) const fn tally(&self) -> &Tally {
-        &self.tally
+    pub(super) const fn counters(&self) -> &BackupCounters {
+        &self.counters
     }
 
     pub(super) fn spool(&self) -> &Spool {
         &self.spool
     }
 
-    /// How far all couriers are.
-    pub(super) fn standings(&self) -> BTreeMap<SourceId, Standing> {
-        let couriers = self.couriers.lock().unwrap_or_else(PoisonError::into_inner);
-        couriers.iter().map(|(source, (standing, _))| (*source, standing.borrow().clone())).collect()
+    /// The status of each uploader.
+    pub(super) fn upload_statuses(&self) -> BTreeMap<SourceId, Standing> {
+        let uploaders = self.uploaders.lock().unwrap_or_else(PoisonError::into_inner);
+        uploaders.iter().map(|(source, (standing, _))| (*source, standing.borrow().clone())).collect()
     }
 
     pub(super) const fn members(&self) -> &Arc<Members> {
         &self.members
     }
 
-    /// Goes on with what the process before left in the spool.
+    /// Resumes the uploads that the previous process left in the spool.
     pub(super) fn resume(&self) -> Result<(), DaemonError> {
         for (source, kept) in self.context.folder.all()? {
             if let Err(error) = kept {
@@ -249,7 +251,7 @@ impl Site {
             }
             let spool = self.spool.of(source)?;
             if !spool.manifests().is_empty() {
-                drop(self.courier(&spool)?);
+                drop(self.ensure_uploader(&spool)?);
             }
         }
         Ok(())
@@ -260,69 +262,71 @@ impl Site {
         Ok(self.spool.of(source)?)
     }
 
-    /// How far the courier of a source is, who begins if there is none.
-    pub(super) fn courier(&self, spool: &SourceSpool) -> Result<watch::Receiver<Standing>, DaemonError> {
+    /// The status of a source's uploader, which is started if necessary.
+    pub(super) fn ensure_uploader(&self, spool: &SourceSpool) -> Result<watch::Receiver<Standing>, DaemonError> {
         let source = spool.source();
-        let mut couriers = self.couriers.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((standing, _)) = couriers.get(&source) {
+        let mut uploaders = self.uploaders.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((standing, _)) = uploaders.get(&source) {
             return Ok(standing.clone());
         }
         let keyring = self.context.folder.keyring(source)?.ok_or(FolderError::NoKeyring { id: source })?;
         let keyring = keyring.to_json().map_err(|error| FolderError::Keyring { id: source, source: error })?;
         let ways = (Arc::clone(&self.reach) as _, Arc::clone(&self.context.machine.clock));
-        let courier = Courier::new(spool.clone(), keyring, self.group_of(source), ways).at_pace(self.pace.clone());
-        let courier = courier.with_policies(Arc::clone(&self.policies)).with_keyring_in(self.folder().clone());
-        let standing = courier.standing();
-        couriers.insert(source, (standing.clone(), tokio::spawn(courier.keep())));
+        let uploader = Courier::new(spool.clone(), keyring, self.client_for(source), ways).at_pace(self.pace.clone());
+        let uploader = uploader.with_policies(Arc::clone(&self.policies)).with_keyring_in(self.folder().clone());
+        let standing = uploader.standing();
+        uploaders.insert(source, (standing.clone(), tokio::spawn(uploader.keep())));
         Ok(standing)
     }
 
     /// Fetches a source's residency policy, and checks it as before an upload.
     pub(super) async fn refresh_policy(&self, source: SourceId) -> Result<(), Failed> {
-        let mut group = self.group_of(source);
+        let mut group = self.client_for(source);
         let mut route = group.route(0).await.map_err(|error| Failed::of(error.code(), &error))?;
         check_route(&self.policies, &mut group, source, &mut route)
             .await
             .map_err(|error| Failed::of(error.code(), &error))
     }
 
-    /// A new conversation with the coordinator about a source.
-    pub(super) fn group_of(&self, source: SourceId) -> SourceGroup {
+    /// A new coordinator client for a source.
+    pub(super) fn client_for(&self, source: SourceId) -> SourceGroup {
         SourceGroup::new(Arc::clone(&self.members), Arc::clone(&self.context.machine.entropy), source)
     }
 
-    /// Stops a source's uploader and closes its spool. The next run reads all of its files again. The caller has the turn.
+    /// Stops a source's uploader and closes its spool. The next run reads all of its files again. The caller must hold
+    /// the source's lock.
     pub(super) async fn release(&self, source: SourceId) {
-        let courier = self.couriers.lock().unwrap_or_else(PoisonError::into_inner).remove(&source);
-        if let Some((_, courier)) = courier {
-            courier.abort();
-            drop(courier.await);
+        let uploader = self.uploaders.lock().unwrap_or_else(PoisonError::into_inner).remove(&source);
+        if let Some((_, uploader)) = uploader {
+            uploader.abort();
+            drop(uploader.await);
         }
         self.followers.release(source).await;
         self.spool.close(source);
     }
 
-    /// Whether backups are to end as soon as they can.
+    /// Whether backups must stop as soon as possible.
     pub(super) fn is_stopping(&self) -> bool {
         self.is_stopping.load(Ordering::Relaxed)
     }
 
-    /// Ends backups and couriers. What they had under way is in the spool, and asked about by the next process.
+    /// Stops backups and uploaders. Unfinished uploads stay in the spool, and the next process queries the depots for
+    /// them.
     pub(super) async fn stop(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
-        let turns: Vec<Turn> = self.turns.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect();
-        for turn in turns {
-            // Whoever takes a snapshot has the turn until it has let go of the folder.
-            drop(turn.lock_owned().await);
+        let source_locks: Vec<SourceLock> = self.source_locks.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect();
+        for source_lock in source_locks {
+            // A backup holds the lock until it has stopped using the agent's directory.
+            drop(source_lock.lock_owned().await);
         }
         self.followers.stop(&self.context).await;
         if self.unsaved_changes.load(Ordering::Relaxed) > 0 {
-            self.remember(|_, _| ());
+            self.update_policy_cache(|_, _| ());
         }
-        let couriers = std::mem::take(&mut *self.couriers.lock().unwrap_or_else(PoisonError::into_inner));
-        for (_, courier) in couriers.into_values() {
-            courier.abort();
-            drop(courier.await);
+        let uploaders = std::mem::take(&mut *self.uploaders.lock().unwrap_or_else(PoisonError::into_inner));
+        for (_, uploader) in uploaders.into_values() {
+            uploader.abort();
+            drop(uploader.await);
         }
     }
 }

@@ -1,6 +1,6 @@
-//! What became of this process's backups, in numbers.
+//! Counts the outcomes of this process's backups, per source.
 //!
-//! Owns counters by source. They are for people who watch; no decision rests on them.
+//! The counters are only for monitoring; no decision depends on them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -12,31 +12,31 @@ use strongroom_core::time::WallTime;
 
 use super::job::JobError;
 
-/// Backups of all sources.
+/// The backup counters of all sources.
 #[derive(Debug, Default)]
-pub(super) struct Tally(Mutex<BTreeMap<SourceId, Backups>>);
+pub(super) struct BackupCounters(Mutex<BTreeMap<SourceId, SourceCounters>>);
 
-/// What became of one source's backups.
+/// The backup counters of one source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Backups {
-    /// Those that captured everything.
+pub(super) struct SourceCounters {
+    /// Backups that captured everything.
     pub(super) complete: u64,
-    /// Those that could not read everything.
+    /// Backups that could not read everything.
     pub(super) incomplete: u64,
-    /// Those that left no snapshot.
+    /// Backups that produced no snapshot.
     pub(super) failed: u64,
     /// Bytes that were read from the source.
     pub(super) bytes_read: u64,
-    /// Bytes that went into the spool.
+    /// Bytes that were written to the spool.
     pub(super) bytes_stored: u64,
-    /// How long the newest one took, whatever became of it.
+    /// The duration of the newest backup, whatever its outcome.
     pub(super) took: Duration,
-    /// When the newest complete one was taken.
+    /// When the newest complete snapshot was taken.
     pub(super) last_success: Option<WallTime>,
 }
 
-impl Tally {
-    /// Notes the end of a backup.
+impl BackupCounters {
+    /// Records the outcome of a backup.
     pub(super) fn note(&self, source: SourceId, took: Duration, taken: &Result<BackupOutcome, JobError>) {
         let mut sources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let backups = sources.entry(source).or_default();
@@ -55,8 +55,8 @@ impl Tally {
         }
     }
 
-    /// All of them.
-    pub(super) fn read(&self) -> BTreeMap<SourceId, Backups> {
+    /// A copy of all counters.
+    pub(super) fn read(&self) -> BTreeMap<SourceId, SourceCounters> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

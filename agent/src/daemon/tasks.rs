@@ -13,13 +13,13 @@ use strongroom_platform::clock::pause;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use super::site::Site;
+use super::site::AgentState;
 use crate::folder::FolderError;
 use crate::group::sync_sources;
 
-/// The interval between requests. The leader also asks for one whenever an operator looks at the pending tasks.
+/// The interval between syncs. The leader also requests one whenever an operator views the pending tasks.
 const SYNC_INTERVAL: Duration = Duration::from_mins(10);
-/// The same while a task is incomplete.
+/// The interval while a task is incomplete.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 /// The shortest interval.
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
@@ -27,22 +27,22 @@ const INTERVAL_MIN: Duration = Duration::from_millis(500);
 type TaskError = Box<dyn Error + Send + Sync>;
 
 /// Carries out tasks while there is a leader.
-pub(super) async fn keep_in_sync(site: Arc<Site>, mut presence: watch::Receiver<bool>) {
+pub(super) async fn keep_in_sync(agent: Arc<AgentState>, mut presence: watch::Receiver<bool>) {
     loop {
         let has_leader = *presence.borrow_and_update();
-        let is_idle = !has_leader || sync(&site, None).await;
+        let is_idle = !has_leader || sync(&agent, None).await;
         pause(INTERVAL_MIN).await;
         tokio::select! {
             _ = presence.changed() => {}
-            () = site.sync_request().notified() => {}
+            () = agent.sync_request().notified() => {}
             () = pause(if is_idle { SYNC_INTERVAL } else { RETRY_INTERVAL }) => {}
         }
     }
 }
 
-/// Carries out all tasks, or the key switch of the one source whose turn the caller has. Returns whether none is left.
-pub(super) async fn sync(site: &Arc<Site>, only: Option<SourceId>) -> bool {
-    let synced = try_sync(site, only).await;
+/// Performs all tasks, or only the key switch of the source whose lock the caller holds. Returns whether none is left.
+pub(super) async fn sync(agent: &Arc<AgentState>, only: Option<SourceId>) -> bool {
+    let synced = try_sync(agent, only).await;
     synced
         .inspect_err(|error| {
             tracing::info!(error = chain_of(error.as_ref()), "failed to check for new keys and erasures");
@@ -50,45 +50,45 @@ pub(super) async fn sync(site: &Arc<Site>, only: Option<SourceId>) -> bool {
         .unwrap_or_default()
 }
 
-async fn try_sync(site: &Arc<Site>, only: Option<SourceId>) -> Result<bool, TaskError> {
+async fn try_sync(agent: &Arc<AgentState>, only: Option<SourceId>) -> Result<bool, TaskError> {
     let (mut erased, mut previous) = (BTreeSet::new(), AgentTasks::default());
     loop {
-        let own = Arc::clone(site);
+        let own = Arc::clone(agent);
         let local = spawn_blocking(move || local_sources(&own, only)).await??;
-        let tasks = sync_sources(site.members(), &LocalSources { erased: erased.clone(), ..local }).await?;
+        let tasks = sync_sources(agent.members(), &LocalSources { erased: erased.clone(), ..local }).await?;
         let is_done = tasks == AgentTasks::default();
         if is_done || tasks == previous {
             return Ok(is_done);
         }
         for source in &tasks.erase {
-            match erase(site, *source).await {
+            match erase(agent, *source).await {
                 Ok(is_erased) => erased.extend(is_erased.then_some(*source)),
                 Err(error) => {
                     tracing::error!(%source, error = chain_of(error.as_ref()), "failed to delete the files of an erased source");
                 }
             }
         }
-        let own = Arc::clone(site);
+        let own = Arc::clone(agent);
         previous = tasks.clone();
         spawn_blocking(move || switch(&own, &tasks)).await?;
     }
 }
 
-fn local_sources(site: &Site, only: Option<SourceId>) -> Result<LocalSources, FolderError> {
-    let sources = only.map_or_else(|| site.folder().sources_with_files(), |source| Ok([source].into()))?;
-    let epochs = sources.iter().map(|source| (*source, site.folder().epoch_of(*source))).collect();
+fn local_sources(agent: &AgentState, only: Option<SourceId>) -> Result<LocalSources, FolderError> {
+    let sources = only.map_or_else(|| agent.folder().sources_with_files(), |source| Ok([source].into()))?;
+    let epochs = sources.iter().map(|source| (*source, agent.folder().epoch_of(*source))).collect();
     // Checked after the epochs: a backup that starts later reads the same keyring or a newer one.
-    let busy = sources.into_iter().filter(|source| only.is_none() && site.try_turn(*source).is_none()).collect();
+    let busy = sources.into_iter().filter(|source| only.is_none() && agent.try_source_lock(*source).is_none()).collect();
     Ok(LocalSources { epochs, busy, erased: BTreeSet::new(), takes_erasures: only.is_none() })
 }
 
-fn switch(site: &Site, tasks: &AgentTasks) {
+fn switch(agent: &AgentState, tasks: &AgentTasks) {
     let parsed = tasks.keyrings.values().filter_map(|json| Keyring::from_json(json.as_bytes()).ok());
     let keyrings: BTreeMap<_, _> = parsed.map(|keyring| (keyring.domain(), keyring)).collect();
     for (source, endorsements) in &tasks.switch {
-        let switched = site.folder().keyring(*source).and_then(|stored| {
+        let switched = agent.folder().keyring(*source).and_then(|stored| {
             let published = stored.and_then(|it| keyrings.get(&it.domain()));
-            site.folder().switch_epoch(*source, published.ok_or(FolderError::NoKeyring { id: *source })?, endorsements)
+            agent.folder().switch_epoch(*source, published.ok_or(FolderError::NoKeyring { id: *source })?, endorsements)
         });
         if let Err(error) = switched {
             tracing::error!(%source, error = chain_of(&error), "failed to switch to the new key epoch");
@@ -97,14 +97,14 @@ fn switch(site: &Site, tasks: &AgentTasks) {
 }
 
 /// Returns `false` while a backup or a follower still uses the source's files.
-async fn erase(site: &Arc<Site>, source: SourceId) -> Result<bool, TaskError> {
-    super::continuous::refresh(site, source).await;
-    let Some(_turn) = site.try_turn(source) else { return Ok(false) };
-    site.release(source).await;
-    if site.followers().is_following(source) {
+async fn erase(agent: &Arc<AgentState>, source: SourceId) -> Result<bool, TaskError> {
+    super::continuous::refresh(agent, source).await;
+    let Some(_source_lock) = agent.try_source_lock(source) else { return Ok(false) };
+    agent.release(source).await;
+    if agent.followers().is_following(source) {
         return Ok(false);
     }
-    let folder = site.folder().clone();
+    let folder = agent.folder().clone();
     spawn_blocking(move || folder.erase(source)).await??;
     tracing::info!(%source, "deleted the files of an erased source");
     Ok(true)

@@ -1,8 +1,8 @@
-//! An application that holds still while the cut of its database is made.
+//! Freezes an application while a consistent view of its database is opened.
 //!
-//! Owns the promise that it is thawed: as soon as the cut is there, when opening it fails, when it takes too long, and if this
-//! process dies, by the next one. A thaw that fails is tried again until it works. The note on the disk holds the command, so
-//! that changed settings change nothing about it.
+//! The application is always thawed: when the view is open, when opening it fails or times out, and by the next process
+//! if this one dies. A failed thaw is retried until it succeeds. The marker file contains the thaw command, so changed
+//! settings don't affect it.
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,30 +21,30 @@ use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
 use super::{Around, HookError, program};
 
-/// The folder of the notes.
-const FOLDER: &str = "frozen";
-const NOTE_BYTES_MAX: u64 = 1 << 20;
-/// How soon a thaw that failed is tried again.
-const AGAIN: Duration = Duration::from_secs(5);
+/// The directory of the freeze markers.
+const MARKER_DIR: &str = "frozen";
+const MARKER_BYTES_MAX: u64 = 1 << 20;
+/// The delay before a failed thaw is retried.
+const THAW_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// What is needed to thaw an application.
+/// A freeze marker: everything needed to thaw an application.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Note {
+struct FreezeMarker {
     thaw: Vec<String>,
     told: String,
     timeout_s: u32,
 }
 
-impl Note {
+impl FreezeMarker {
     fn run(&self) -> Result<(), HookError> {
         program::run(&self.thaw, self.told.as_bytes(), Duration::from_secs(self.timeout_s.into()))
     }
 
-    /// Thaws, however long it takes, and removes the note.
-    fn insist(&self, disk: &Arc<dyn Disk>, source: SourceId) {
+    /// Retries the thaw until it succeeds, and removes the marker.
+    fn thaw_with_retries(&self, disk: &Arc<dyn Disk>, source: SourceId) {
         while let Err(error) = self.run() {
             tracing::error!(%source, error = chain_of(&error), "the application is still frozen: the thaw hook failed");
-            std::thread::park_timeout(AGAIN);
+            std::thread::park_timeout(THAW_RETRY_DELAY);
         }
         if let Err(error) = disk.remove(&path(source)) {
             tracing::warn!(%source, %error, "failed to remove the freeze marker: the thaw hook will run again later");
@@ -53,12 +53,12 @@ impl Note {
 }
 
 fn path(source: SourceId) -> String {
-    format!("{FOLDER}/{source}.json")
+    format!("{MARKER_DIR}/{source}.json")
 }
 
-/// Thaws what a process before this one has left frozen, each beside whatever else happens.
+/// Thaws the applications that a previous process left frozen, each on a background thread.
 pub fn thaw_what_is_left(disk: &Arc<dyn Disk>) -> Result<(), DiskError> {
-    let entries = match disk.list(FOLDER) {
+    let entries = match disk.list(MARKER_DIR) {
         Err(DiskError::NotFound { .. }) => return Ok(()),
         entries => entries?,
     };
@@ -66,8 +66,8 @@ pub fn thaw_what_is_left(disk: &Arc<dyn Disk>) -> Result<(), DiskError> {
         let Some(source) = entry.name.strip_suffix(".json").and_then(|name| name.parse::<SourceId>().ok()) else {
             continue;
         };
-        let note = disk.read(&path(source), NOTE_BYTES_MAX)?;
-        let Ok(note) = serde_json::from_slice::<Note>(&note) else {
+        let marker = disk.read(&path(source), MARKER_BYTES_MAX)?;
+        let Ok(marker) = serde_json::from_slice::<FreezeMarker>(&marker) else {
             tracing::error!(
                 %source,
                 until_restart = true,
@@ -77,69 +77,69 @@ pub fn thaw_what_is_left(disk: &Arc<dyn Disk>) -> Result<(), DiskError> {
         };
         tracing::warn!(%source, "the application was left frozen and has now been thawed");
         let disk = Arc::clone(disk);
-        drop(std::thread::Builder::new().name("thaw".into()).spawn(move || note.insist(&disk, source)));
+        drop(std::thread::Builder::new().name("thaw".into()).spawn(move || marker.thaw_with_retries(&disk, source)));
     }
     Ok(())
 }
 
-/// An application that is frozen until this goes, or its time is over.
-struct Frozen {
-    /// Gone when it is thawed; the thread that watches the time does it.
+/// Keeps an application frozen until the guard is dropped or the time limit expires.
+struct FreezeGuard {
+    /// Dropping this sender makes the watchdog thread thaw the application.
     end: Option<SyncSender<()>>,
     watch: Option<std::thread::JoinHandle<bool>>,
     time_max: Duration,
 }
 
-impl Frozen {
+impl FreezeGuard {
     fn begin(around: &Around) -> Result<Self, HookError> {
         let hooks = &around.hooks;
-        let told = String::from_utf8_lossy(&around.told("thaw", None, None)).into_owned();
-        let note = Note { thaw: hooks.thaw.clone(), told, timeout_s: hooks.timeout_s };
-        let json = serde_json::to_vec(&note).unwrap_or_default();
-        around.disk.create_dir_all(FOLDER)?;
+        let told = String::from_utf8_lossy(&around.input_json("thaw", None, None)).into_owned();
+        let marker = FreezeMarker { thaw: hooks.thaw.clone(), told, timeout_s: hooks.timeout_s };
+        let json = serde_json::to_vec(&marker).unwrap_or_default();
+        around.disk.create_dir_all(MARKER_DIR)?;
         durable_replace(&around.disk, &path(around.source), &json)?;
         let time_max = Duration::from_secs(hooks.frozen_s_max.into());
         let ((end, ended), disk, source) = (sync_channel::<()>(0), Arc::clone(&around.disk), around.source);
         let watch = move || {
             let is_late = ended.recv_timeout(time_max) == Err(RecvTimeoutError::Timeout);
-            note.insist(&disk, source);
+            marker.thaw_with_retries(&disk, source);
             is_late
         };
         let watch = std::thread::Builder::new().name("frozen".into()).spawn(watch);
         let program = hooks.freeze.first().cloned().unwrap_or_default();
         let watch = watch.map_err(|source| HookError::Start { program, source })?;
         let frozen = Self { end: Some(end), watch: Some(watch), time_max };
-        // From here on it is thawed, even if it was frozen by half.
-        program::run(&hooks.freeze, &around.told("freeze", None, None), hooks.time_max())?;
+        // From here on the thaw is guaranteed, even if the freeze hook fails halfway.
+        program::run(&hooks.freeze, &around.input_json("freeze", None, None), hooks.timeout())?;
         Ok(frozen)
     }
 
-    /// Thaws it; an error if that had to happen before.
+    /// Thaws the application. Fails if the time limit had already forced a thaw.
     fn thaw(mut self) -> Result<(), HookError> {
         if self.end() { Err(HookError::Thawed { frozen: self.time_max }) } else { Ok(()) }
     }
 
-    /// Waits until it is thawed; says whether that began before.
+    /// Waits for the thaw, and returns whether the time limit had already triggered it.
     fn end(&mut self) -> bool {
         drop(self.end.take());
         self.watch.take().is_some_and(|watch| watch.join().unwrap_or(true))
     }
 }
 
-impl Drop for Frozen {
+impl Drop for FreezeGuard {
     fn drop(&mut self) {
         self.end();
     }
 }
 
-/// A source whose application holds still while a cut is made.
+/// A source whose application is frozen while a consistent view is opened.
 pub struct FrozenSource<'a> {
     inner: &'a dyn Source,
     around: &'a Around,
 }
 
 impl<'a> FrozenSource<'a> {
-    /// A source with the hooks that freeze and thaw its application, if there are any.
+    /// Wraps a source with its freeze and thaw hooks, if it has any.
     pub const fn new(inner: &'a dyn Source, around: &'a Around) -> Self {
         Self { inner, around }
     }
@@ -155,14 +155,14 @@ impl Source for FrozenSource<'_> {
         if self.around.hooks.freeze.is_empty() {
             return self.inner.open(options);
         }
-        let frozen = Frozen::begin(self.around).map_err(|error| refused(self.around, error))?;
-        let cut = self.inner.open(options)?;
-        if cut.facts().is_spread {
+        let frozen = FreezeGuard::begin(self.around).map_err(|error| refused(self.around, error))?;
+        let view = self.inner.open(options)?;
+        if view.facts().is_spread {
             let (frozen, name) = (Mutex::new(Some(frozen)), self.around.name.clone());
-            return Ok(Box::new(HeldCut { cut, frozen, name }));
+            return Ok(Box::new(FrozenView { view, frozen, name }));
         }
         frozen.thaw().map_err(|error| refused(self.around, error))?;
-        Ok(cut)
+        Ok(view)
     }
 
     fn inspect(&self) -> Result<Inspection, SourceError> {
@@ -170,51 +170,51 @@ impl Source for FrozenSource<'_> {
     }
 }
 
-/// A cut whose parts are of different moments: the application holds still until all is read.
-struct HeldCut {
-    cut: Box<dyn ConsistentView>,
-    frozen: Mutex<Option<Frozen>>,
+/// A view whose parts are read at different times, so the application stays frozen until everything is read.
+struct FrozenView {
+    view: Box<dyn ConsistentView>,
+    frozen: Mutex<Option<FreezeGuard>>,
     name: String,
 }
 
-impl ConsistentView for HeldCut {
+impl ConsistentView for FrozenView {
     fn facts(&self) -> &SourceMetadata {
-        self.cut.facts()
+        self.view.facts()
     }
 
     fn classes(&self) -> &[SourceClass] {
-        self.cut.classes()
+        self.view.classes()
     }
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
-        self.cut.read(lane, class, part, rows)
+        self.view.read(lane, class, part, rows)
     }
 
     fn tracker(&self) -> Option<&dyn ChangeTracker> {
-        self.cut.tracker()
+        self.view.tracker()
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
-        self.cut.blobs()
+        self.view.blobs()
     }
 
     fn tap(&self, class: usize) -> Option<Box<dyn RowTap + '_>> {
-        self.cut.tap(class)
+        self.view.tap(class)
     }
 
     fn profile(&self) -> Option<&Arc<strongroom_connector::profile::AppliedProfile>> {
-        self.cut.profile()
+        self.view.profile()
     }
 
     fn check(&self) -> Result<(), SourceError> {
-        self.cut.check()
+        self.view.check()
     }
 
     fn close(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
-        let Self { cut, frozen, name } = *self;
-        let findings = cut.close()?;
+        let Self { view, frozen, name } = *self;
+        let findings = view.close()?;
         let frozen = frozen.into_inner().unwrap_or_else(PoisonError::into_inner);
-        let thawed = frozen.map_or(Ok(()), Frozen::thaw);
+        let thawed = frozen.map_or(Ok(()), FreezeGuard::thaw);
         thawed.map_err(|error| SourceError::Engine {
             code: Code::HookFailed,
             subject: name,

@@ -1,6 +1,6 @@
-//! One program of an operator's, run to its end or to the end of its time.
+//! Runs one hook program until it exits or times out.
 //!
-//! Owns its process group: whatever it has started ends with it when its time is over.
+//! The program gets its own process group, so a timeout also kills its child processes.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -13,10 +13,10 @@ use strongroom_platform::disk::DiskError;
 
 use crate::daemon::memory::LIMITS;
 
-/// How much of the end of its standard error is reported.
-const SAID_BYTES_MAX: usize = 1_024;
+/// The number of trailing bytes of standard error that are reported.
+const STDERR_BYTES_MAX: usize = 1_024;
 
-/// Why a hook did not do what it should.
+/// A failed hook.
 #[derive(Debug, thiserror::Error)]
 pub enum HookError {
     /// The program can't be started.
@@ -24,32 +24,32 @@ pub enum HookError {
     Start {
         /// Its path.
         program: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The program says that it failed.
+    /// The program exited with a failure status.
     #[error("the hook {program} has failed ({status}): {said}")]
     Failed {
         /// Its path.
         program: String,
-        /// How it ended.
+        /// Its exit status.
         status: ExitStatus,
-        /// What it said on stderr.
+        /// The end of its standard error.
         said: String,
     },
-    /// The program took too long, and was ended.
+    /// The program timed out, and was killed.
     #[error("the hook {program} timed out after {} seconds", time_max.as_secs())]
     Late {
         /// Its path.
         program: String,
-        /// The time that it had.
+        /// The timeout.
         time_max: Duration,
     },
-    /// What would be frozen can't be noted, so it is not frozen.
+    /// The freeze marker can't be written, so the application was not frozen.
     #[error("failed to write the freeze marker")]
     Unnoted(#[source] DiskError),
-    /// The application was thawed before the cut was made.
+    /// The application was thawed before a consistent view was established.
     #[error("the application was thawed after {} seconds, before a consistent view was established", frozen.as_secs())]
     Thawed {
         /// How long it was frozen.
@@ -57,8 +57,8 @@ pub enum HookError {
     },
 }
 
-/// Runs a program, which reads `told`; none for an empty command.
-pub(super) fn run(command: &[String], told: &[u8], time_max: Duration) -> Result<(), HookError> {
+/// Runs a program with `stdin_bytes` on its standard input. Does nothing for an empty command.
+pub(super) fn run(command: &[String], stdin_bytes: &[u8], time_max: Duration) -> Result<(), HookError> {
     let [program, arguments @ ..] = command else { return Ok(()) };
     let start = |source| HookError::Start { program: program.clone(), source };
     let mut process = Command::new(program);
@@ -70,12 +70,12 @@ pub(super) fn run(command: &[String], told: &[u8], time_max: Duration) -> Result
     let group = Pid::from_child(&child);
     if let Some(mut input) = child.stdin.take() {
         // The input may exceed the pipe's capacity, and the timeout also applies to a hook that never reads it.
-        let document = told.to_vec();
+        let document = stdin_bytes.to_vec();
         let write = move || drop(input.write_all(&document));
         std::thread::Builder::new().name("hook-input".into()).spawn(write).map_err(start)?;
     }
-    let (tell, ended) = sync_channel(1);
-    let waiting = std::thread::Builder::new().name("hook".into()).spawn(move || drop(tell.send(wait(child))));
+    let (sender, ended) = sync_channel(1);
+    let waiting = std::thread::Builder::new().name("hook".into()).spawn(move || drop(sender.send(wait(child))));
     waiting.map_err(start)?;
     let Ok(waited) = ended.recv_timeout(time_max) else {
         if let Err(error) = kill_process_group(group, Signal::KILL) {
@@ -94,8 +94,8 @@ pub(super) fn run(command: &[String], told: &[u8], time_max: Duration) -> Result
 fn wait(mut child: Child) -> io::Result<(ExitStatus, String)> {
     let mut said = Vec::new();
     if let Some(mut errors) = child.stderr.take() {
-        while errors.by_ref().take(SAID_BYTES_MAX as u64).read_to_end(&mut said)? > 0 {
-            said.drain(..said.len().saturating_sub(SAID_BYTES_MAX));
+        while errors.by_ref().take(STDERR_BYTES_MAX as u64).read_to_end(&mut said)? > 0 {
+            said.drain(..said.len().saturating_sub(STDERR_BYTES_MAX));
         }
     }
     Ok((child.wait()?, String::from_utf8_lossy(&said).trim().to_owned()))

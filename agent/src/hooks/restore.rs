@@ -37,7 +37,7 @@ impl RestoreHooks {
         self.run(&self.hooks.freeze, "freeze")
     }
 
-    /// Resumes them.
+    /// Resumes the application's changes.
     pub fn thaw(&self) -> Result<(), HookError> {
         self.run(&self.hooks.thaw, "thaw")
     }
@@ -51,7 +51,7 @@ impl RestoreHooks {
             "source": self.name,
             "id": self.source,
         });
-        program::run(command, input.to_string().as_bytes(), self.hooks.time_max())
+        program::run(command, input.to_string().as_bytes(), self.hooks.timeout())
     }
 }
 
@@ -65,7 +65,7 @@ pub struct AfterRestoreHook {
 impl AfterRestoreHook {
     /// A command with the timeout of the source's other hooks.
     pub(crate) const fn new(command: Vec<String>, hooks: &Hooks) -> Self {
-        Self { command, timeout: hooks.time_max() }
+        Self { command, timeout: hooks.timeout() }
     }
 
     /// The program and its arguments.
@@ -73,7 +73,7 @@ impl AfterRestoreHook {
         &self.command
     }
 
-    /// Runs it with this standard input.
+    /// Runs the hook with this standard input.
     pub fn run(&self, input: &[u8]) -> Result<(), HookError> {
         program::run(&self.command, input, self.timeout)
     }

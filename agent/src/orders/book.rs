@@ -1,19 +1,18 @@
-//! The book of runs: a state machine without a clock or a socket.
+//! The table of runs: a state machine without a clock or I/O.
 //!
 //! ```text
-//!            StartRun               ended                 EndNoted
-//!   unknown ──┬──────► at work ────────────► ended ──────────────► forgotten
-//!             │           │ CallOffRun         ▲ │ EndRefused         ▲
-//!             │           └──────► stopping ───┘ └─ over ─────────────┘
-//!             └─► waiting, as long as an older run of the source stops
+//!           StartRun               ended                 EndNoted
+//! unknown ──┬──────► running ────────────► ended ──────────────► forgotten
+//!           │           │ CallOffRun         ▲ │ EndRefused         ▲
+//!           │           └──────► stopping ───┘ └─ is_over ──────────┘
+//!           └─► waiting, while an older run of the source stops
 //!
-//!   a new process finds "waiting", "at work" or "stopping"  ─► ended: lost
+//! after a restart: waiting, running or stopping ─► ended: lost
 //! ```
 //!
-//! Owns what is known of each run, and that no source has two of them at work: after a long partition the leader may have
-//! given one up that goes on here. The order's fence says which of the two is the newer; the older is called off, and the
-//! newer begins when that has ended. Effects are carried out in their order: what is to be kept is durable before what
-//! follows it happens.
+//! A source never has two runs in progress. After a long partition, the leader may have abandoned a run that continues
+//! here. The order's fence shows which run is newer; the older one is cancelled, and the newer one starts when it has
+//! ended. Effects must be performed in order, so that the state is durable before any action that depends on it.
 
 use std::collections::BTreeMap;
 
@@ -21,10 +20,10 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::error::Code;
 use strongroom_core::id::{RunId, SnapshotId, SourceId};
 
-/// Runs that a book may hold: more than one host has sources. What comes beyond is refused.
+/// The maximum number of tracked runs, which exceeds a host's number of sources. Further orders are refused.
 pub const RUNS_MAX: usize = 1_024;
 
-/// A run to take.
+/// An order to start a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunOrder {
     /// The run.
@@ -33,72 +32,72 @@ pub struct RunOrder {
     pub source: SourceId,
     /// The period of its schedule.
     pub period: u64,
-    /// Which start of the period it is, from 1.
+    /// The attempt number within the period, from 1.
     pub attempt: u32,
-    /// Why it is ordered.
+    /// Why the run is ordered.
     pub cause: RunCause,
-    /// Of two runs of a source the one with the higher number was started later.
+    /// The fencing number: of two runs of a source, the one with the higher number was started later.
     pub fence: u64,
 }
 
 /// Why a run is ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunCause {
-    /// Its period has come.
+    /// Its scheduled period has begun.
     Schedule,
     /// An earlier attempt of the period failed.
     Retry,
-    /// Somebody asked for it.
+    /// An operator requested it.
     Manual,
-    /// Somebody asked for it, whatever blackouts and caps say.
+    /// An operator requested it, overriding blackouts and concurrency limits.
     Forced,
 }
 
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunEnd {
-    /// It committed a complete snapshot.
+    /// The run committed a complete snapshot.
     Snapshot(SnapshotId),
-    /// It failed: the number of the stable code behind `SR`.
+    /// The run failed. The value is the number after `SR` in the stable code.
     Failed(u16),
-    /// It was called off.
+    /// The run was cancelled.
     CalledOff,
 }
 
-/// What the leader says.
+/// A message from the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Said {
-    /// To take a run.
+    /// Start a run.
     Start(RunOrder),
-    /// To stop one.
+    /// Cancel a run.
     CallOff(RunId),
-    /// That an end is in the log.
+    /// The run's result is committed to the log.
     EndNoted(RunId),
-    /// That the group does not take an end.
+    /// The cluster rejected the run's result.
     EndRefused {
         /// The run.
         run: RunId,
-        /// Whether the run is over all the same: it ended in another way, or nobody knows it.
+        /// Whether the run is over anyway: it ended in another way, or the cluster does not know it.
         is_over: bool,
     },
 }
 
-/// What is to be done, in order.
+/// An action for the caller. Effects must be performed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// To make the book durable. If that fails, nothing that follows may happen.
+    /// Make the state durable. If that fails, no later effect may be performed.
     Keep,
-    /// To begin a run.
+    /// Start a run.
     Begin(RunOrder),
-    /// To stop one. It ends as soon as it can.
+    /// Ask a run to stop as soon as possible.
     Stop(RunId),
-    /// To say hello: the runs that this agent knows of.
+    /// Send a `Hello` with the runs that this agent knows of.
     Hello(Vec<RunId>),
-    /// To say how a run ended.
+    /// Send a run's result.
     Ended(RunId, RunEnd),
 }
 
-/// The book.
+/// The state of every run that the agent has accepted and the leader has not acknowledged as ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Book {
     runs: BTreeMap<RunId, Entry>,
@@ -108,7 +107,7 @@ pub struct Book {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Entry {
-    /// It begins when the older run of its source has ended.
+    /// The run starts when the older run of its source has ended.
     Waiting(RunOrder),
     AtWork {
         source: SourceId,
@@ -122,7 +121,7 @@ enum Entry {
 }
 
 impl Entry {
-    /// The source and the fence of a run that is not over.
+    /// The source and the fence of a run that has not ended.
     const fn open(&self) -> Option<(SourceId, u64)> {
         match self {
             Self::Waiting(order) => Some((order.source, order.fence)),
@@ -133,7 +132,7 @@ impl Entry {
 }
 
 impl Book {
-    /// The book of a new process: what the one before had at work is lost.
+    /// The state for a new process: the previous process's unfinished runs are marked as lost.
     #[must_use]
     pub fn after_restart(mut self) -> Self {
         self.is_connected = false;
@@ -143,12 +142,12 @@ impl Book {
         self
     }
 
-    /// Whether a run is under way.
+    /// Whether a run is in progress.
     pub fn is_at_work(&self, run: &RunId) -> bool {
         matches!(self.runs.get(run), Some(Entry::AtWork { .. } | Entry::Stopping { .. }))
     }
 
-    /// A stream to a leader stands.
+    /// Handles a new stream to a leader.
     pub fn connected(&mut self) -> Vec<Effect> {
         self.is_connected = true;
         let ends = self.runs.iter().filter_map(|(run, entry)| match entry {
@@ -158,29 +157,29 @@ impl Book {
         std::iter::once(Effect::Hello(self.runs.keys().copied().collect())).chain(ends).collect()
     }
 
-    /// The stream is gone.
+    /// Handles the loss of the stream.
     pub const fn disconnected(&mut self) {
         self.is_connected = false;
     }
 
-    /// The leader said something.
+    /// Handles a message from the leader.
     pub fn heard(&mut self, said: Said) -> Vec<Effect> {
         match said {
             Said::Start(order) => self.start(order),
-            Said::CallOff(run) => self.call_off(run),
+            Said::CallOff(run) => self.cancel(run),
             Said::EndNoted(run) | Said::EndRefused { run, is_over: true } => self.forget(run),
-            Said::EndRefused { run, is_over: false } => self.end_otherwise(run),
+            Said::EndRefused { run, is_over: false } => self.fail_rejected(run),
         }
     }
 
-    fn call_off(&mut self, run: RunId) -> Vec<Effect> {
+    fn cancel(&mut self, run: RunId) -> Vec<Effect> {
         match self.runs.get(&run).copied() {
             Some(Entry::AtWork { source, fence }) => {
                 self.runs.insert(run, Entry::Stopping { source, fence });
                 vec![Effect::Stop(run)]
             }
             Some(Entry::Stopping { .. }) => Vec::new(),
-            // It was never begun.
+            // The run never started.
             Some(Entry::Waiting(_)) => self.end(run, RunEnd::CalledOff),
             Some(Entry::Ended(end)) => vec![Effect::Ended(run, end)],
             None => vec![Effect::Ended(run, RunEnd::CalledOff)],
@@ -193,14 +192,13 @@ impl Book {
                 self.runs.remove(&run);
                 vec![Effect::Keep]
             }
-            // The leader gave the run up before this agent did: its end will be said, and noted, in its turn.
+            // The leader abandoned the run first. The result will be sent and acknowledged when the run ends here.
             _ => Vec::new(),
         }
     }
 
-    /// What the group does not take as a success has failed. An end that is refused even so is said again on the next
-    /// stream.
-    fn end_otherwise(&mut self, run: RunId) -> Vec<Effect> {
+    /// Turns a rejected result into a failure. A failure that is also rejected is sent again on the next stream.
+    fn fail_rejected(&mut self, run: RunId) -> Vec<Effect> {
         match self.runs.get(&run) {
             Some(Entry::Ended(RunEnd::Snapshot(_) | RunEnd::CalledOff)) => {
                 self.end(run, RunEnd::Failed(Code::GroupRefused.number()))
@@ -219,7 +217,7 @@ impl Book {
         }
     }
 
-    /// Takes a run that is new: at once, or when the older one of its source has ended.
+    /// Accepts a new run. It starts at once, or when the older run of its source has ended.
     fn take(&mut self, order: RunOrder) -> Vec<Effect> {
         let others: Vec<(RunId, Entry, u64)> = self
             .runs
@@ -230,10 +228,10 @@ impl Book {
             })
             .collect();
         if others.iter().any(|(_, _, fence)| *fence > order.fence) {
-            // The group has given it up already: what is newer was started after that.
+            // The cluster has already abandoned this run, because it has since started a newer one.
             return vec![Effect::Ended(order.run, RunEnd::CalledOff)];
         }
-        let Way { mut effects, waits } = self.make_way(&others);
+        let Preemption { mut effects, waits } = self.preempt(&others);
         let entry =
             if waits { Entry::Waiting(order) } else { Entry::AtWork { source: order.source, fence: order.fence } };
         self.runs.insert(order.run, entry);
@@ -242,28 +240,28 @@ impl Book {
         effects
     }
 
-    /// Calls off the older runs of a source. Says what is to be done for it, and whether some of them must stop first.
-    fn make_way(&mut self, others: &[(RunId, Entry, u64)]) -> Way {
-        let mut way = Way { effects: Vec::new(), waits: false };
+    /// Cancels the older runs of a source. Returns the effects, and whether any of those runs must stop first.
+    fn preempt(&mut self, others: &[(RunId, Entry, u64)]) -> Preemption {
+        let mut preemption = Preemption { effects: Vec::new(), waits: false };
         for (run, entry, _) in others {
             match entry {
                 Entry::Waiting(_) => {
                     self.runs.insert(*run, Entry::Ended(RunEnd::CalledOff));
-                    way.effects.extend(self.is_connected.then_some(Effect::Ended(*run, RunEnd::CalledOff)));
+                    preemption.effects.extend(self.is_connected.then_some(Effect::Ended(*run, RunEnd::CalledOff)));
                 }
                 Entry::AtWork { source, fence } => {
                     self.runs.insert(*run, Entry::Stopping { source: *source, fence: *fence });
-                    way.effects.push(Effect::Stop(*run));
-                    way.waits = true;
+                    preemption.effects.push(Effect::Stop(*run));
+                    preemption.waits = true;
                 }
-                Entry::Stopping { .. } => way.waits = true,
+                Entry::Stopping { .. } => preemption.waits = true,
                 Entry::Ended(_) => {}
             }
         }
-        way
+        preemption
     }
 
-    /// A run has ended. The newer one of its source, if one waits, begins.
+    /// Handles the end of a run, and starts the source's newer run if one is waiting.
     pub fn ended(&mut self, run: RunId, end: RunEnd) -> Vec<Effect> {
         let (source, is_stopping) = match self.runs.get(&run) {
             Some(Entry::AtWork { source, .. }) => (*source, false),
@@ -293,8 +291,8 @@ impl Book {
     }
 }
 
-/// What is done before a run begins.
-struct Way {
+/// The result of cancelling a source's older runs.
+struct Preemption {
     effects: Vec<Effect>,
     waits: bool,
 }

@@ -1,8 +1,8 @@
-//! The stream to the leader, kept open for as long as the agent runs.
+//! The order stream to the leader, which stays open while the agent runs.
 //!
-//! Owns one connection at a time. It goes to the members in turn, follows the address that one of them names as the
-//! leader's, and waits between attempts: twice as long after each failure, up to half a minute, and then between a half
-//! and the whole of that. Runs go on meanwhile, and their ends are written down. It decides nothing; the book does.
+//! There is one connection at a time. The agent tries the members in turn, and follows redirects to the leader. Retries
+//! use exponential backoff up to 30 seconds, with jitter between half and all of the delay. Runs continue meanwhile,
+//! and their results are saved. [`Book`] makes all decisions about runs.
 
 use async_trait::async_trait;
 use std::collections::BTreeMap;
@@ -27,23 +27,23 @@ use tonic::transport::Channel;
 
 use super::book::{Book, Effect, RUNS_MAX, RunEnd, RunOrder};
 use super::memory::{Memory, OrdersError};
-use super::wire::{self, Heard};
+use super::wire::{self, Incoming};
 
-/// The shortest and the longest wait before another attempt.
+/// The minimum and maximum delay before a retry.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
-/// How long a connection may take.
-const DIAL_TIME_MAX: Duration = Duration::from_secs(15);
-/// How long a member may take to let this agent in.
-const WELCOME_TIME_MAX: Duration = Duration::from_secs(10);
-/// How often a sign of life is given at least and at most, whatever the leader asks for.
-const ALIVE_EVERY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
-/// Messages that may wait for the network: a hello and the end of each run. Signs of life and progress are dropped beyond
-/// it; an end closes the stream, and is said on the next.
+/// The timeout for connecting to a member.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(15);
+/// The timeout for a member's `Welcome`.
+const WELCOME_TIMEOUT: Duration = Duration::from_secs(10);
+/// The bounds on the heartbeat interval that the leader requests.
+const HEARTBEAT_INTERVAL: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+/// Capacity of the outgoing queue: enough for a `Hello` and every run's result. When it is full, heartbeats and
+/// progress reports are dropped; a result closes the stream, and is sent on the next one.
 const MESSAGES_MAX: usize = 2 * RUNS_MAX;
 
-/// Makes connections to members, and proves both ends.
+/// Opens mutually authenticated connections to members.
 pub trait Dial: Send + Sync {
-    /// Why there is no connection.
+    /// The error of a failed connection attempt.
     type Error: std::error::Error + Send;
 
     /// Connects to an address of a member's API.
@@ -55,9 +55,9 @@ pub trait Dial: Send + Sync {
     }
 }
 
-/// Does what a run is.
+/// Performs runs.
 pub trait Runner: Send + Sync {
-    /// Begins a run, and returns at once. The run ends by [`RunHandle::end`]; a handle that is dropped has failed.
+    /// Starts a run, and returns at once. [`RunHandle::end`] ends the run; dropping the handle counts as a failure.
     fn begin(&self, order: RunOrder, handle: RunHandle);
 }
 
@@ -68,7 +68,7 @@ pub trait JobHandler: Send + Sync {
     async fn answer(&self, request: JobRequest) -> JobState;
 }
 
-/// What a run has of this agent.
+/// A run's handle for progress reports, cancellation and its result.
 pub struct RunHandle {
     progress: watch::Sender<(u64, u64)>,
     stop: watch::Receiver<bool>,
@@ -76,36 +76,36 @@ pub struct RunHandle {
 }
 
 impl RunHandle {
-    /// Says how far the run is: bytes and records read so far.
+    /// Reports the bytes and records read so far.
     pub fn progress(&self, bytes: u64, records: u64) {
         self.progress.send_replace((bytes, records));
     }
 
-    /// Becomes true when the run is called off. It is then to end as soon as it can.
+    /// Becomes true when the run is cancelled. The run must then end as soon as possible.
     pub fn stop(&self) -> watch::Receiver<bool> {
         self.stop.clone()
     }
 
     /// Ends the run.
     pub fn end(self, end: RunEnd) {
-        // Nobody is there to hear it only if the agent itself ends.
+        // The receiver is gone only if the agent is shutting down.
         self.end.send(end).ok();
     }
 }
 
-/// A run under way, as the link sees it.
-struct AtWork {
+/// The follower's side of a [`RunHandle`].
+struct ActiveRun {
     progress: watch::Receiver<(u64, u64)>,
     stop: watch::Sender<bool>,
 }
 
-/// What a follower needs of its host.
+/// The dependencies of a [`Follower`].
 pub struct Host<D, R> {
-    /// Connections.
+    /// Opens connections to members.
     pub dial: D,
-    /// What runs do.
+    /// Performs runs.
     pub runner: R,
-    /// For waits that spread.
+    /// Randomness for backoff jitter.
     pub entropy: Arc<dyn Entropy>,
     /// The version of this program.
     pub version: String,
@@ -113,24 +113,24 @@ pub struct Host<D, R> {
     pub members: Vec<String>,
 }
 
-/// Ticks of this length, the first of them after one.
+/// A timer with this period, whose first tick comes after one period.
 fn interval(length: Duration) -> tokio::time::Interval {
     let mut interval = tokio::time::interval(length);
     interval.reset();
     interval
 }
 
-/// Follows the leader.
+/// Receives run orders from the leader, and reports the results.
 pub struct Follower<D, R> {
     host: Arc<Host<D, R>>,
     memory: Memory,
     book: Book,
-    at_work: BTreeMap<RunId, AtWork>,
+    active_runs: BTreeMap<RunId, ActiveRun>,
     ends: JoinSet<(RunId, RunEnd)>,
-    /// The member that is asked next, and the leader's address, if one named it.
+    /// The index of the member that was tried last, and the leader's address if a member has named it.
     next: usize,
     leader: Option<String>,
-    /// Whether a leader has let this agent in.
+    /// Whether a leader has accepted this agent's stream.
     presence: watch::Sender<bool>,
     corrected: Option<CorrectedClock>,
     jobs: Option<Arc<dyn JobHandler>>,
@@ -142,25 +142,25 @@ pub struct Follower<D, R> {
 type JournalReports = Arc<dyn Fn() -> Vec<SourceReport> + Send + Sync>;
 
 /// Why a stream ended.
-enum Over {
-    /// It broke, or was never let in.
+enum StreamEnd {
+    /// The stream broke, or was never accepted.
     Lost,
-    /// Another member leads: this one, if it is known.
-    Elsewhere(Option<String>),
-    /// The agent is to stop.
+    /// Another member is the leader; this is its address, if known.
+    Redirected(Option<String>),
+    /// The agent is stopping.
     Stopped,
 }
 
 impl<D: Dial, R: Runner> Follower<D, R> {
-    /// A follower with the book that its memory holds.
+    /// Creates a follower with the state that [`Memory::open`] returned.
     pub fn new(host: Host<D, R>, memory: Memory, book: Book) -> Self {
         let host = Arc::new(host);
-        let (at_work, ends, presence) = (BTreeMap::new(), JoinSet::new(), watch::channel(false).0);
+        let (active_runs, ends, presence) = (BTreeMap::new(), JoinSet::new(), watch::channel(false).0);
         Self {
             host,
             memory,
             book,
-            at_work,
+            active_runs,
             ends,
             next: 0,
             leader: None,
@@ -172,30 +172,30 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         }
     }
 
-    /// Tells whether a leader orders runs at the moment.
+    /// Subscribes to whether the agent is connected to a leader.
     pub fn presence(&self) -> watch::Receiver<bool> {
         self.presence.subscribe()
     }
 
-    /// One that tells the leader how wrong its host's clock is.
+    /// Reports the offset of the host's clock to the leader.
     #[must_use]
     pub fn with_corrected(self, corrected: CorrectedClock) -> Self {
         Self { corrected: Some(corrected), ..self }
     }
 
-    /// One that takes the jobs of operators.
+    /// Accepts operators' jobs.
     #[must_use]
     pub fn with_jobs(self, jobs: Arc<dyn JobHandler>) -> Self {
         Self { jobs: Some(jobs), ..self }
     }
 
-    /// One that reports the agent's problems to the leader.
+    /// Reports the agent's problems to the leader.
     #[must_use]
     pub fn with_problems(self, problems: Arc<dyn Problems>) -> Self {
         Self { problems: Some(problems), ..self }
     }
 
-    /// One that reports the progress of journals to the leader.
+    /// Reports the progress of journals to the leader.
     pub(crate) fn with_journals(self, journals: JournalReports) -> Self {
         Self { journals: Some(journals), ..self }
     }
@@ -207,22 +207,22 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         tokio::spawn(async move { out.try_send(wire::job_answer(call, jobs.answer(request).await)).ok() });
     }
 
-    /// Follows until `stop` becomes true, or what must be kept can't be.
+    /// Follows the leader until `stop` becomes true, or the state can't be saved.
     pub async fn keep(mut self, mut stop: watch::Receiver<bool>) -> Result<(), OrdersError> {
         let mut failures = 0_u32;
         while !*stop.borrow() {
-            let (over, was_in) = self.follow(&mut stop).await?;
+            let (over, was_accepted) = self.follow(&mut stop).await?;
             self.book.disconnected();
             self.presence.send_replace(false);
-            failures = if was_in { 0 } else { failures.saturating_add(1) };
-            // Members that point at each other must not be asked without end.
-            let is_shown_the_way = (failures <= 1 || self.leader.is_none()) && matches!(over, Over::Elsewhere(Some(_)));
+            failures = if was_accepted { 0 } else { failures.saturating_add(1) };
+            // Limit immediate redirects, in case members name each other as the leader.
+            let is_redirected = (failures <= 1 || self.leader.is_none()) && matches!(over, StreamEnd::Redirected(Some(_)));
             self.leader = match over {
-                Over::Stopped => break,
-                Over::Elsewhere(leader) => leader,
-                Over::Lost => None,
+                StreamEnd::Stopped => break,
+                StreamEnd::Redirected(leader) => leader,
+                StreamEnd::Lost => None,
             };
-            if is_shown_the_way {
+            if is_redirected {
                 continue;
             }
             self.wait(self.backoff(failures), &mut stop).await?;
@@ -231,21 +231,21 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     }
 
     fn backoff(&self, failures: u32) -> Duration {
-        // It doubles once per round of the members, so that a dead one does not delay the others.
+        // The delay doubles once per pass over the members, so that a dead member does not delay the others.
         let members = u32::try_from(self.host.dial.members(&self.host.members).len()).unwrap_or(u32::MAX);
         let whole = BACKOFF.0.saturating_mul(1 << (failures / members.max(1)).min(10)).min(BACKOFF.1);
-        // Without randomness all agents wait the same, which is no worse than a slow member.
+        // Without randomness all agents wait equally long, which is no worse than a slow member.
         let share = random_array::<1>(self.host.entropy.as_ref()).map_or(255, |[byte]| byte);
         whole / 2 + whole / 2 * u32::from(share) / 255
     }
 
     async fn wait(&mut self, length: Duration, stop: &mut watch::Receiver<bool>) -> Result<(), OrdersError> {
-        self.meanwhile(length, stop, None, pending::<()>()).await.map(drop)
+        self.await_recording_results(length, stop, None, pending::<()>()).await.map(drop)
     }
 
-    /// Waits for something, and writes down what ends meanwhile. Nothing if it takes too long, if the agent is to stop,
-    /// or if an end can't be said to the leader.
-    async fn meanwhile<T>(
+    /// Awaits a future, and saves the results of runs that end meanwhile. Returns `None` on a timeout, if the agent is
+    /// stopping, or if a result can't be sent to the leader.
+    async fn await_recording_results<T>(
         &mut self,
         length: Duration,
         stop: &mut watch::Receiver<bool>,
@@ -258,7 +258,7 @@ impl<D: Dial, R: Runner> Follower<D, R> {
                 came = &mut awaited => return Ok(came.ok()),
                 _ = stop.wait_for(|stop| *stop) => return Ok(None),
                 Some(ended) = self.ends.join_next() => {
-                    if !self.note_end(&ended, out)? {
+                    if !self.record_result(&ended, out)? {
                         return Ok(None);
                     }
                 }
@@ -275,27 +275,27 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         members.get(self.next).cloned()
     }
 
-    /// One stream, from dialling to its end. Says too whether it was let in.
-    async fn follow(&mut self, stop: &mut watch::Receiver<bool>) -> Result<(Over, bool), OrdersError> {
-        let Some(address) = self.address() else { return Ok((Over::Lost, false)) };
+    /// Runs one stream from dial to close. Also returns whether the leader accepted it.
+    async fn follow(&mut self, stop: &mut watch::Receiver<bool>) -> Result<(StreamEnd, bool), OrdersError> {
+        let Some(address) = self.address() else { return Ok((StreamEnd::Lost, false)) };
         let host = Arc::clone(&self.host);
-        let channel = match self.meanwhile(DIAL_TIME_MAX, stop, None, host.dial.dial(&address)).await? {
+        let channel = match self.await_recording_results(DIAL_TIMEOUT, stop, None, host.dial.dial(&address)).await? {
             Some(Ok(channel)) => channel,
             Some(Err(error)) => {
                 tracing::info!(address, %error, "no connection to the member");
-                return Ok((Over::Lost, false));
+                return Ok((StreamEnd::Lost, false));
             }
-            None => return Ok((Over::Lost, false)),
+            None => return Ok((StreamEnd::Lost, false)),
         };
         let (out, queue) = mpsc::channel(MESSAGES_MAX);
         let said = self.book.connected();
-        if !self.carry_out(said, Some(&out))? {
-            return Ok((Over::Lost, false));
+        if !self.apply_effects(said, Some(&out))? {
+            return Ok((StreamEnd::Lost, false));
         }
         let mut client = AgentsClient::new(channel);
         let opened = client.follow(ReceiverStream::new(queue));
-        let Some(Ok(orders)) = self.meanwhile(WELCOME_TIME_MAX, stop, Some(&out), opened).await? else {
-            return Ok((Over::Lost, false));
+        let Some(Ok(orders)) = self.await_recording_results(WELCOME_TIMEOUT, stop, Some(&out), opened).await? else {
+            return Ok((StreamEnd::Lost, false));
         };
         self.listen(orders.into_inner(), &out, stop).await
     }
@@ -305,53 +305,53 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         mut orders: Streaming<ToAgent>,
         out: &mpsc::Sender<FromAgent>,
         stop: &mut watch::Receiver<bool>,
-    ) -> Result<(Over, bool), OrdersError> {
-        let mut is_in = false;
-        let mut life = interval(WELCOME_TIME_MAX);
+    ) -> Result<(StreamEnd, bool), OrdersError> {
+        let mut is_accepted = false;
+        let mut heartbeat = interval(WELCOME_TIMEOUT);
         loop {
             tokio::select! {
                 heard = orders.message() => {
-                    let Ok(Some(ToAgent { message })) = heard else { return Ok((Over::Lost, is_in)) };
+                    let Ok(Some(ToAgent { message })) = heard else { return Ok((StreamEnd::Lost, is_accepted)) };
                     match wire::read(message) {
-                        Ok(Heard::Welcome(ms)) => {
+                        Ok(Incoming::Welcome(ms)) => {
                             let asked = Duration::from_millis(ms.into());
-                            life = interval(asked.clamp(ALIVE_EVERY.0, ALIVE_EVERY.1));
-                            is_in = true;
+                            heartbeat = interval(asked.clamp(HEARTBEAT_INTERVAL.0, HEARTBEAT_INTERVAL.1));
+                            is_accepted = true;
                             self.presence.send_replace(true);
                         }
-                        Ok(Heard::Said(said)) => {
+                        Ok(Incoming::Said(said)) => {
                             let effects = self.book.heard(said);
-                            if !self.carry_out(effects, Some(out))? {
-                                return Ok((Over::Lost, is_in));
+                            if !self.apply_effects(effects, Some(out))? {
+                                return Ok((StreamEnd::Lost, is_accepted));
                             }
                         }
-                        Ok(Heard::Job(call)) => self.answer(call, out),
-                        Ok(Heard::Failure(failure)) => {
+                        Ok(Incoming::Job(call)) => self.answer(call, out),
+                        Ok(Incoming::Failure(failure)) => {
                             tracing::info!(code = failure.code, message = failure.message, "the member ends the stream");
                             let leader = (!failure.leader.is_empty()).then_some(failure.leader);
-                            return Ok((Over::Elsewhere(leader), is_in));
+                            return Ok((StreamEnd::Redirected(leader), is_accepted));
                         }
                         Err(error) => tracing::warn!(%error, "a run order was rejected"),
                     }
                 }
-                _ = life.tick() => {
-                    if !is_in {
-                        return Ok((Over::Lost, false));
+                _ = heartbeat.tick() => {
+                    if !is_accepted {
+                        return Ok((StreamEnd::Lost, false));
                     }
-                    self.show_life(out);
+                    self.send_heartbeat(out);
                 }
                 Some(ended) = self.ends.join_next() => {
-                    if !self.note_end(&ended, Some(out))? {
-                        return Ok((Over::Lost, is_in));
+                    if !self.record_result(&ended, Some(out))? {
+                        return Ok((StreamEnd::Lost, is_accepted));
                     }
                 }
-                _ = stop.wait_for(|stop| *stop) => return Ok((Over::Stopped, is_in)),
+                _ = stop.wait_for(|stop| *stop) => return Ok((StreamEnd::Stopped, is_accepted)),
             }
         }
     }
 
-    /// Gives a sign of life, and says how far runs are.
-    fn show_life(&mut self, out: &mpsc::Sender<FromAgent>) {
+    /// Sends a heartbeat and the progress of the runs.
+    fn send_heartbeat(&mut self, out: &mpsc::Sender<FromAgent>) {
         let clock = self.corrected.as_ref().and_then(CorrectedClock::ahead);
         let problems = self.problems.as_ref().map(|it| it.current()).unwrap_or_default();
         let journals = self.journals.as_ref().map(|reports| reports()).unwrap_or_default();
@@ -361,47 +361,48 @@ impl<D: Dial, R: Runner> Follower<D, R> {
             journals,
         ))
         .ok();
-        for (run, at_work) in &mut self.at_work {
-            if at_work.progress.has_changed().unwrap_or(false) {
-                let (bytes, records) = *at_work.progress.borrow_and_update();
+        for (run, active) in &mut self.active_runs {
+            if active.progress.has_changed().unwrap_or(false) {
+                let (bytes, records) = *active.progress.borrow_and_update();
                 out.try_send(wire::progress(*run, bytes, records)).ok();
             }
         }
     }
 
-    /// Writes down that a run has ended, and carries out what follows. False if something could not be said.
-    fn note_end(
+    /// Records a run's result, and performs the effects. Returns `false` if a message could not be sent.
+    fn record_result(
         &mut self,
         ended: &Result<(RunId, RunEnd), JoinError>,
         out: Option<&mpsc::Sender<FromAgent>>,
     ) -> Result<bool, OrdersError> {
-        // The tasks that wait for ends neither panic nor are they ended.
+        // The tasks that wait for results never panic, and are never aborted.
         let Ok((run, end)) = ended else { return Ok(true) };
-        self.at_work.remove(run);
+        self.active_runs.remove(run);
         let effects = self.book.ended(*run, *end);
-        self.carry_out(effects, out)
+        self.apply_effects(effects, out)
     }
 
-    /// Carries effects out. False if something could not be said: the stream must end, and it is said on the next.
-    fn carry_out(&mut self, effects: Vec<Effect>, out: Option<&mpsc::Sender<FromAgent>>) -> Result<bool, OrdersError> {
+    /// Performs effects. Returns `false` if a message could not be sent; the stream must then end, and the message is
+    /// sent on the next one.
+    fn apply_effects(&mut self, effects: Vec<Effect>, out: Option<&mpsc::Sender<FromAgent>>) -> Result<bool, OrdersError> {
         let say = |message| out.is_some_and(|out| out.try_send(message).is_ok());
-        let mut is_said = true;
+        let mut is_sent = true;
         for effect in effects {
             match effect {
                 Effect::Keep => self.memory.keep(&self.book)?,
                 Effect::Begin(order) => self.begin(order),
                 Effect::Stop(run) => {
-                    if let Some(at_work) = self.at_work.get(&run) {
-                        at_work.stop.send_replace(true);
+                    if let Some(active) = self.active_runs.get(&run) {
+                        active.stop.send_replace(true);
                     }
                 }
                 Effect::Hello(runs) => {
-                    is_said &= say(wire::hello(&self.host.version, self.memory.boot(), &runs, self.jobs.is_some()));
+                    is_sent &= say(wire::hello(&self.host.version, self.memory.boot(), &runs, self.jobs.is_some()));
                 }
-                Effect::Ended(run, end) => is_said &= say(wire::ended(run, end)),
+                Effect::Ended(run, end) => is_sent &= say(wire::ended(run, end)),
             }
         }
-        Ok(is_said)
+        Ok(is_sent)
     }
 
     pub(super) fn begin(&mut self, order: RunOrder) {
@@ -409,7 +410,7 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         let (stop, is_stopped) = watch::channel(false);
         let (end, ended) = oneshot::channel();
         let run = order.run;
-        self.at_work.insert(run, AtWork { progress: seen, stop });
+        self.active_runs.insert(run, ActiveRun { progress: seen, stop });
         self.ends.spawn(async move {
             let lost = RunEnd::Failed(Code::RunLost.number());
             (run, ended.await.unwrap_or(lost))

@@ -1,8 +1,8 @@
-//! What of the book survives a restart.
+//! Saves the state of the runs across restarts.
 //!
-//! Owns one small file: the number of this start, and the runs that were taken and whose ends nobody has noted yet. It is
-//! replaced as a whole and synced before a run begins. A file that can't be read ends the agent: to begin with an empty
-//! one could do a run twice, and would show a number of starts that the coordinator refuses.
+//! One small file holds the start counter, and the accepted runs whose results the leader has not acknowledged. It is
+//! replaced atomically and synced before a run starts. An unreadable file stops the agent: an empty state could repeat
+//! a run, and its start counter would be refused by the coordinator.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
 use super::book::Book;
 
-/// A full book has some hundred bytes a run.
+/// A run takes a few hundred bytes, so a full [`Book`] fits.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const VERSION: u32 = 1;
 
@@ -27,19 +27,19 @@ pub enum OrdersError {
         /// The version.
         found: u32,
     },
-    /// The contents are not a book of orders.
+    /// The contents are not valid run state.
     #[error("failed to read the agent's saved run orders")]
     Json(#[source] serde_json::Error),
 }
 
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct StoredOrders {
     version: u32,
     boot: u64,
     book: Book,
 }
 
-/// The file.
+/// The file that stores the [`Book`].
 pub struct Memory {
     disk: Arc<dyn Disk>,
     path: String,
@@ -47,7 +47,7 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// Opens the file, counts this start, and gives the book as the process before has left it.
+    /// Opens the file, increments the start counter, and returns the state that the previous process left.
     pub fn open(disk: Arc<dyn Disk>, path: &str) -> Result<(Self, Book), OrdersError> {
         let (last, book) = if disk.exists(path)? { read(disk.as_ref(), path)? } else { (0, Book::default()) };
         let book = book.after_restart();
@@ -66,10 +66,10 @@ impl Memory {
         self.boot
     }
 
-    /// Makes the book durable.
+    /// Saves the state durably.
     pub fn keep(&self, book: &Book) -> Result<(), OrdersError> {
-        let kept = Kept { version: VERSION, boot: self.boot, book: book.clone() };
-        let bytes = serde_json::to_vec(&kept).map_err(OrdersError::Json)?;
+        let stored = StoredOrders { version: VERSION, boot: self.boot, book: book.clone() };
+        let bytes = serde_json::to_vec(&stored).map_err(OrdersError::Json)?;
         Ok(durable_replace(&self.disk, &self.path, &bytes)?)
     }
 }
@@ -84,6 +84,6 @@ fn read(disk: &dyn Disk, path: &str) -> Result<(u64, Book), OrdersError> {
     if version != VERSION {
         return Err(OrdersError::UnknownVersion { found: version });
     }
-    let kept: Kept = serde_json::from_slice(&bytes).map_err(OrdersError::Json)?;
-    Ok((kept.boot, kept.book))
+    let stored: StoredOrders = serde_json::from_slice(&bytes).map_err(OrdersError::Json)?;
+    Ok((stored.boot, stored.book))
 }

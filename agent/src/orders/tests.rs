@@ -1,4 +1,4 @@
-//! Books that meet restarts and lost messages, and a link that meets a scripted leader.
+//! Tests of the run state machine under restarts and lost messages, and of the stream against a scripted leader.
 
 mod leader;
 
@@ -19,7 +19,7 @@ fn order(number: u8) -> RunOrder {
     order_of(number, number)
 }
 
-/// A run of a source, newer than those with lower numbers.
+/// An order for a run of `source`. A higher number means a newer run.
 fn order_of(number: u8, source: u8) -> RunOrder {
     let (source, cause, fence) = (SourceId([source; 16]), RunCause::Schedule, number.into());
     RunOrder { run: run(number), source, period: 7, attempt: 1, cause, fence }
@@ -28,7 +28,7 @@ fn order_of(number: u8, source: u8) -> RunOrder {
 const LOST: RunEnd = RunEnd::Failed(74);
 
 #[test]
-fn a_run_is_begun_once_however_often_it_is_told() {
+fn run_starts_once_despite_duplicate_orders() {
     let mut book = Book::default();
     book.connected();
     assert_eq!(book.heard(Said::Start(order(1))), [Effect::Keep, Effect::Begin(order(1))]);
@@ -48,7 +48,7 @@ impl Book {
 }
 
 #[test]
-fn an_end_is_said_on_every_stream_until_it_is_noted() {
+fn result_is_sent_on_every_stream_until_acknowledged() {
     let mut book = Book::default();
     book.connected();
     book.heard(Said::Start(order(1)));
@@ -60,7 +60,7 @@ fn an_end_is_said_on_every_stream_until_it_is_noted() {
 }
 
 #[test]
-fn a_run_that_is_called_off_ends_as_such_unless_it_was_done() {
+fn cancelled_run_ends_as_cancelled_unless_it_succeeded() {
     let mut book = Book::default().after_connecting();
     for number in [1, 2] {
         book.heard(Said::Start(order(number)));
@@ -86,7 +86,7 @@ fn a_newer_run_of_a_source_begins_when_the_older_one_has_ended() {
 }
 
 #[test]
-fn an_order_that_is_older_than_what_is_at_work_is_not_taken() {
+fn order_older_than_the_active_run_is_rejected() {
     let mut book = Book::default().after_connecting();
     book.heard(Said::Start(order_of(3, 7)));
     assert_eq!(book.heard(Said::Start(order_of(1, 7))), [Effect::Ended(run(1), RunEnd::CalledOff)]);
@@ -94,7 +94,7 @@ fn an_order_that_is_older_than_what_is_at_work_is_not_taken() {
 }
 
 #[test]
-fn of_two_runs_that_wait_the_newer_begins() {
+fn newer_waiting_run_replaces_the_older_one() {
     let mut book = Book::default().after_connecting();
     for number in [1, 2] {
         book.heard(Said::Start(order_of(number, 7)));
@@ -105,7 +105,7 @@ fn of_two_runs_that_wait_the_newer_begins() {
 }
 
 #[test]
-fn a_run_that_waited_begins_while_there_is_no_stream() {
+fn waiting_run_starts_while_disconnected() {
     let mut book = Book::default().after_connecting();
     book.heard(Said::Start(order_of(1, 7)));
     book.heard(Said::Start(order_of(2, 7)));
@@ -114,7 +114,7 @@ fn a_run_that_waited_begins_while_there_is_no_stream() {
 }
 
 #[test]
-fn an_end_that_is_refused_is_said_in_another_way_or_forgotten() {
+fn rejected_result_is_resent_as_a_failure_or_forgotten() {
     let mut book = Book::default().after_connecting();
     let failed = RunEnd::Failed(71);
     book.heard(Said::Start(order(1)));
@@ -130,7 +130,7 @@ fn an_end_that_is_refused_is_said_in_another_way_or_forgotten() {
 }
 
 #[test]
-fn a_full_book_refuses() {
+fn orders_beyond_the_run_limit_are_refused() {
     let mut book = Book::default().after_connecting();
     let many = |number: usize| {
         let mut id = [0; 16];
@@ -145,7 +145,7 @@ fn a_full_book_refuses() {
 }
 
 #[test]
-fn a_process_that_starts_anew_reports_what_the_one_before_had_taken() {
+fn restarted_process_reports_unfinished_runs_as_lost() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     let (memory, mut book) = Memory::open(Arc::clone(&disk), "orders").unwrap();
     assert_eq!(memory.boot(), 1);
@@ -157,7 +157,7 @@ fn a_process_that_starts_anew_reports_what_the_one_before_had_taken() {
 }
 
 #[test]
-fn a_file_that_is_none_ends_the_agent() {
+fn invalid_orders_file_is_an_error() {
     let files = [("{", "json"), (r#"{"version": 2, "boot": 1}"#, "version"), (r#"{"version": 1}"#, "json")];
     for (bytes, why) in files {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
@@ -168,13 +168,13 @@ fn a_file_that_is_none_ends_the_agent() {
     }
 }
 
-/// What happens between an agent and its leader.
+/// An event between an agent and its leader.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    Tell(u8),
+    Order(u8),
     CallOff(u8),
     End(u8),
-    Note(u8),
+    Acknowledge(u8),
     Connect,
     Disconnect,
     Crash,
@@ -182,10 +182,10 @@ enum Step {
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let step = (0..12_u8, 0..4_u8).prop_map(|(kind, run)| match kind {
-        0..4 => Step::Tell(run),
+        0..4 => Step::Order(run),
         4 => Step::CallOff(run),
         5..7 => Step::End(run),
-        7 => Step::Note(run),
+        7 => Step::Acknowledge(run),
         8..10 => Step::Connect,
         10 => Step::Disconnect,
         _ => Step::Crash,
@@ -195,7 +195,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 proptest! {
     #[test]
-    fn no_run_is_begun_twice_and_no_end_is_lost(steps in steps()) {
+    fn no_run_starts_twice_and_no_result_is_lost(steps in steps()) {
         let disk = SimDisk::from_seed(3);
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let (mut memory, mut book) = Memory::open(Arc::clone(&shared), "orders").unwrap();
@@ -203,13 +203,13 @@ proptest! {
         let mut noted: Vec<RunId> = Vec::new();
         for step in steps {
             let effects = match step {
-                // A leader never tells of a run again whose end it has noted.
-                Step::Tell(number) if noted.contains(&run(number)) => Vec::new(),
-                // Runs of odd numbers are of one source, the others of another.
-                Step::Tell(number) => book.heard(Said::Start(order_of(number, number % 2))),
+                // A leader never orders a run again after acknowledging its result.
+                Step::Order(number) if noted.contains(&run(number)) => Vec::new(),
+                // Odd-numbered runs belong to one source, even-numbered runs to another.
+                Step::Order(number) => book.heard(Said::Start(order_of(number, number % 2))),
                 Step::CallOff(number) => book.heard(Said::CallOff(run(number))),
                 Step::End(number) => book.ended(run(number), RunEnd::Failed(30)),
-                Step::Note(number) => {
+                Step::Acknowledge(number) => {
                     let is_over = begun.contains_key(&run(number)) && !book.is_at_work(&run(number));
                     noted.extend(is_over.then(|| run(number)));
                     if is_over { book.heard(Said::EndNoted(run(number))) } else { Vec::new() }

@@ -1,6 +1,6 @@
-//! Messages of the stream, to and from the book's own words.
+//! Converts between the stream's protobuf messages and the types of the run state machine.
 //!
-//! Owns the conversion. What can't be read is dropped, and said in the log: an order that is not understood is not taken.
+//! An invalid message is dropped and logged, so an order that can't be decoded is not performed.
 
 use strongroom_core::id::{RunId, SnapshotId, SourceId};
 use strongroom_host::problems::Problem;
@@ -16,31 +16,31 @@ use strongroom_proto::common::v1::{JobState, SourceReport};
 
 use super::book::{RunCause, RunEnd, RunOrder, Said};
 
-/// What came over the stream.
+/// A decoded message from the leader.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Heard {
-    /// The leader knows this agent now, and wants a sign of life every so many milliseconds.
+pub(super) enum Incoming {
+    /// The leader has accepted this agent, and requests heartbeats at this interval, in milliseconds.
     Welcome(u32),
-    /// Something for the book.
+    /// A message for the run state machine.
     Said(Said),
     /// An operator's request.
     Job(JobCall),
-    /// The stream ends.
+    /// The member is ending the stream.
     Failure(Failure),
 }
 
-/// A message that is none.
+/// An invalid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the leader's message can't be read")]
-pub(super) struct Unread;
+pub(super) struct InvalidMessage;
 
-pub(super) fn read(message: Option<FromLeader>) -> Result<Heard, Unread> {
-    let run = |bytes: &[u8]| bytes.try_into().map(RunId).map_err(|_| Unread);
-    Ok(match message.ok_or(Unread)? {
-        FromLeader::Welcome(welcome) => Heard::Welcome(welcome.alive_every_ms),
-        FromLeader::Start(start) => Heard::Said(Said::Start(order(&start)?)),
-        FromLeader::CallOff(it) => Heard::Said(Said::CallOff(run(&it.run)?)),
-        FromLeader::EndNoted(it) => Heard::Said(Said::EndNoted(run(&it.run)?)),
+pub(super) fn read(message: Option<FromLeader>) -> Result<Incoming, InvalidMessage> {
+    let run = |bytes: &[u8]| bytes.try_into().map(RunId).map_err(|_| InvalidMessage);
+    Ok(match message.ok_or(InvalidMessage)? {
+        FromLeader::Welcome(welcome) => Incoming::Welcome(welcome.alive_every_ms),
+        FromLeader::Start(start) => Incoming::Said(Said::Start(order(&start)?)),
+        FromLeader::CallOff(it) => Incoming::Said(Said::CallOff(run(&it.run)?)),
+        FromLeader::EndNoted(it) => Incoming::Said(Said::EndNoted(run(&it.run)?)),
         FromLeader::EndRefused(it) => {
             tracing::warn!(
                 run = %run(&it.run)?,
@@ -48,23 +48,23 @@ pub(super) fn read(message: Option<FromLeader>) -> Result<Heard, Unread> {
                 "the cluster rejected the result of a run: {}",
                 it.message
             );
-            Heard::Said(Said::EndRefused { run: run(&it.run)?, is_over: it.is_over })
+            Incoming::Said(Said::EndRefused { run: run(&it.run)?, is_over: it.is_over })
         }
-        FromLeader::Job(call) => Heard::Job(call),
-        FromLeader::Failure(failure) => Heard::Failure(failure),
+        FromLeader::Job(call) => Incoming::Job(call),
+        FromLeader::Failure(failure) => Incoming::Failure(failure),
     })
 }
 
-fn order(start: &StartRun) -> Result<RunOrder, Unread> {
+fn order(start: &StartRun) -> Result<RunOrder, InvalidMessage> {
     let cause = match start.cause() {
         Cause::Schedule => RunCause::Schedule,
         Cause::Retry => RunCause::Retry,
         Cause::Manual => RunCause::Manual,
         Cause::Forced => RunCause::Forced,
-        Cause::Unspecified => return Err(Unread),
+        Cause::Unspecified => return Err(InvalidMessage),
     };
-    let run = RunId(start.run.as_slice().try_into().map_err(|_| Unread)?);
-    let source = SourceId(start.source.as_slice().try_into().map_err(|_| Unread)?);
+    let run = RunId(start.run.as_slice().try_into().map_err(|_| InvalidMessage)?);
+    let source = SourceId(start.source.as_slice().try_into().map_err(|_| InvalidMessage)?);
     Ok(RunOrder { run, source, period: start.period, attempt: start.attempt, cause, fence: start.fence })
 }
 

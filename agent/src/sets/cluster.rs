@@ -25,7 +25,7 @@ pub(crate) struct ClusterBarrier {
 }
 
 impl ClusterBarrier {
-    /// Asks until all members have reached the step. If the wait ends first, the last request still goes out.
+    /// Polls until all members have reached the step. If the wait times out first, the last request is still sent.
     fn wait_for(&self, step: SetStep, wait: Duration) -> Option<SetProgress> {
         let request = SetStepRequest { source: self.source.0.to_vec(), run: self.run.0.to_vec(), step: step.into() };
         let reached = async {

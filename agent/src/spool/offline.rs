@@ -7,10 +7,10 @@ use strongroom_core::manifest::UnverifiedManifest;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
 use super::segments::JOURNAL;
-use super::shelf::{self, PACKS, Shelf, manifest_path};
-use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, make_folders};
+use super::shelf::{self, PACKS, SourceIndex, manifest_path};
+use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, create_directories};
 
-/// How far the spool of a source is along its chain of snapshots.
+/// The position of a source's spool in its chain of snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SpoolPosition {
     /// The sequence number up to which everything is delivered.
@@ -20,14 +20,14 @@ pub struct SpoolPosition {
 }
 
 impl SpoolPosition {
-    /// Reads it, and changes nothing.
+    /// Reads the position without changing the spool.
     pub fn read(disk: &dyn Disk, source: SourceId) -> Result<Self, SpoolError> {
         let names = match disk.file_names(&format!("{SPOOL}/{source}/{}", shelf::MANIFESTS)) {
             Err(DiskError::NotFound { .. }) => Vec::new(),
             names => names?,
         };
         let newest = names.iter().filter_map(|name| shelf::sequence_of(name)).max().unwrap_or_default();
-        Ok(Self { delivered: Shelf::read_delivered(disk, source)?, newest })
+        Ok(Self { delivered: SourceIndex::read_delivered(disk, source)?, newest })
     }
 
     /// Whether a snapshot waits for delivery.
@@ -38,26 +38,26 @@ impl SpoolPosition {
 
 /// Sets the sequence number up to which everything counts as delivered.
 pub fn set_delivered(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64) -> Result<(), SpoolError> {
-    make_folders(disk, source)?;
-    Shelf::write_delivered(disk, source, sequence)
+    create_directories(disk, source)?;
+    SourceIndex::write_delivered(disk, source, sequence)
 }
 
-/// Adds a manifest whose packs a depot has already.
+/// Adds a manifest whose packs a depot already has.
 pub fn add_manifest(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manifest: &[u8]) -> Result<(), SpoolError> {
     disk.create_dir_all(&format!("{SPOOL}/{source}/{}", shelf::MANIFESTS))?;
     Ok(durable_replace(disk, &manifest_path(source, sequence), manifest)?)
 }
 
-/// Has the spool of a source go on behind a snapshot that depots have already. Nobody may have the spool open.
+/// Makes a source's spool continue after a snapshot that the depots already have. No process may have the spool open.
 pub fn go_on_behind(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manifest: &[u8]) -> Result<(), SpoolError> {
-    make_folders(disk, source)?;
+    create_directories(disk, source)?;
     durable_replace(disk, &manifest_path(source, sequence), manifest)?;
-    Shelf::write_delivered(disk, source, sequence)
+    SourceIndex::write_delivered(disk, source, sequence)
 }
 
-/// Empties the spool of a source. Nobody may have the spool open.
+/// Empties the spool of a source. No process may have the spool open.
 pub fn discard(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), SpoolError> {
-    make_folders(disk, source)?;
+    create_directories(disk, source)?;
     for dir in [shelf::MANIFESTS, PACKS, JOURNAL].map(|dir| format!("{SPOOL}/{source}/{dir}")) {
         if !disk.exists(&dir)? {
             continue;
@@ -70,7 +70,7 @@ pub fn discard(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), SpoolError>
     Ok(())
 }
 
-/// The snapshot that the spool of a source has at a chain position, read without opening the spool.
+/// The spooled snapshot with this sequence number, read without opening the spool.
 pub fn spooled_snapshot(disk: &dyn Disk, source: SourceId, sequence: u64) -> Option<SnapshotId> {
     let bytes = disk.read(&manifest_path(source, sequence), MANIFEST_BYTES_MAX).ok()?;
     Some(UnverifiedManifest::parse(&bytes).ok()?.claimed_head().snapshot)

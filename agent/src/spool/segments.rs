@@ -18,7 +18,7 @@ use strongroom_platform::disk::durable::clear_temporaries;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 use tokio::sync::watch;
 
-use super::shelf::Shelf;
+use super::shelf::SourceIndex;
 use super::{SPOOL, SourceSpool, Spool, SpoolError, State, failed};
 
 pub(super) const JOURNAL: &str = "journal";
@@ -32,9 +32,9 @@ fn path(source: SourceId, name: SegmentName) -> String {
 }
 
 struct Spooled {
-    /// 0 if it was evicted.
+    /// The segment's size; 0 if it was evicted.
     bytes: u64,
-    /// How far the journal reaches without this segment; `None` if an earlier process wrote it.
+    /// The time up to which the journal is complete without this segment; `None` if an earlier process wrote it.
     caught_up_before: Option<MonotonicTime>,
     signed_by: BTreeSet<DepotId>,
 }
@@ -80,7 +80,8 @@ impl SpooledJournal {
         !self.depots.is_empty() && self.depots.keys().all(|depot| segment.signed_by.contains(depot))
     }
 
-    /// Evicts one segment, and returns its size. The newest stays, because a restarted agent continues the chain from it.
+    /// Evicts one segment, and returns its size. The newest is kept, because a restarted agent continues the chain from
+    /// it.
     fn evict(&mut self, disk: &Arc<dyn Disk>, source: SourceId) -> Option<u64> {
         let (&name, _) = self.segments.iter().rev().skip(1).find(|(_, it)| it.bytes > 0 && self.is_confirmed(it))?;
         durable_replace(disk, &path(source, name), &[]).ok()?;
@@ -106,7 +107,7 @@ impl State {
         Ok(match self.journals.entry(source) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => {
-                let delivered = self.shelves.get(&source).map_or(0, Shelf::delivered);
+                let delivered = self.indexes.get(&source).map_or(0, SourceIndex::delivered);
                 let journal = SpooledJournal::open(disk, source, delivered)?;
                 self.used += journal.bytes();
                 unknown.insert(journal)
@@ -123,7 +124,7 @@ impl Spool {
         freed.is_some()
     }
 
-    /// Reserves space without waiting. Segments get at most half of the spool, which leaves room for the snapshot that
+    /// Reserves space without waiting. Segments get at most half of the spool, which leaves space for the snapshot that
     /// absorbs them.
     fn reserve_segment(&self, bytes: u64) -> Result<(), RepositoryError> {
         let (mut state, limit) = (self.lock(), self.limits.bytes_max / 2);
@@ -132,7 +133,7 @@ impl Spool {
                 || state.journals.values().map(SpooledJournal::bytes).sum::<u64>() + bytes <= limit
         };
         while !fits(&state) && self.evict_segment(&mut state) {}
-        if fits(&state) && self.take_room(&mut state, bytes) { Ok(()) } else { Err(self.full(state.used)) }
+        if fits(&state) && self.try_reserve(&mut state, bytes) { Ok(()) } else { Err(self.full(state.used)) }
     }
 }
 
@@ -171,7 +172,7 @@ impl SegmentSpool {
         Ok(Self { spool, source })
     }
 
-    /// Gives the default if the spool was closed and can't be listed again, which confirms nothing.
+    /// Returns the default, which confirms nothing, if the spool was closed and can't be listed again.
     fn with<T: Default>(&self, work: impl FnOnce(&mut SpooledJournal) -> T) -> T {
         self.spool.lock().journal(self.spool.disk.as_ref(), self.source).map(work).unwrap_or_default()
     }
@@ -193,7 +194,7 @@ impl SegmentSpool {
         let bytes = segment.len() as u64;
         self.spool.reserve_segment(bytes)?;
         if let Err(error) = durable_replace(&self.spool.disk, &path(self.source, name), segment) {
-            self.spool.give_back(bytes);
+            self.spool.release_space(bytes);
             return Err(failed("failed to write a journal segment to the spool", error));
         }
         self.with(|journal| {
@@ -224,12 +225,12 @@ impl SegmentSpool {
         self.with(|journal| journal.progress())
     }
 
-    /// Changes with the next segment.
+    /// Subscribes to notifications of new segments.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.with(|journal| journal.changes.clone()).subscribe()
     }
 
-    /// The segments that a depot has not signed for, the oldest first.
+    /// The segments that a depot has not signed for, oldest first.
     pub(crate) fn unsigned(&self, depot: DepotId) -> Vec<StoredSegment> {
         self.with(|journal| {
             let unsigned = journal.segments.iter().filter(|(_, it)| !it.signed_by.contains(&depot));

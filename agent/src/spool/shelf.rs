@@ -1,7 +1,7 @@
-//! What the spool holds of one source, and what it knows of it.
+//! The in-memory index of one source's spooled files.
 //!
-//! Owns the names of the files, and which of them are needed. It is put together from the folder when a process starts, and
-//! changed with it; removing the files is the spool's.
+//! It defines the file names, and tracks which files are still needed. It is rebuilt from the directory when a process
+//! starts, and updated along with the files. After that, the spool removes the files that the index drops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use strongroom_platform::disk::{Disk, durable_replace};
 use strongroom_platform::mutant::{Mutant, is_active};
 use tokio::sync::watch;
 
-use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, make_folders};
+use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, create_directories};
 
 pub(super) const PACKS: &str = "packs";
 pub(super) const MANIFESTS: &str = "manifests";
 const DELIVERED: &str = "delivered";
-/// A number.
+/// The file contains one decimal number.
 const DELIVERED_BYTES_MAX: u64 = 64;
 
 /// A pack in the spool.
@@ -27,30 +27,30 @@ const DELIVERED_BYTES_MAX: u64 = 64;
 pub struct WaitingPack {
     /// Its id.
     pub pack: PackId,
-    /// Its length as a file.
+    /// Its file size.
     pub bytes: u64,
-    /// The root that it ends with.
+    /// The Merkle root at the end of the pack.
     pub root: MerkleRoot,
-    /// Whether some of it may have been sent already.
+    /// Whether a depot may already have some of the pack.
     pub is_in_doubt: bool,
 }
 
 /// A manifest in the spool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitingManifest {
-    /// Its place in the chain, from 1.
+    /// Its sequence number, from 1.
     pub sequence: u64,
     /// Its snapshot.
     pub snapshot: SnapshotId,
-    /// Its length as a file.
+    /// Its file size.
     pub bytes: u64,
-    /// The packs that its snapshot needs and the one before did not.
+    /// The packs that its snapshot adds to those of the previous snapshot.
     pub packs: Vec<PackRef>,
-    /// Whether it needs no packs but these.
+    /// Whether the snapshot needs only these packs.
     pub stands_alone: bool,
-    /// Whether everything was captured that was to be.
+    /// Whether the snapshot captured everything that it should.
     pub is_complete: bool,
-    /// When its cut was made, by this host's clock.
+    /// The snapshot time, by this host's clock.
     pub started: WallTime,
 }
 
@@ -68,12 +68,12 @@ impl WaitingManifest {
     }
 }
 
-/// What is here of one source.
-pub(super) struct Shelf {
+/// The index of one source's spooled files.
+pub(super) struct SourceIndex {
     source: SourceId,
-    /// In the order in which they came.
+    /// In the order in which they were added.
     packs: Vec<WaitingPack>,
-    /// Packs among them that every depot has.
+    /// The spooled packs that every depot has.
     held: BTreeSet<PackId>,
     manifests: BTreeMap<u64, Arc<WaitingManifest>>,
     delivered: u64,
@@ -86,14 +86,14 @@ pub(super) struct Shelf {
 /// A backup that writes to the spool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunUnderWay {
-    /// The run, if the group has ordered it.
+    /// The run's id, if the coordinator ordered it.
     pub run: Option<RunId>,
 }
 
-impl Shelf {
-    /// Puts together what an earlier process left, and removes what is worth nothing.
+impl SourceIndex {
+    /// Indexes the files that an earlier process left, and removes the obsolete ones.
     pub(super) fn open(disk: &Arc<dyn Disk>, source: SourceId) -> Result<Self, SpoolError> {
-        make_folders(disk, source)?;
+        create_directories(disk, source)?;
         let delivered = Self::read_delivered(disk.as_ref(), source)?;
         let folder = |name: &str| format!("{SPOOL}/{source}/{name}");
         let mut manifests = BTreeMap::new();
@@ -139,7 +139,7 @@ impl Shelf {
         Ok(text.and_then(|text| String::from_utf8(text).ok()?.trim().parse().ok()).unwrap_or_default())
     }
 
-    /// Makes durable up to which place in the chain everything is delivered.
+    /// Durably records the sequence number up to which everything is delivered.
     pub(super) fn write_delivered(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64) -> Result<(), SpoolError> {
         Ok(durable_replace(disk, &format!("{SPOOL}/{source}/{DELIVERED}"), sequence.to_string().as_bytes())?)
     }
@@ -153,7 +153,7 @@ impl Shelf {
         self.changes.subscribe()
     }
 
-    /// Has the courier look again.
+    /// Wakes the uploader.
     pub(super) fn change(&self) {
         self.changes.send_modify(|changes| *changes += 1);
     }
@@ -170,7 +170,7 @@ impl Shelf {
         self.delivered
     }
 
-    /// The snapshot at a place of the chain.
+    /// The snapshot with this sequence number.
     pub(super) fn snapshot_at(&self, sequence: u64) -> Option<SnapshotId> {
         self.manifests.get(&sequence).map(|manifest| manifest.snapshot)
     }
@@ -192,7 +192,7 @@ impl Shelf {
         self.change();
     }
 
-    /// Notes that a pack is about to be sent.
+    /// Records that a pack is about to be sent.
     pub(super) fn note_offered(&mut self, pack: PackId) {
         if let Some(waiting) = self.packs.iter_mut().find(|waiting| waiting.pack == pack) {
             waiting.is_in_doubt = true;
@@ -214,19 +214,19 @@ impl Shelf {
         self.change();
     }
 
-    /// Notes that every depot has a pack; says whether that is news.
+    /// Records that every depot has a pack. Returns whether that changed anything.
     pub(super) fn note_held(&mut self, pack: PackId) -> bool {
         self.packs.iter().any(|waiting| waiting.pack == pack) && self.held.insert(pack)
     }
 
-    /// Forgets a pack that every depot has; gives it with its length.
+    /// Drops one pack that every depot has from the index, and returns it with its size.
     pub(super) fn take_held(&mut self) -> Option<(PackId, u64)> {
         let pack = self.held.pop_first()?;
         let at = self.packs.iter().position(|waiting| waiting.pack == pack)?;
         Some((pack, self.packs.remove(at).bytes))
     }
 
-    /// Forgets what manifests up to this one brought, and those before the newest; gives paths and lengths of the files.
+    /// Drops the packs and manifests up to `sequence`, except the newest manifest. Returns the files' paths and sizes.
     pub(super) fn deliver(&mut self, sequence: u64) -> Vec<(String, u64)> {
         self.delivered = self.delivered.max(sequence);
         let needed: BTreeSet<PackId> = self
@@ -248,7 +248,7 @@ impl Shelf {
         gone
     }
 
-    /// Forgets packs that no manifest lists; gives paths and lengths of the files.
+    /// Drops the packs that no manifest lists. Returns the files' paths and sizes.
     pub(super) fn take_strays(&mut self) -> Vec<(String, u64)> {
         let looked_at = if is_active(Mutant::PacksTakenForStrays) { 1 } else { usize::MAX };
         let listing = self.manifests.values().rev().take(looked_at);

@@ -1,4 +1,4 @@
-//! Every fault at every operation: a snapshot that counts has its packs, and what waits for depots is not lost.
+//! Injects every fault at every disk operation: a stored snapshot has its packs, and undelivered data is never lost.
 
 mod segments;
 
@@ -23,7 +23,7 @@ fn pack(number: u8) -> PackId {
     PackId([number; 16])
 }
 
-/// Puts a pack of so many bytes.
+/// Writes a pack of this size.
 fn put_pack(spool: &SourceSpool, number: u8, bytes: usize) -> Result<PackRef, RepositoryError> {
     let mut sink = spool.pack(pack(number))?;
     sink.write(&vec![number; bytes / 2])?;
@@ -63,7 +63,7 @@ fn snapshot(sequence: u64) -> SnapshotId {
     SnapshotId([u8::try_from(sequence).unwrap(); 16])
 }
 
-/// How far the scenario came, by what was acknowledged.
+/// The scenario's acknowledged progress.
 #[derive(Debug, Default)]
 struct Done {
     manifests: u64,
@@ -88,14 +88,14 @@ fn scenario(disk: Arc<dyn Disk>, done: &mut Done) -> Result<(), Box<dyn std::err
     Ok(())
 }
 
-/// Lengths of the packs and manifests in the folders.
+/// The sizes of the pack and manifest files on disk.
 fn files(disk: &SimDisk) -> BTreeMap<String, u64> {
     let folders = ["packs", "manifests"].map(|name| format!("spool/{SOURCE}/{name}"));
     let listed = folders.iter().flat_map(|folder| disk.list(folder).unwrap());
     listed.map(|entry| (entry.name, entry.len)).collect()
 }
 
-fn holds(disk: &SimDisk, done: &Done, context: &str) {
+fn check_invariants(disk: &SimDisk, done: &Done, context: &str) {
     let spool = Spool::open(Arc::new(disk.clone()), LIMITS).expect(context);
     let own = spool.of(SOURCE).expect(context);
     let waiting = own.manifests();
@@ -132,13 +132,13 @@ fn survives_every_fault_at_every_operation() {
             let mut done = Done::default();
             let ended = scenario(Arc::new(FailpointDisk::failing(Arc::new(disk.clone()), at, fault)), &mut done);
             disk.crash();
-            holds(&disk, &done, &format!("{fault:?} at {at}, {ended:?}"));
+            check_invariants(&disk, &done, &format!("{fault:?} at {at}, {ended:?}"));
         }
     }
 }
 
 #[test]
-fn whoever_writes_waits_while_packs_leave_and_fails_when_none_does() {
+fn writer_waits_for_space_and_fails_if_none_is_freed() {
     let disk = SimDisk::from_seed(1);
     let limits = SpoolLimits { bytes_max: 10_000, ..LIMITS };
     let spool = Spool::open(Arc::new(disk.clone()), limits).unwrap();
@@ -164,7 +164,7 @@ fn whoever_writes_waits_while_packs_leave_and_fails_when_none_does() {
 }
 
 #[test]
-fn a_volume_that_others_need_is_not_filled() {
+fn spool_leaves_the_minimum_free_space_on_its_volume() {
     let disk = SimDisk::from_seed(1);
     disk.set_capacity(20_000);
     let limits = SpoolLimits { free_bytes_min: 15_000, ..LIMITS };

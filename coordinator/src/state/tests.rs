@@ -1,4 +1,4 @@
-//! The state machine as a whole, and the rules of each family as sentences.
+//! Tests of the whole state machine, and of the rules of each command family.
 
 mod world;
 mod samples;

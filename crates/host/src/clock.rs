@@ -1,13 +1,14 @@
-//! What time it truly is, as far as members of the coordinator say.
+//! Estimates the true time by querying the coordinator members.
 //!
 //! ```text
-//!   each second   the machine's clocks ──► Timekeeper ──► Estimate ──► whoever watches
-//!   each minute   members, four times each ───┘
+//! each second   the machine's clocks ──► Timekeeper ──► Estimate ──► subscribers
+//! each minute   members, four times each ───┘
 //! ```
 //!
-//! Owns who is asked and when; the rules are [`strongroom_core::clock`]'s. A round opens a connection to each member and
-//! closes it again: a member has places for ten thousand hosts, and not for all of them at once at every member. This end
-//! may not know whether a certificate is over, so these connections carry this question and nothing else.
+//! This module decides which members are queried and when; [`strongroom_core::clock`] computes the estimate. Each round
+//! opens a connection to every member and closes it again, because a member has connection slots for ten thousand
+//! hosts, but not for all hosts at every member at once. This host may be unable to tell whether a certificate has
+//! expired, so these connections carry only time queries.
 
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -26,20 +27,20 @@ use tonic::transport::Channel;
 use crate::dial::dial;
 use crate::{HostError, Transport};
 
-/// How often the machine's clocks are looked at.
-const LOOK: Duration = Duration::from_secs(1);
-/// How often members are asked. Meanwhile the interval grows by six thousandths of a second at most.
-const ROUND: Duration = Duration::from_mins(1);
-/// How soon they are asked again at first while the time is not known; each time twice as late.
-const AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// How often each member is asked in a round: the quickest answer counts.
-const QUESTIONS: usize = 4;
-/// Members that are asked at most.
+/// Interval between readings of the machine's clocks.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between rounds of queries. In that time the error interval grows by at most 6 ms.
+const ROUND_INTERVAL: Duration = Duration::from_mins(1);
+/// The initial retry delay while the time is unknown. It doubles with each attempt.
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+/// The number of queries per member in a round. The fastest response counts.
+const QUERIES_PER_ROUND: usize = 4;
+/// The maximum number of members that are queried.
 const MEMBERS_MAX: usize = 9;
-/// How long a member may take, its connection included.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
+/// The timeout for one member, including the connection.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Corrected time on this host, for whoever needs it. Clones show the same.
+/// The corrected time on this host. Clones share the estimate.
 #[derive(Clone)]
 pub struct CorrectedClock {
     machine: Arc<dyn Clock>,
@@ -47,18 +48,18 @@ pub struct CorrectedClock {
 }
 
 impl CorrectedClock {
-    /// Corrects the clocks of a machine by estimates that were made on it.
+    /// Corrects a machine's clocks with estimates that were made on that machine.
     pub const fn new(machine: Arc<dyn Clock>, estimate: watch::Receiver<Estimate>) -> Self {
         Self { machine, estimate }
     }
 
-    /// What the machine's clocks say now, and between which true times that moment lies.
+    /// The machine's current clock reading, and the interval that contains the true time.
     pub fn now(&self) -> (Reading, Result<Interval, Unknown>) {
         let now = self.machine.reading();
         (now, self.estimate.borrow().at(&now))
     }
 
-    /// By how many microseconds the machine's wall clock is ahead of the true time, and by how many that may be wrong.
+    /// The offset of the machine's wall clock ahead of the true time, and its error bound, in microseconds.
     pub fn ahead(&self) -> Option<(i64, u64)> {
         let (now, interval) = self.now();
         interval.ok().map(|interval| interval.ahead(now.wall))
@@ -70,19 +71,19 @@ impl CorrectedClock {
     }
 }
 
-/// Asks members for the time, for as long as a daemon runs.
+/// Queries members for the time while a daemon runs.
 pub struct ClockProbe {
     machine: Arc<dyn Clock>,
     tls: Arc<ClientConfig>,
     members: Vec<String>,
     keeper: Timekeeper,
     estimate: watch::Sender<Estimate>,
-    /// What the log said last of the machine's clock.
-    told: Skew,
+    /// The clock skew that was last logged.
+    logged_skew: Skew,
 }
 
 impl ClockProbe {
-    /// Asks the members at these addresses. Until it runs, nothing is known.
+    /// Creates a probe for the members at these addresses. The time is unknown until the probe runs.
     pub fn new(transport: &Transport, members: &[String]) -> Result<Self, HostError> {
         let machine = Arc::clone(&transport.clock);
         let mut members = members.to_vec();
@@ -91,28 +92,28 @@ impl ClockProbe {
         members.truncate(MEMBERS_MAX);
         let keeper = Timekeeper::new(members.len(), machine.reading());
         let (estimate, tls) = (watch::Sender::new(keeper.estimate()), transport.to_clocks()?);
-        Ok(Self { machine, tls, members, keeper, estimate, told: Skew::Near })
+        Ok(Self { machine, tls, members, keeper, estimate, logged_skew: Skew::Near })
     }
 
-    /// What is found out.
+    /// A clock that uses this probe's estimates.
     pub fn corrected(&self) -> CorrectedClock {
         CorrectedClock::new(Arc::clone(&self.machine), self.estimate.subscribe())
     }
 
-    /// Keeps the estimate, for good.
+    /// Keeps the estimate up to date. Never returns.
     pub async fn keep(mut self) {
-        let (mut next, mut again_after) = (self.machine.monotonic(), AGAIN_AFTER);
+        let (mut next, mut retry_delay) = (self.machine.monotonic(), RETRY_DELAY_MIN);
         loop {
             let is_broken = self.look().is_some();
             if is_broken || self.machine.monotonic() >= next {
                 self.round().await;
                 let is_known = self.publish();
-                again_after = if is_known { AGAIN_AFTER } else { (again_after * 2).min(ROUND) };
-                next = self.machine.monotonic().plus(if is_known { ROUND } else { again_after });
+                retry_delay = if is_known { RETRY_DELAY_MIN } else { (retry_delay * 2).min(ROUND_INTERVAL) };
+                next = self.machine.monotonic().plus(if is_known { ROUND_INTERVAL } else { retry_delay });
             } else {
                 self.publish();
             }
-            pause(LOOK).await;
+            pause(CLOCK_CHECK_INTERVAL).await;
         }
     }
 
@@ -124,14 +125,14 @@ impl ClockProbe {
         broken
     }
 
-    /// Asks every member. Answers of a round in which the machine's clocks broke are worth nothing.
+    /// Queries every member. The responses are discarded if the machine's clocks jumped during the round.
     async fn round(&mut self) {
         let mut asked = JoinSet::new();
         for (place, address) in self.members.iter().enumerate() {
             let (address, tls, machine) = (address.clone(), Arc::clone(&self.tls), Arc::clone(&self.machine));
             asked.spawn(async move {
                 let answers = async { Some(questions(dial(&address, tls).await.ok()?, machine.as_ref()).await) };
-                let answers = tokio::time::timeout(ANSWER_TIME_MAX, answers).await.ok().flatten().unwrap_or_default();
+                let answers = tokio::time::timeout(RESPONSE_TIMEOUT, answers).await.ok().flatten().unwrap_or_default();
                 answers.into_iter().map(|probe| (place, probe)).collect::<Vec<_>>()
             });
         }
@@ -146,22 +147,22 @@ impl ClockProbe {
         }
     }
 
-    /// Gives out what is known, and says whether anything is.
+    /// Publishes the estimate, and returns whether the time is known.
     fn publish(&mut self) -> bool {
         let estimate = self.keeper.estimate();
         self.estimate.send_replace(estimate);
         let now = *estimate.made();
         let Ok(interval) = estimate.at(&now) else { return false };
-        self.tell(Skew::of(now.wall, interval));
+        self.log_skew(Skew::of(now.wall, interval));
         true
     }
 
-    /// Tells the log when it gets better or worse.
-    fn tell(&mut self, skew: Skew) {
-        if discriminant(&skew) == discriminant(&self.told) {
+    /// Logs the skew when its severity changes.
+    fn log_skew(&mut self, skew: Skew) {
+        if discriminant(&skew) == discriminant(&self.logged_skew) {
             return;
         }
-        self.told = skew;
+        self.logged_skew = skew;
         match skew {
             Skew::Near => tracing::info!("this machine's clock agrees with the members' again"),
             Skew::Off(by) => tracing::warn!(off_by_ms = by.as_millis(), "this machine's clock is wrong"),
@@ -176,12 +177,12 @@ impl ClockProbe {
     }
 }
 
-/// Asks one member for the time, as often as it is asked in a round.
+/// Sends one round of time queries to one member.
 pub async fn questions(channel: Channel, machine: &dyn Clock) -> Vec<Probe> {
     let mut answers = Vec::new();
     let mut client = ClocksClient::new(channel);
-    for _ in 0..QUESTIONS {
-        match question(&mut client, machine).await {
+    for _ in 0..QUERIES_PER_ROUND {
+        match query_time(&mut client, machine).await {
             Some(probe) => answers.push(probe),
             None => break,
         }
@@ -189,7 +190,7 @@ pub async fn questions(channel: Channel, machine: &dyn Clock) -> Vec<Probe> {
     answers
 }
 
-async fn question(client: &mut ClocksClient<Channel>, machine: &dyn Clock) -> Option<Probe> {
+async fn query_time(client: &mut ClocksClient<Channel>, machine: &dyn Clock) -> Option<Probe> {
     let asked = machine.monotonic();
     let reply = client.read_time(ReadTimeRequest {}).await;
     let heard = machine.monotonic();

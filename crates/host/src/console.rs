@@ -1,4 +1,4 @@
-//! What the roles of a host know about a console in their process: its threads, and whether it works.
+//! The state of a console that shares a process with a host's roles: its threads, and whether it has failed.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -9,8 +9,8 @@ pub const WORKER_NAME: &str = "console-worker";
 
 static PROBLEM: Mutex<Option<Problem>> = Mutex::new(None);
 
-/// Whether this thread works for the console. The kernel passes a thread's name on to the unnamed threads that it starts,
-/// so this includes a page's parallel readers.
+/// Whether this is a console thread. The kernel passes a thread's name on to the unnamed threads that it starts, so
+/// this includes a page's parallel readers.
 pub fn is_worker() -> bool {
     match std::thread::current().name() {
         Some(name) => name == WORKER_NAME,
@@ -18,7 +18,7 @@ pub fn is_worker() -> bool {
     }
 }
 
-/// Sets why the console does not work, or clears that. Returns whether it has changed.
+/// Sets or clears the cause of the console's failure. Returns whether it has changed.
 pub fn set_failure(cause: Option<&str>) -> bool {
     let problem = cause.map(|cause| Kind::CONSOLE_FAILED.problem(format!("its console does not work: {cause}")));
     std::mem::replace(&mut *PROBLEM.lock().unwrap_or_else(PoisonError::into_inner), problem.clone()) != problem

@@ -1,6 +1,6 @@
-//! The way to depots, for whoever brings packs or reads them.
+//! Opens connections to depots, for uploading or reading packs.
 //!
-//! Owns the last look before a connection is used: the other end has proven to be a depot, and must be the one that is meant.
+//! Before a connection is used, the peer must have authenticated as a depot, and as the expected one.
 
 use std::io;
 use std::sync::Arc;
@@ -17,19 +17,19 @@ use crate::{HostError, Transport};
 pub struct DepotDialer(Dialer);
 
 impl DepotDialer {
-    /// A dialer with a socket of its own. It belongs to the runtime in which it is made.
+    /// Creates a dialer with its own socket. It is tied to the async runtime in which it is created.
     pub fn new(transport: &Transport, clock: Arc<dyn Clock>) -> Result<Self, HostError> {
         let tls = transport.client(transport.expect(&[Role::Depot]), UPLOAD_ALPN)?;
         Ok(Self(Dialer::new(tls.as_ref().clone(), clock).map_err(HostError::Socket)?))
     }
 
-    /// The same, with BBR in place of CUBIC: [`Dialer::with_bbr`].
+    /// Uses BBR instead of CUBIC; see [`Dialer::with_bbr`].
     #[must_use]
     pub fn with_bbr(self) -> Self {
         Self(self.0.with_bbr())
     }
 
-    /// Connects to a depot at `host:port`, and to nobody else who answers there.
+    /// Connects to a depot at `host:port`, and rejects any other peer at that address.
     pub async fn dial(&self, depot: DepotId, address: &str) -> io::Result<Connection> {
         let lane = self.0.dial(address).await.map_err(io::Error::other)?;
         if lane.peer.id.subject.0 == depot.0 {

@@ -1,7 +1,7 @@
-//! The enrolment service, as those ask it who have a token and nothing else.
+//! The client of the enrolment service, for hosts that have only a join token.
 //!
-//! Owns the way to whichever member answers, and what is believed there: a server whose root is the one that the token
-//! pins. One after the other is asked with the same request until one has an answer for good.
+//! It trusts only a server whose root certificate matches the token's pin. It sends the same request to the members in
+//! turn until one gives a final response.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -22,14 +22,14 @@ use crate::dial::{DialError, connect, dial_through};
 use crate::transport::ENROLMENT_ALPN;
 use crate::{HostError, Machine, chain_of};
 
-/// How long the group may take to let somebody in.
-const PATIENCE: Duration = Duration::from_mins(1);
-/// How long one answer may take.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(25);
-/// How long to wait before the next attempt.
-const RETRY: Duration = Duration::from_millis(250);
+/// The overall timeout of a request, including all retries.
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
+/// The timeout of one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(25);
+/// The delay before a retry.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// The enrolment service, at whichever member answers.
+/// A client of the enrolment service, which uses any member that responds.
 pub struct Desk<'a> {
     token: &'a JoinToken,
     endpoints: Vec<String>,
@@ -38,7 +38,7 @@ pub struct Desk<'a> {
 }
 
 impl<'a> Desk<'a> {
-    /// The service as the bearer of this token sees it.
+    /// Creates a client that authenticates with this token.
     pub fn new(token: &'a JoinToken, endpoints: Vec<String>, machine: &Machine) -> Result<Self, HostError> {
         let pinned = Arc::new(PinnedVerifier::new(token.pin()));
         let tls = enrolment_client_config(pinned, Arc::clone(&machine.clock), &[ENROLMENT_ALPN]);
@@ -50,9 +50,9 @@ impl<'a> Desk<'a> {
         Bearer { token: self.token.id().0.to_vec(), secret: self.token.secret().to_vec() }
     }
 
-    /// What the bearer of the token needs to know.
+    /// Requests the details that the token's holder needs in order to enrol.
     pub async fn describe(&self) -> Result<Description, HostError> {
-        self.until_answered(async |mut client| {
+        self.request_with_retries(async |mut client| {
             let reply = client.describe(DescribeRequest { bearer: Some(self.bearer()) }).await?.into_inner();
             Ok(match reply.result {
                 Some(describe_reply::Result::Description(description)) => Ok(description),
@@ -63,11 +63,11 @@ impl<'a> Desk<'a> {
         .await
     }
 
-    /// Spends the token, and gives the certificate. Asked again with the same name and key, it gives another.
+    /// Spends the token, and returns the certificate. A retry with the same name and key returns another certificate.
     pub async fn enrol(&self, request: &[u8], joins: Joins) -> Result<CertificateChain, HostError> {
         let joins = Some(joins);
         let message = EnrolRequest { bearer: Some(self.bearer()), request: request.to_vec(), joins };
-        self.until_answered(async |mut client| {
+        self.request_with_retries(async |mut client| {
             let reply = client.enrol(message.clone()).await?.into_inner();
             Ok(match reply.result {
                 Some(certificate_reply::Result::Chain(chain)) => {
@@ -80,8 +80,8 @@ impl<'a> Desk<'a> {
         .await
     }
 
-    /// Asks one member after the other, with the same request, until one has an answer for good.
-    async fn until_answered<T>(
+    /// Sends the same request to the members in turn, until one gives a final response.
+    async fn request_with_retries<T>(
         &self,
         ask: impl AsyncFn(EnrolmentClient<Channel>) -> Result<Result<T, Failure>, tonic::Status>,
     ) -> Result<T, HostError> {
@@ -96,7 +96,7 @@ impl<'a> Desk<'a> {
                             continue;
                         }
                     };
-                    match tokio::time::timeout(ANSWER_TIME_MAX, ask(client)).await {
+                    match tokio::time::timeout(ATTEMPT_TIMEOUT, ask(client)).await {
                         Ok(Ok(Ok(answer))) => return Ok(answer),
                         Ok(Ok(Err(failure))) if failure.class() == Class::Rejected => {
                             return Err(HostError::Refused(failure));
@@ -106,10 +106,10 @@ impl<'a> Desk<'a> {
                         Err(_) => last = format!("{endpoint} does not answer"),
                     }
                 }
-                pause(RETRY).await;
+                pause(RETRY_DELAY).await;
             }
         };
-        let answered = tokio::time::timeout(PATIENCE, asking).await;
+        let answered = tokio::time::timeout(REQUEST_TIMEOUT, asking).await;
         answered.unwrap_or(Err(HostError::NoAnswer { last }))
     }
 
@@ -129,7 +129,7 @@ impl<'a> Desk<'a> {
         Ok(EnrolmentClient::new(dial_through(endpoint, connect).await?))
     }
 
-    /// The root that the token pins, and that was seen.
+    /// The root certificate that the token pins, as a member presented it.
     pub fn roots(&self) -> Result<TrustBundle, HostError> {
         let root = self.root.get().ok_or(HostError::Senseless { what: "no member presented its root certificate" })?;
         TrustBundle::new(std::slice::from_ref(root)).map_err(HostError::Roots)

@@ -1,7 +1,7 @@
-//! A connection to another process of the installation, over TLS that proves both ends.
+//! Connects to another process of the cluster over mutual TLS.
 //!
-//! Owns the last look before a connection is used: one that is meant for a member stands only if the other end has proven
-//! to be that member, and not just one of them. So the key of one member opens no way into the place of another.
+//! A connection to a specific member succeeds only if the peer authenticates as that member, not just as any member. So
+//! one member's key can't be used to impersonate another.
 
 use std::io;
 use std::sync::Arc;
@@ -19,41 +19,41 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
-/// How long it may take until a connection stands and both ends are proven.
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
-/// How often a silent connection is asked whether it is alive, and how long it may take to answer.
+/// The timeout for connecting, including the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval between keep-alive pings on an idle connection, and the timeout for the reply.
 pub type KeepAlive = (Duration, Duration);
-/// Where a member, or whoever waits for a leader, must know soon.
+/// Fast keep-alive, for members and for clients that wait for a leader, which must detect a dead peer quickly.
 pub const OF_A_MEMBER: KeepAlive = (Duration::from_secs(2), Duration::from_secs(5));
-/// For all others: there may be ten thousand, and each question is one to the same member.
-const OF_MANY: KeepAlive = (Duration::from_secs(10), Duration::from_secs(5));
+/// Slow keep-alive for all other clients, because ten thousand of them may ping the same member.
+const SLOW_KEEP_ALIVE: KeepAlive = (Duration::from_secs(10), Duration::from_secs(5));
 
-/// The member ended a handshake for no fault of this end.
+/// The member aborted the handshake because it has no free connection slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the member has reached its connection limit: try another member, or retry later")]
 pub struct NoPlace;
 
-/// Why there is no connection.
+/// A failed connection attempt.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    /// The address is none.
+    /// The address is invalid.
     #[error("not an address: {address}")]
     Address {
         /// The address.
         address: String,
     },
-    /// The other end does not answer.
+    /// The connection attempt timed out.
     #[error("{address} does not answer")]
     Silent {
         /// The address.
         address: String,
     },
-    /// The other end can't be reached, or is not who it should be.
+    /// The peer is unreachable, or has the wrong identity.
     #[error("no connection to {address}")]
     Connect {
         /// The address.
         address: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: tonic::transport::Error,
     },
@@ -61,10 +61,10 @@ pub enum DialError {
 
 /// Connects to `host:port`.
 pub async fn dial(address: &str, tls: Arc<ClientConfig>) -> Result<Channel, DialError> {
-    dial_as(address, OF_MANY, move |to| connect(to, Arc::clone(&tls))).await
+    dial_as(address, SLOW_KEEP_ALIVE, move |to| connect(to, Arc::clone(&tls))).await
 }
 
-/// Connects to one member at `host:port`, and to nobody else who answers there.
+/// Connects to a specific member at `host:port`, and rejects any other peer at that address.
 pub async fn dial_member(member: SubjectId, address: &str, tls: Arc<ClientConfig>) -> Result<Channel, DialError> {
     let connect = move |to| {
         let tls = Arc::clone(&tls);
@@ -73,15 +73,15 @@ pub async fn dial_member(member: SubjectId, address: &str, tls: Arc<ClientConfig
     dial_as(address, OF_A_MEMBER, connect).await
 }
 
-/// Another member answers than the one that is meant.
+/// The peer is not the expected member.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("expected member {expected}, but {found} answered")]
-struct OtherMember {
+struct WrongMember {
     found: SpiffeId,
     expected: SubjectId,
 }
 
-/// A stream to a member, and who it has proven to be.
+/// Opens a TLS stream to a specific member, and returns it with the peer's verified identity.
 pub async fn connect_to(
     member: SubjectId,
     address: String,
@@ -90,14 +90,14 @@ pub async fn connect_to(
     let stream = connect(address, tls).await?.into_inner();
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let peer = PeerIdentity::of_connection(certificates).map_err(io::Error::other)?;
-    // Region and trust domain are for the verifier; the number alone says which member it is, and is given once.
+    // The verifier checks region and trust domain. The subject id alone identifies a member, and is never reused.
     if peer.id.role != Role::Coordinator || peer.id.subject != member {
-        return Err(io::Error::other(OtherMember { found: peer.id, expected: member }));
+        return Err(io::Error::other(WrongMember { found: peer.id, expected: member }));
     }
     Ok((stream, peer))
 }
 
-/// Connects over streams that `connect` makes.
+/// Connects over the streams that `connect` opens.
 pub async fn dial_through<C, F, S>(address: &str, connect: C) -> Result<Channel, DialError>
 where
     C: Fn(String) -> F + Send + 'static,
@@ -107,7 +107,7 @@ where
     dial_as(address, OF_A_MEMBER, connect).await
 }
 
-/// The same, with a pace at which a silent connection is asked.
+/// Like [`dial_through`], with the given keep-alive settings.
 pub async fn dial_as<C, F, S>(address: &str, keep_alive: KeepAlive, connect: C) -> Result<Channel, DialError>
 where
     C: Fn(String) -> F + Send + 'static,
@@ -125,24 +125,24 @@ where
     let address = address.to_owned();
     let to = address.clone();
     let connector = service_fn(move |_: Uri| connect(to.clone()));
-    let connected = tokio::time::timeout(CONNECT_TIME_MAX, endpoint.connect_with_connector(connector)).await;
+    let connected = tokio::time::timeout(CONNECT_TIMEOUT, endpoint.connect_with_connector(connector)).await;
     match connected {
         Ok(connected) => connected.map_err(|source| DialError::Connect { address, source }),
         Err(_) => Err(DialError::Silent { address }),
     }
 }
 
-/// A stream to `host:port` whose ends are proven.
+/// Opens a mutually authenticated TLS stream to `host:port`.
 pub async fn connect(address: String, tls: Arc<ClientConfig>) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
     let stream = TcpStream::connect(&address).await?;
     stream.set_nodelay(true)?;
     let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
     let connected = TlsConnector::from(tls).connect(name, stream).await;
-    connected.map(TokioIo::new).map_err(|error| if is_turned_away(&error) { io::Error::other(NoPlace) } else { error })
+    connected.map(TokioIo::new).map_err(|error| if is_connection_limit_alert(&error) { io::Error::other(NoPlace) } else { error })
 }
 
-/// Whether the other end has ended a handshake with the word that stands for [`NoPlace`].
-fn is_turned_away(error: &io::Error) -> bool {
+/// Whether the peer aborted the handshake with the TLS alert that signals [`NoPlace`].
+fn is_connection_limit_alert(error: &io::Error) -> bool {
     let tls = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
     matches!(tls, Some(rustls::Error::AlertReceived(AlertDescription::UserCanceled)))
 }

@@ -10,11 +10,11 @@ use strongroom_proto::discovery::v1::discovery_client::DiscoveryClient;
 use crate::dial::dial;
 use crate::{Home, HostError, Transport};
 
-/// The file of the learned addresses, one on each line.
+/// The file of the learned addresses, one per line.
 pub const FILE: &str = "members";
-/// How long one member may take to answer.
+/// The timeout for one member's response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// More members than a cluster has.
+/// An upper bound on the number of members in a cluster.
 const MEMBERS_MAX: usize = 64;
 
 /// The addresses that the cluster reported last.
@@ -33,7 +33,7 @@ impl LearnedMembers {
     }
 }
 
-/// Asks the members in turn until one lists all of them, and saves that list if it has changed.
+/// Queries the members in turn until one returns the member list, and saves that list if it has changed.
 pub async fn refresh(home: &Home, transport: &Transport, configured: &[String]) -> Result<(), HostError> {
     let known = transport.members.with(configured);
     for address in &known {
@@ -43,7 +43,7 @@ pub async fn refresh(home: &Home, transport: &Transport, configured: &[String]) 
             Some(client.list_members(ListMembersRequest {}).await.ok()?.into_inner().addresses)
         };
         let Ok(Some(mut addresses)) = tokio::time::timeout(ANSWER_TIMEOUT, ask).await else { continue };
-        // A member that has just joined knows nobody yet.
+        // A member that has just joined has an empty list.
         if addresses.is_empty() {
             continue;
         }

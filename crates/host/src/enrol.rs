@@ -1,8 +1,8 @@
-//! The first certificate of an agent, a depot or an operator, out of a token.
+//! Obtains the first certificate of an agent, a depot or an operator with a join token.
 //!
-//! Owns the order: the root is believed because the token pins it; the key is made here and put aside; the token is spent
-//! with a request for the name that the group says, or that is minted here; identity and root are written. Only a renewal
-//! token replaces an identity. What broke off is run again in the same folder with the same token.
+//! The steps are: trust the root that the token pins; generate and save a key; spend the token with a request for the
+//! identity that the cluster names, or for a newly generated one; write the identity and the root. Only a renewal token
+//! replaces an existing identity. An interrupted enrolment is run again in the same directory with the same token.
 
 use std::path::Path;
 
@@ -15,17 +15,17 @@ use strongroom_proto::enrolment::v1::{Description, JoiningAgent, JoiningDepot, J
 use crate::desk::Desk;
 use crate::{Home, HostError, Machine};
 
-/// How somebody enrols.
+/// The inputs of an enrolment.
 pub struct Enrolling {
-    /// What was carried here.
+    /// The join token.
     pub token: JoinToken,
-    /// Members that may be asked.
+    /// The addresses of the members to contact.
     pub endpoints: Vec<String>,
-    /// Who it is.
+    /// The role and details of the enrolling party.
     pub newcomer: Newcomer,
 }
 
-/// Who enrols.
+/// The party that enrols.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Newcomer {
     /// An agent.
@@ -37,9 +37,9 @@ pub enum Newcomer {
     Depot {
         /// Its name.
         name: String,
-        /// Where agents reach it.
+        /// The address at which agents reach it.
         address: String,
-        /// Bytes that it may hold.
+        /// Its capacity, in bytes.
         capacity_bytes: u64,
         /// The key that its receipts are signed with.
         key: Vec<u8>,
@@ -70,7 +70,7 @@ impl Newcomer {
     }
 }
 
-/// Makes an identity in a folder that has none.
+/// Creates an identity in a directory that has none.
 pub async fn enrol(path: &Path, enrolling: Enrolling, machine: &Machine) -> Result<Identity, HostError> {
     let home = Home::create(path)?;
     if home.has_identity("")? {
@@ -102,7 +102,7 @@ async fn spend_token(
     if renewed.is_some_and(|own| own.to_string() != description.identity) {
         return Err(HostError::IdentityExists { path: path.to_owned() });
     }
-    let id = name_of(home, &description, newcomer.role(), machine)?;
+    let id = requested_identity(home, &description, newcomer.role(), machine)?;
     let pending = home.pending("", id)?;
     let joins = newcomer.joins(pending.id().subject);
     let chain = desk.enrol(pending.request().as_der(), joins).await?;
@@ -114,8 +114,8 @@ async fn spend_token(
     Ok(own)
 }
 
-/// The name that is asked for: the one that is registered, the one of an attempt that broke off, or a new one.
-fn name_of(home: &Home, description: &Description, role: Role, machine: &Machine) -> Result<SpiffeId, HostError> {
+/// The identity to request: the registered one, the one from an interrupted attempt, or a new one.
+fn requested_identity(home: &Home, description: &Description, role: Role, machine: &Machine) -> Result<SpiffeId, HostError> {
     if !description.identity.is_empty() {
         let id: SpiffeId = description.identity.parse().map_err(senseless_name)?;
         let other = HostError::Senseless { what: "the token is for a different role" };
@@ -131,7 +131,7 @@ fn name_of(home: &Home, description: &Description, role: Role, machine: &Machine
     Ok(SpiffeId { trust_domain, region, role, subject })
 }
 
-/// The group names a place that can't stand in a certificate.
+/// The error for a location from the cluster that is not valid in a certificate.
 pub fn senseless_name(_: SpiffeError) -> HostError {
     HostError::Senseless { what: "the cluster returned a location that is not valid in a certificate" }
 }

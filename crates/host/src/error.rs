@@ -1,4 +1,4 @@
-//! What keeps a host from having an identity or from using it, with the code that people and scripts meet.
+//! Errors in obtaining or using a host's identity, with their stable codes.
 
 use std::path::PathBuf;
 
@@ -12,31 +12,31 @@ use strongroom_platform::tls::token::TokenError;
 use strongroom_platform::tls::verify::BundleError;
 use strongroom_proto::common::v1::Failure;
 
-/// Why a host does not have or use an identity.
+/// An error in obtaining or using a host's identity.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// There is no such folder.
+    /// The directory does not exist.
     #[error("{} does not contain a member, agent or depot", path.display())]
     NoFolder {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
     },
-    /// The folder holds an identity, which is not written over.
+    /// The directory already contains an identity, which is not overwritten.
     #[error("{} already contains an identity", path.display())]
     IdentityExists {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
     },
-    /// A file of the folder can't be read or written.
+    /// A file in the directory can't be read or written.
     #[error("{what}")]
     Disk {
-        /// What was being done.
+        /// A description of the failure.
         what: &'static str,
-        /// Why it was not.
+        /// The cause.
         #[source]
         source: DiskError,
     },
-    /// A file of the folder is not what it should be.
+    /// A file in the directory is not valid UTF-8.
     #[error("{file} is not a text file")]
     NoText {
         /// The file.
@@ -45,55 +45,55 @@ pub enum HostError {
     /// The settings can't be read or written.
     #[error("invalid config.toml: {what}")]
     Settings {
-        /// What is wrong with them.
+        /// A description of the problem.
         what: String,
     },
     /// The file of the join token can't be read.
     #[error("failed to read the join token file")]
     TokenFile(#[source] std::io::Error),
-    /// The token is none.
+    /// The join token is malformed.
     #[error("the join token can't be read")]
     Token(#[source] TokenError),
-    /// The identity's files make no identity.
+    /// The identity's files are invalid.
     #[error("the identity in {} can't be used", path.display())]
     Identity {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: IdentityError,
     },
-    /// The roots can't be used.
+    /// The root certificates can't be used.
     #[error("the roots in root.pem can't be used")]
     Roots(#[source] BundleError),
-    /// A certificate can't be asked for.
+    /// A certificate request can't be created.
     #[error("the certificate request is invalid")]
     Request(#[source] RequestError),
     /// TLS can't be set up.
     #[error("TLS can't be set up")]
     Tls(#[source] ConfigError),
-    /// No socket is to be had.
+    /// A socket can't be opened.
     #[error("failed to open a socket")]
     Socket(#[source] std::io::Error),
-    /// Nobody answered for good.
+    /// No member gave a final response.
     #[error("the cluster did not answer in time: {last}")]
     NoAnswer {
-        /// What was heard last.
+        /// The last error.
         last: String,
     },
-    /// The group said no.
+    /// The cluster rejected the request.
     #[error("the cluster rejected the request: {} ({})", .0.message, .0.code)]
     Refused(Failure),
     /// The certificate has expired, and the cluster will not renew it.
     #[error("{}", .0.message)]
     Expired(Failure),
-    /// What came back makes no sense.
+    /// The response is invalid.
     #[error("invalid response: {what}")]
     Senseless {
-        /// What.
+        /// A description of the problem.
         what: &'static str,
     },
-    /// No random bytes are to be had.
+    /// The random number generator failed.
     #[error("failed to get random bytes")]
     Entropy(#[source] EntropyError),
 }
@@ -116,7 +116,7 @@ impl HostError {
     }
 }
 
-/// An error with all that is below it, in one line.
+/// Formats an error and all its causes on one line.
 pub fn chain_of(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut below = error.source();

@@ -1,8 +1,8 @@
-//! What a daemon says of its health, in plain HTTP.
+//! A daemon's health endpoints, over plain HTTP.
 //!
-//! Owns three pages, which anybody on the address may read: `/healthz` says that the daemon answers, `/readyz` that it can
-//! do what it is there for, `/metrics` how it stands. What they say is the daemon's; no name of a source, no address and no
-//! content may stand on them. The listener is meant for the machine itself or a network of its own; it has no TLS.
+//! There are three, which need no authentication: `/healthz` reports liveness, `/readyz` readiness, and `/metrics` the
+//! metrics. The daemon provides their contents, which must not include source names, addresses or data. The listener
+//! has no TLS, so it is meant for the local machine or a private network.
 
 mod page;
 mod slot;
@@ -22,19 +22,19 @@ use crate::{CorrectedClock, Transport};
 pub use page::Page;
 pub use slot::HealthSlot;
 
-/// A daemon, as its pages tell of it. What it can't say, it gives a reason for, in a few words for people.
+/// The data behind a daemon's health endpoints. Each error is a short, human-readable reason.
 pub trait Health: Clone + Send + Sync + 'static {
-    /// Whether it answers at all. If not, it should be started again.
+    /// Whether the daemon responds at all. If not, it should be restarted.
     fn alive(&self) -> impl Future<Output = Result<(), &'static str>> + Send;
 
-    /// Whether it can do what it is there for.
+    /// Whether the daemon can do its work.
     fn ready(&self) -> impl Future<Output = Result<(), &'static str>> + Send;
 
-    /// How it stands.
+    /// The daemon's metrics.
     fn page(&self) -> impl Future<Output = Result<Page, &'static str>> + Send;
 }
 
-/// Listens at an address, if the settings name one.
+/// Binds the health address, if one is configured.
 pub async fn listen(address: Option<&str>) -> io::Result<Option<TcpListener>> {
     match address {
         Some(address) => TcpListener::bind(address).await.map(Some),
@@ -42,7 +42,7 @@ pub async fn listen(address: Option<&str>) -> io::Result<Option<TcpListener>> {
     }
 }
 
-/// Serves the pages for good; without a listener it does nothing for good.
+/// Serves the endpoints. Never returns, even without a listener.
 pub async fn serve(health: impl Health, listener: Option<TcpListener>) {
     if let Some(listener) = listener
         && let Err(error) = axum::serve(listener, router(health)).await
@@ -52,13 +52,13 @@ pub async fn serve(health: impl Health, listener: Option<TcpListener>) {
     std::future::pending::<()>().await;
 }
 
-/// Puts how long the certificate of this end lasts. No page lacks the number because the certificate has ended.
+/// Adds the time until this host's certificate expires. The metric is present even after expiry.
 pub fn put_certificate(page: &mut Page, transport: &Transport, clock: &dyn Clock) {
     let left = certificate_left(transport, clock).as_secs();
     page.put("strongroom_certificate_expires_seconds", "Time until the certificate expires; 0 once it has.", left);
 }
 
-/// Puts how wrong the machine's clock is, while the true time is known.
+/// Adds the clock offset and its error, if the true time is known.
 pub fn put_clock(page: &mut Page, clock: &CorrectedClock) {
     let Some((ahead_us, error_us)) = clock.ahead() else { return };
     page.put_micros(
@@ -73,27 +73,27 @@ pub fn put_clock(page: &mut Page, clock: &CorrectedClock) {
     );
 }
 
-/// How long the certificate of this end lasts.
+/// The time until this host's certificate expires.
 pub fn certificate_left(transport: &Transport, clock: &dyn Clock) -> Duration {
     transport.own.current().validity().left(clock.wall())
 }
 
 fn router<H: Health>(health: H) -> Router {
     Router::new()
-        .route("/healthz", get(async |State(health): State<H>| word("ok\n", health.alive().await)))
-        .route("/readyz", get(async |State(health): State<H>| word("ready\n", health.ready().await)))
-        .route("/metrics", get(async |State(health): State<H>| numbers(health.page().await)))
+        .route("/healthz", get(async |State(health): State<H>| text_response("ok\n", health.alive().await)))
+        .route("/readyz", get(async |State(health): State<H>| text_response("ready\n", health.ready().await)))
+        .route("/metrics", get(async |State(health): State<H>| metrics_response(health.page().await)))
         .with_state(health)
 }
 
-fn word(good: &'static str, said: Result<(), &'static str>) -> Response {
+fn text_response(good: &'static str, said: Result<(), &'static str>) -> Response {
     match said {
         Ok(()) => good.into_response(),
         Err(why) => unavailable(why),
     }
 }
 
-fn numbers(page: Result<Page, &'static str>) -> Response {
+fn metrics_response(page: Result<Page, &'static str>) -> Response {
     match page {
         Ok(page) => ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page.to_text()).into_response(),
         Err(why) => unavailable(why),
@@ -113,7 +113,7 @@ mod tests {
 
     use super::*;
 
-    /// A daemon that answers, and is not ready.
+    /// A daemon that is alive but not ready.
     #[derive(Clone)]
     struct Waiting;
 
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn three_pages_say_how_a_daemon_is() {
+    async fn endpoints_report_liveness_readiness_and_metrics() {
         assert!(listen(None).await.unwrap().is_none());
         let listener = listen(Some("127.0.0.1:0")).await.unwrap().unwrap();
         let address = listener.local_addr().unwrap();

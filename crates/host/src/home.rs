@@ -1,8 +1,8 @@
-//! The folder of a daemon: where its files are, and how they are written.
+//! A daemon's directory: the locations of its files, and how they are written.
 //!
-//! Every file is written whole or not at all, readable by its owner alone; what root writes belongs to the owner of the
-//! folder, so that the daemon can read it. Certificates and the key that belongs to them
-//! are one file, so that a crash never leaves a key with another one's certificate.
+//! Every file is written atomically, and only its owner can read it. Files that root writes belong to the directory's
+//! owner, so that the daemon can read them. A key and its certificates share one file, so that a crash never leaves a
+//! key with the wrong certificate.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,21 +17,21 @@ use crate::residency::PolicyStore;
 use crate::settings::{self, Settings};
 use crate::{HostError, Transport};
 
-/// The roots.
+/// The file of the root certificates.
 pub const ROOT: &str = "root.pem";
-/// Certificates and key of an identity.
+/// The file of an identity's certificates and key.
 pub const IDENTITY: &str = "identity.pem";
-/// A key that waits for its certificate.
+/// The file of a key whose certificate has been requested.
 const PENDING: &str = "pending.pem";
-/// Whose that certificate will be.
+/// The file that names the identity of the requested certificate.
 const PENDING_NAME: &str = "pending-name";
 const SETTINGS: &str = "config.toml";
 const DATA: &str = "data";
 
-/// No file of these is longer.
+/// The maximum size of these files.
 const FILE_BYTES_MAX: u64 = 256 * 1024;
 
-/// The folder of a member, an agent or a depot, or that of an operator's identity.
+/// The directory of a member, an agent, a depot or an operator's identity.
 #[derive(Clone)]
 pub struct Home {
     path: PathBuf,
@@ -39,7 +39,7 @@ pub struct Home {
 }
 
 impl Home {
-    /// A folder that is there.
+    /// Opens an existing directory.
     pub fn open(path: &Path) -> Result<Self, HostError> {
         match RealDisk::open(path).and_then(RealDisk::for_its_owner) {
             Ok(disk) => Ok(Self { path: path.to_owned(), disk: Arc::new(disk) }),
@@ -48,24 +48,24 @@ impl Home {
         }
     }
 
-    /// A folder that is made where it is missing.
+    /// Opens a directory, and creates it if it is missing.
     pub fn create(path: &Path) -> Result<Self, HostError> {
         let disk = RealDisk::create(path).and_then(RealDisk::for_its_owner);
         let disk = disk.map_err(|source| HostError::Disk { what: "failed to create the directory", source })?;
         Ok(Self { path: path.to_owned(), disk: Arc::new(disk) })
     }
 
-    /// Where it is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The store of the residency policies that the host with an id knows.
+    /// The residency policy store of the host with this id.
     pub fn policies(&self, host: &[u8]) -> PolicyStore {
         PolicyStore::new(Arc::clone(&self.disk), host)
     }
 
-    /// The folder of what is not an identity, made where it is missing.
+    /// The `data` subdirectory, for everything except the identity. It is created if it is missing.
     pub fn data(&self) -> Result<Arc<dyn Disk>, HostError> {
         let made = self.disk.create_dir_all(DATA);
         let disk = made.and_then(|()| RealDisk::open(self.path.join(DATA))).and_then(RealDisk::for_its_owner);
@@ -73,29 +73,29 @@ impl Home {
         Ok(Arc::new(disk))
     }
 
-    /// Whether nothing is in the folder yet.
+    /// Whether the directory is empty.
     pub fn is_empty(&self) -> Result<bool, HostError> {
         let entries = self.disk.list("");
         let entries = entries.map_err(|source| HostError::Disk { what: "the directory can't be read", source })?;
         Ok(entries.is_empty())
     }
 
-    /// Whether the folder was finished.
+    /// Whether the directory's setup was completed.
     pub fn is_finished(&self) -> Result<bool, HostError> {
         self.read_if_there(SETTINGS).map(|text| text.is_some())
     }
 
-    /// The settings; nothing if the folder was never finished.
+    /// The settings; `None` if the setup was never completed.
     pub fn settings<S: Settings>(&self) -> Result<Option<S>, HostError> {
         self.read_if_there(SETTINGS)?.map(|text| settings::parse(&text)).transpose()
     }
 
-    /// Writes the settings: the last step of making what the folder is for.
+    /// Writes the settings, which is the last step of the setup.
     pub fn write_settings<S: Settings>(&self, of: &S) -> Result<(), HostError> {
         self.write(SETTINGS, &settings::to_text(of)?)
     }
 
-    /// TLS as whoever this folder is the identity of.
+    /// The TLS transport for this directory's identity.
     pub fn transport(&self, clock: &Arc<dyn Clock>) -> Result<Transport, HostError> {
         let transport =
             Transport::new(Arc::new(HotIdentity::new(self.identity("")?)), self.roots("")?, Arc::clone(clock));
@@ -105,27 +105,27 @@ impl Home {
         Ok(transport)
     }
 
-    /// The identity in a folder of this one; the empty name is this one itself.
+    /// Reads the identity in a subdirectory. An empty name means the directory itself.
     pub fn identity(&self, folder: &str) -> Result<Identity, HostError> {
         let text = Zeroizing::new(self.read(&join(folder, IDENTITY))?);
         let path = self.path.join(folder);
         Identity::from_pem(&text, &text).map_err(|source| HostError::Identity { path, source })
     }
 
-    /// Writes an identity into a folder of this one.
+    /// Writes an identity into a subdirectory.
     pub fn write_identity(&self, folder: &str, identity: &Identity) -> Result<(), HostError> {
         let key = identity.key_pem();
         self.write(&join(folder, IDENTITY), &Zeroizing::new([&identity.chain_pem(), key.as_str()].concat()))
     }
 
-    /// Whether there is an identity in a folder of this one.
+    /// Whether a subdirectory contains an identity.
     pub fn has_identity(&self, folder: &str) -> Result<bool, HostError> {
         let exists = self.disk.exists(&join(folder, IDENTITY));
         exists.map_err(|source| HostError::Disk { what: "the directory can't be read", source })
     }
 
-    /// The key that waits for a certificate of this name: the one that was put aside, or a new one that is. So whoever
-    /// asks again after a crash is known by its key.
+    /// The key for a certificate request: the saved pending key, or a new one, which is then saved. A retry after a
+    /// crash is therefore recognised by its key.
     pub fn pending(&self, folder: &str, id: SpiffeId) -> Result<PendingIdentity, HostError> {
         let path = join(folder, PENDING);
         let pending = match self.read_if_there(&path)?.map(Zeroizing::new) {
@@ -138,13 +138,13 @@ impl Home {
         Ok(pending)
     }
 
-    /// Whose certificate the key that was put aside waits for.
+    /// The identity for which the pending key's certificate is requested.
     pub fn pending_name(&self, folder: &str) -> Result<Option<SpiffeId>, HostError> {
         let name = self.read_if_there(&join(folder, PENDING_NAME))?;
         Ok(name.and_then(|name| name.trim().parse().ok()))
     }
 
-    /// Takes away what was put aside: the certificate is there.
+    /// Removes the pending key and name, once the certificate has been received.
     pub fn forget_pending(&self, folder: &str) -> Result<(), HostError> {
         for name in [PENDING, PENDING_NAME] {
             match self.disk.remove(&join(folder, name)) {
@@ -155,17 +155,17 @@ impl Home {
         Ok(())
     }
 
-    /// The roots in a folder of this one.
+    /// Reads the root certificates in a subdirectory.
     pub fn roots(&self, folder: &str) -> Result<TrustBundle, HostError> {
         TrustBundle::from_pem(&self.read(&join(folder, ROOT))?).map_err(HostError::Roots)
     }
 
-    /// Writes the roots into a folder of this one.
+    /// Writes the root certificates into a subdirectory.
     pub fn write_roots(&self, folder: &str, roots_pem: &str) -> Result<(), HostError> {
         self.write(&join(folder, ROOT), roots_pem)
     }
 
-    /// Writes a file whole, in place of the one that was there.
+    /// Writes a file atomically, replacing any existing one.
     pub fn write(&self, path: &str, text: &str) -> Result<(), HostError> {
         let written = (|| {
             if let Some((folder, _)) = path.rsplit_once('/') {
@@ -176,7 +176,7 @@ impl Home {
         written.map_err(|source| HostError::Disk { what: "failed to write a file in the directory", source })
     }
 
-    /// Reads a file that must be there.
+    /// Reads a file that must exist.
     pub fn read(&self, path: &str) -> Result<String, HostError> {
         let bytes = self.disk.read(path, FILE_BYTES_MAX);
         let bytes =
@@ -187,7 +187,7 @@ impl Home {
         String::from_utf8(bytes).map_err(|_| HostError::NoText { file: path.to_owned() })
     }
 
-    /// Reads a file, if there is one.
+    /// Reads a file, if it exists.
     pub fn read_if_there(&self, path: &str) -> Result<Option<String>, HostError> {
         match self.read(path) {
             Err(HostError::Disk { source: DiskError::NotFound { .. }, .. }) => Ok(None),

@@ -1,6 +1,6 @@
-//! Incidents, on their way from a host that saw them to the audit log.
+//! Reports the incidents that a host has observed to the audit log.
 //!
-//! Owns the one attempt that is made. What the group does not take stands in this host's log, and holds up nothing.
+//! Each report is made once. If the cluster does not accept it, it is only logged on this host, and blocks nothing.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use strongroom_proto::incidents::v1::{ReportRequest, report_request};
 
 use crate::Members;
 
-/// Long enough for an election.
-const PATIENCE: Duration = Duration::from_secs(8);
+/// The timeout of a report, which is long enough for a leader election.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// The agent or depot that bears a name; nothing for others, whose deeds policy decides upon and the audit log tells anyway.
+/// The agent or depot with this identity. `None` for other roles, whose actions are authorised and audited anyway.
 pub const fn suspect_of(id: &SpiffeId) -> Option<Suspect> {
     match id.role {
         Role::Agent => Some(Suspect::Agent(AgentId(id.subject.0))),
@@ -24,7 +24,7 @@ pub const fn suspect_of(id: &SpiffeId) -> Option<Suspect> {
     }
 }
 
-/// Tells the group of an incident.
+/// Reports an incident to the coordinator.
 pub async fn report(members: &Members, Incident { kind, suspect, source, code }: Incident) {
     let asked = ReportRequest {
         kind: kind.word().to_owned(),
@@ -35,7 +35,7 @@ pub async fn report(members: &Members, Incident { kind, suspect, source, code }:
         source: source.map(|source| source.0.to_vec()).unwrap_or_default(),
         code: code.number().into(),
     };
-    let told = members.ask(PATIENCE, |channel| {
+    let told = members.ask(REPORT_TIMEOUT, |channel| {
         let asked = asked.clone();
         async move { Ok(IncidentsClient::new(channel).report(asked).await?.into_inner().failure.map_or(Ok(()), Err)) }
     });

@@ -40,7 +40,7 @@ pub fn read_token(path: &Path) -> Result<JoinToken, HostError> {
     JoinToken::from_text(&first_line(path)?).map_err(HostError::Token)
 }
 
-/// What a token of either format gives one role.
+/// One role's credentials from a token of either format.
 pub struct RoleToken {
     /// The role's join token.
     pub token: JoinToken,

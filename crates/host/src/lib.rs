@@ -1,14 +1,14 @@
-//! What the daemons of all hosts have in common.
+//! Code that all daemons share.
 //!
 //! ```text
-//!   token ──► enrol ──► Home: identity, roots, settings ──► Transport ──► dial ──► members of the coordinator
-//!                          ▲                                    │
-//!                          └──────────── renewal ◄──────────────┘             Notify ──► the service manager
+//! token ──► enrol ──► Home: identity, roots, settings ──► Transport ──► dial ──► members of the coordinator
+//!                       ▲                                    │
+//!                       └──────────── renewal ◄──────────────┘             Notify ──► the service manager
 //! ```
 //!
-//! Owns how a host comes by its first certificate and by each later one, where it keeps them, how it reaches members and
-//! learns from them what time it is, and how it logs and tells of its health. It knows nothing of what a member, an agent or a
-//! depot does, and takes no connection but those that ask for its health.
+//! This crate obtains, stores and renews a host's certificates, connects to members, measures the clock offset against
+//! them, and provides logging and health endpoints. It contains no logic of a member, an agent or a depot, and accepts
+//! only health connections.
 
 pub mod clock;
 pub mod console;
@@ -50,7 +50,7 @@ use strongroom_core::entropy::Entropy;
 use strongroom_platform::clock::Clock;
 pub use transport::Transport;
 
-/// What a program takes from the machine.
+/// The machine's clocks and randomness, which tests can replace.
 #[derive(Clone)]
 pub struct Machine {
     /// The clocks.

@@ -1,7 +1,7 @@
-//! The coordinator, as agents and depots ask it.
+//! The client with which agents and depots send requests to the coordinator.
 //!
-//! Owns the way to whichever member leads. A question is asked again until there is an answer for good or patience ends: each
-//! must be one that may be asked twice, by its nature or within a session.
+//! It finds the leader, and retries a request until there is a final response or the timeout expires. Every request
+//! must therefore be idempotent, either by itself or through a session.
 
 use std::any::Any;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,24 +17,24 @@ use tonic::transport::Channel;
 use crate::dial::dial;
 use crate::{Transport, chain_of};
 
-/// How long one attempt may take.
-const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(4);
-/// How long to wait before the next one.
-const RETRY: Duration = Duration::from_millis(100);
+/// The timeout of one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
+/// The delay before a retry.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Why there is no answer that helps.
+/// A failed coordinator request.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Unanswered {
-    /// The group said no, for good.
+    /// The coordinator rejected the request, and a retry would not help.
     #[error("the coordinator rejected the request: {} ({})", .0.message, .0.code)]
     Refused(Failure),
-    /// Nobody who could say was reached in time. What was asked for may have happened.
+    /// No final response arrived in time. The request may have taken effect.
     #[error("the coordinator does not answer: {last}")]
     Silent {
-        /// What was heard last.
+        /// The last error.
         last: String,
     },
-    /// The coordinator in this process failed. What was asked for may have happened.
+    /// The coordinator in this process failed. The request may have taken effect.
     #[error("{why}")]
     Embedded {
         /// The stable code of the failure.
@@ -58,7 +58,7 @@ impl Unanswered {
 /// A coordinator in this process, which is open only while it is in use.
 #[async_trait]
 pub trait EmbeddedCoordinator: Send + Sync {
-    /// Opens it if necessary. It stays open until the second value is dropped.
+    /// Opens the coordinator if necessary. It stays open until the second value is dropped.
     async fn connect(&self) -> Result<(Channel, Box<dyn Any + Send>), Unanswered>;
 }
 
@@ -74,11 +74,11 @@ enum Route {
 struct Remote {
     transport: Arc<Transport>,
     addresses: Vec<String>,
-    /// Whom to ask first, with a connection if there is one.
+    /// The address to try first, and its connection if one is open.
     current: Mutex<(String, Option<Channel>)>,
 }
 
-/// What a member said: an answer, or a failure of its own; or the connection failed.
+/// The result of one attempt. The outer error is a transport failure; the inner one is the member's own failure.
 pub type Said<T> = Result<Result<T, Failure>, Status>;
 
 impl Members {
@@ -95,13 +95,13 @@ impl Members {
 
     /// Sends a request to the leader, and retries until there is a final response or the timeout expires. A member in this
     /// process gets one attempt, without a timeout.
-    pub async fn ask<T, F>(&self, patience: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
+    pub async fn ask<T, F>(&self, time_limit: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
     where
         F: Future<Output = Said<T>> + Send,
         T: Send,
     {
         let coordinator = match &self.0 {
-            Route::Network(remote) => return remote.ask(patience, ask).await,
+            Route::Network(remote) => return remote.ask(time_limit, ask).await,
             Route::Embedded(coordinator) => coordinator,
         };
         let (channel, _open) = coordinator.connect().await?;
@@ -123,41 +123,41 @@ impl Remote {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn ask<T, F>(&self, patience: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
+    async fn ask<T, F>(&self, time_limit: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
     where
         F: Future<Output = Said<T>> + Send,
         T: Send,
     {
         let last = Mutex::new("no member was reached".to_owned());
-        let say = |text: String| *last.lock().unwrap_or_else(PoisonError::into_inner) = text;
+        let set_last_error = |text: String| *last.lock().unwrap_or_else(PoisonError::into_inner) = text;
         let asking = async {
             loop {
                 let leader = match self.channel().await {
-                    Ok(channel) => match tokio::time::timeout(ATTEMPT_TIME_MAX, ask(channel)).await {
+                    Ok(channel) => match tokio::time::timeout(ATTEMPT_TIMEOUT, ask(channel)).await {
                         Ok(Ok(Ok(answer))) => return Ok(answer),
                         Ok(Ok(Err(failure))) if failure.class() == Class::Rejected => {
                             return Err(Unanswered::Refused(failure));
                         }
                         Ok(Ok(Err(failure))) => {
-                            say(failure.message);
+                            set_last_error(failure.message);
                             Some(failure.leader).filter(|leader| !leader.is_empty())
                         }
                         Ok(Err(status)) => {
-                            say(status.message().to_owned());
+                            set_last_error(status.message().to_owned());
                             None
                         }
                         Err(_) => None,
                     },
                     Err(why) => {
-                        say(why);
+                        set_last_error(why);
                         None
                     }
                 };
-                self.turn_to(leader);
-                pause(RETRY).await;
+                self.switch_to(leader);
+                pause(RETRY_DELAY).await;
             }
         };
-        let answered = tokio::time::timeout(patience, asking).await;
+        let answered = tokio::time::timeout(time_limit, asking).await;
         answered.unwrap_or_else(|_| {
             Err(Unanswered::Silent { last: last.lock().unwrap_or_else(PoisonError::into_inner).clone() })
         })
@@ -177,8 +177,8 @@ impl Remote {
         Ok(channel)
     }
 
-    /// The next attempt goes to the leader that was named, or to the next member.
-    fn turn_to(&self, leader: Option<String>) {
+    /// Directs the next attempt to the named leader, or else to the next member.
+    fn switch_to(&self, leader: Option<String>) {
         let mut current = self.current();
         let next = || {
             let addresses = self.transport.members.with(&self.addresses);

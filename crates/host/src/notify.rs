@@ -1,7 +1,7 @@
-//! What a daemon and the service manager say to each other: the protocol of `sd_notify(3)`, and signals.
+//! Communication with the service manager: the `sd_notify(3)` protocol, and signals.
 //!
-//! One datagram a message, to the socket that the environment names. Without a socket nothing is said, and nobody is
-//! missed: a message that can't be sent is dropped.
+//! Each message is one datagram to the socket that the environment names. Without a socket nothing is sent, and a
+//! message that can't be sent is dropped silently.
 
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -12,24 +12,24 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::health::HealthSlot;
 
-/// The way to the service manager.
+/// Sends notifications to the service manager.
 #[derive(Debug, Default)]
 pub struct Notify {
     socket: Option<(UnixDatagram, SocketAddr)>,
     watchdog: Option<Duration>,
-    /// Whether the process may go on after its user has stopped.
+    /// Whether the process may keep running after the role that uses this notifier has stopped.
     is_for_role: bool,
     health: HealthSlot,
 }
 
 impl Notify {
-    /// The way that this process was given.
+    /// The notifier that this process's environment configures.
     pub fn of_this_process() -> Self {
         let variable = |name| std::env::var(name).ok();
         Self::new(variable("NOTIFY_SOCKET").as_deref(), variable("WATCHDOG_USEC").as_deref())
     }
 
-    /// The way that `NOTIFY_SOCKET` and `WATCHDOG_USEC` name.
+    /// A notifier for these values of `NOTIFY_SOCKET` and `WATCHDOG_USEC`.
     pub fn new(socket: Option<&str>, watchdog_us: Option<&str>) -> Self {
         let address = socket.and_then(|name| match name.strip_prefix('@') {
             Some(name) => SocketAddr::from_abstract_name(name).ok(),
@@ -44,13 +44,13 @@ impl Notify {
         }
     }
 
-    /// The same for a role that its process may restart. It does not report that it is stopping.
+    /// Configures the notifier for a role that its process may restart. It then does not report that it is stopping.
     #[must_use]
     pub fn for_role(self) -> Self {
         Self { is_for_role: true, ..self }
     }
 
-    /// The same for a role whose host serves its health.
+    /// Configures the notifier for a role whose host serves its health.
     #[must_use]
     pub fn with_health(self, health: HealthSlot) -> Self {
         Self { health, ..self }
@@ -61,29 +61,29 @@ impl Notify {
         self.health.clone()
     }
 
-    /// How often the manager wants to hear that all is well: twice within its patience.
+    /// The interval between watchdog pings: half the watchdog timeout.
     pub fn beat(&self) -> Option<Duration> {
-        self.watchdog.filter(|_| self.socket.is_some()).map(|patience| patience / 2)
+        self.watchdog.filter(|_| self.socket.is_some()).map(|timeout| timeout / 2)
     }
 
-    /// It listens and can be asked.
+    /// Reports that the daemon is ready for requests.
     pub fn ready(&self) {
-        self.say("READY=1");
+        self.send("READY=1");
     }
 
-    /// It is about to end.
+    /// Reports that the daemon is shutting down.
     pub fn stopping(&self) {
         if !self.is_for_role {
-            self.say("STOPPING=1");
+            self.send("STOPPING=1");
         }
     }
 
-    /// It does its work.
+    /// Sends a watchdog ping.
     pub fn alive(&self) {
-        self.say("WATCHDOG=1");
+        self.send("WATCHDOG=1");
     }
 
-    /// Gives the signs of life that the manager wants to hear, for good.
+    /// Sends watchdog pings periodically. Never returns.
     pub async fn keep_alive(&self) {
         let Some(beat) = self.beat() else { return std::future::pending().await };
         loop {
@@ -92,14 +92,14 @@ impl Notify {
         }
     }
 
-    fn say(&self, message: &str) {
+    fn send(&self, message: &str) {
         if let Some((socket, address)) = &self.socket {
             drop(socket.send_to_addr(message.as_bytes(), address));
         }
     }
 }
 
-/// Resolves when the process is told to stop.
+/// Resolves when the process receives SIGTERM or SIGINT.
 pub async fn told_to_stop() {
     let (terminate, interrupt) = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
     match (terminate, interrupt) {
@@ -109,7 +109,7 @@ pub async fn told_to_stop() {
                 _ = interrupt.recv() => {}
             }
         }
-        // Without a handler, the signal's own effect is to end the process.
+        // Without a handler, the signal's default action ends the process.
         _ => std::future::pending().await,
     }
 }
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_manager_hears_what_is_said() {
+    fn service_manager_receives_the_notifications() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("notify");
         let manager = UnixDatagram::bind(&path).unwrap();
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_manager_nothing_is_said() {
+    fn notifications_are_dropped_without_a_service_manager() {
         assert_eq!(Notify::new(None, Some("10")).beat(), None);
         Notify::new(Some("/there/is/no/such/socket"), None).ready();
     }

@@ -9,7 +9,7 @@ pub use errors::logged;
 pub use strongroom_proto::common::v1::Problem;
 pub use volume::{FULL_BELOW_BYTES, VolumeWatch};
 
-/// The most problems of one host, and the longest text, that the coordinator keeps.
+/// The coordinator's limits on the number of problems per host, and on the length of each text.
 const PROBLEMS_MAX: usize = 16;
 const TEXT_CHARS_MAX: usize = 400;
 /// How far a clock may be off, beyond the error of its measurement.
@@ -71,7 +71,7 @@ kinds! {
 }
 
 impl Kind {
-    /// The kind with a name. One that only a later release knows counts as an error.
+    /// The kind with this name. An unknown kind, from a later release, counts as [`Self::HOST_ERROR`].
     pub fn named(name: &str) -> Self {
         Self::ALL.iter().copied().find(|kind| kind.name == name).unwrap_or(Self::HOST_ERROR)
     }

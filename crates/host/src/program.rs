@@ -1,7 +1,7 @@
-//! What programs have in common: how they log, and how they end.
+//! Logging and exit handling that all binaries share.
 //!
-//! A log is for people on a terminal, and one JSON object a line for all others. What belongs to one run carries its id, in
-//! the agent that takes it, the depots that its packs go to, and the member that has it committed.
+//! The log is human-readable on a terminal, and one JSON object per line otherwise. A run's lines carry its id in the
+//! agent that performs it, the depots that receive its packs, and the member that commits it.
 
 mod repeats;
 
@@ -21,7 +21,7 @@ use self::repeats::RepeatLimit;
 use crate::problems::ErrorRecorder;
 use crate::{Machine, Notify, chain_of};
 
-/// An error that ends a program, with the code that people and scripts meet.
+/// An error that ends a program, with its stable code.
 pub trait Ending: std::error::Error {
     /// The stable code.
     fn code(&self) -> Code;
@@ -32,16 +32,16 @@ pub trait Ending: std::error::Error {
     }
 }
 
-/// Starts the log of this process, on stderr. A second one changes nothing.
+/// Starts logging to stderr. Later calls have no effect.
 pub fn start_log(level: Level, has_colour: bool) {
     start_filtered_log(level, Targets::new().with_default(level), has_colour);
 }
 
-/// The log target of the one event for each backup that has succeeded.
+/// The log target of the single event that each successful backup logs.
 #[doc(hidden)]
 pub const BACKUP_TARGET: &str = "strongroom::backup";
 
-/// The same with only warnings, errors and one line for each backup.
+/// Like [`start_log`], with only warnings, errors and one line for each backup.
 #[doc(hidden)]
 pub fn start_brief_log(has_colour: bool) {
     let targets = Targets::new().with_default(Level::WARN).with_target(BACKUP_TARGET, Level::INFO);
@@ -67,7 +67,7 @@ fn start_filtered_log(level: Level, targets: Targets, has_colour: bool) {
     };
 }
 
-/// Does what a daemon's command line says, and says how it ended.
+/// Runs a daemon's command, prints its error if it fails, and returns the exit code.
 pub fn conclude<E: Ending>(carry_out: impl FnOnce(&Machine, &Notify) -> Result<(), E>) -> ExitCode {
     start_log(Level::INFO, false);
     let machine = Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) };
@@ -75,7 +75,7 @@ pub fn conclude<E: Ending>(carry_out: impl FnOnce(&Machine, &Notify) -> Result<(
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let code = error.code();
-            // There is nowhere left to say that stderr is closed.
+            // If stderr is closed, the failure can't be reported anywhere.
             let _ = writeln!(std::io::stderr(), "error {code}: {}\n  next: {}", chain_of(&error), error.next_step());
             ExitCode::from(code.exit())
         }

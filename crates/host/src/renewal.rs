@@ -16,17 +16,17 @@ use strongroom_proto::enrolment::v1::{RenewRequest, certificate_reply};
 use crate::dial::{dial, dial_member};
 use crate::{Home, HostError, Transport, chain_of};
 
-/// The code of the failure with which a member refuses a certificate that is past renewal.
+/// The failure code with which a member refuses a certificate that is too old to renew.
 pub const EXPIRED: &str = "expired";
 
-/// How often it is looked whether a certificate is to be renewed.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
-/// The delay after the first failed renewal. It doubles up to [`LOOK_EVERY`].
+/// Interval between checks whether the certificate is due for renewal.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// The delay after the first failed renewal. It doubles up to [`CHECK_INTERVAL`].
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-/// How long one member may take to answer.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(25);
+/// The timeout for one member's response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Renews an identity in a folder, if it is time; gives the one that is to be used.
+/// Renews the identity in a directory if it is due, and installs the new one in `transport`.
 pub async fn renewed(
     home: &Home,
     transport: &Transport,
@@ -37,7 +37,8 @@ pub async fn renewed(
     if standing() == Standing::Fresh {
         return Ok(());
     }
-    // Commands and `up` share a directory, and only the most recent certificate survives a long absence.
+    // Commands and `up` share a directory, and only the most recent certificate can be renewed after a long time
+    // offline.
     let directory = File::open(home.path());
     let is_busy = directory.as_ref().is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)));
     if let Ok(saved) = home.identity("") {
@@ -50,7 +51,7 @@ pub async fn renewed(
         _ => {}
     }
     let pending = home.pending("", transport.own.current().id().clone())?;
-    // Whoever asks from outside knows addresses, and takes whichever member answers there.
+    // A host that is not a member knows only addresses, so it accepts any member at each.
     let members = transport.members.with(members).into_iter().map(|address| (None, address));
     let chain = ask(members, transport.to_renewal()?, &pending).await?;
     take(pending, chain, (home, ""), transport)
@@ -79,12 +80,12 @@ pub async fn keep_renewed(home: &Home, transport: &Transport, members: &[String]
         if let Err(error) = crate::discovery::refresh(home, transport, members).await {
             tracing::warn!(error = chain_of(&error), "the list of coordinator members was not saved");
         }
-        pause(if result.is_ok() { LOOK_EVERY } else { retry }).await;
-        retry = if result.is_ok() { FIRST_RETRY } else { (retry * 2).min(LOOK_EVERY) };
+        pause(if result.is_ok() { CHECK_INTERVAL } else { retry }).await;
+        retry = if result.is_ok() { FIRST_RETRY } else { (retry * 2).min(CHECK_INTERVAL) };
     }
 }
 
-/// Puts a new certificate in the place of the one before: in the folder, then for the next connections.
+/// Installs a new certificate: first in the directory, and then for new connections.
 pub fn take(
     pending: PendingIdentity,
     chain: CertificateChain,
@@ -99,7 +100,7 @@ pub fn take(
     home.forget_pending(folder)
 }
 
-/// Asks one member after the other, some of them by name.
+/// Requests the renewal from the members in turn. Where a member's id is given, the peer must be that member.
 pub async fn ask(
     members: impl Iterator<Item = (Option<SubjectId>, String)>,
     tls: Arc<ClientConfig>,
@@ -120,7 +121,7 @@ pub async fn ask(
         };
         let request = RenewRequest { request: pending.request().as_der().to_vec() };
         let mut client = RenewalClient::new(channel);
-        match tokio::time::timeout(ANSWER_TIME_MAX, client.renew(request)).await {
+        match tokio::time::timeout(RESPONSE_TIMEOUT, client.renew(request)).await {
             Ok(Ok(reply)) => match reply.into_inner().result {
                 Some(certificate_reply::Result::Chain(chain)) => {
                     return Ok(CertificateChain::from_der(&chain.leaf, &chain.issuer));

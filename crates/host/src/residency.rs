@@ -25,7 +25,7 @@ const DIRECTORY: &str = "residency";
 
 const SITE: &str = "residency/site.json";
 
-/// A lock is JSON within JSON.
+/// Allows for the escaping of a lock, which is JSON within JSON.
 const FILE_BYTES_MAX: u64 = 4 * LOCK_BYTES_MAX as u64;
 
 /// A stored policy can't be read.
@@ -77,7 +77,7 @@ impl PolicyStore {
         Self { disk: Some(disk), host: hex::encode(host), state: Mutex::default() }
     }
 
-    /// Takes over the coordinator's update, if there is one, and returns the policy that applies.
+    /// Applies the coordinator's update, if there is one, and returns the effective policy.
     pub fn update(&self, source: SourceId, update: Option<&PolicyUpdate>) -> Result<LocalPolicy, PolicyUnreadable> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let location = self.location(&mut state, update)?;
@@ -145,7 +145,7 @@ impl LocalPolicy {
         self.residency.depot(depot, location)
     }
 
-    /// What the coordinator should know, given the depot that this host refuses against the coordinator's decision.
+    /// The report for the coordinator. `refused` is a depot that the coordinator assigned and this host refuses.
     pub const fn report(&self, refused: Option<DepotId>) -> HostReport {
         HostReport { refused, ..self.report }
     }

@@ -15,8 +15,8 @@ pub use upload::{SegmentUpload, UploadError};
 const SUFFIX: &str = ".segment";
 const RECEIPT_LABEL: &[u8] = b"strongroom v1 segment receipt\0";
 
-/// A request for the manifests from this sequence number tests for journal support: only a depot that has it replies
-/// with *ready*.
+/// A request for the manifests from this sequence number probes for journal support: only a depot that supports
+/// journals replies with *ready*.
 pub const SUPPORT_PROBE: u64 = u64::MAX;
 
 /// Identifies a segment of a source. Names sort like their files.

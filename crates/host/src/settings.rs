@@ -1,7 +1,6 @@
-//! `config.toml`, whatever daemon it belongs to.
+//! Reads and writes the `config.toml` of any daemon.
 //!
-//! Owns how the text is read and written: an unknown key and an unknown version are errors that name them. What the keys mean,
-//! each daemon says.
+//! An unknown key or version is an error that names it. Each daemon defines its own keys.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,13 +15,13 @@ pub trait Settings: Serialize + DeserializeOwned {
     /// The version that the file states.
     fn version(&self) -> u32;
 
-    /// Refuses values that make no sense; says what is wrong.
+    /// Validates the values. The error describes the problem.
     fn check(&self) -> Result<(), String> {
         Ok(())
     }
 }
 
-/// Reads the file's text.
+/// Parses and validates the file's text.
 pub fn parse<S: Settings>(text: &str) -> Result<S, HostError> {
     let wrong = |what| HostError::Settings { what };
     let read: S = toml::from_str(text).map_err(|error| wrong(describe(&error, text)))?;
@@ -33,7 +32,7 @@ pub fn parse<S: Settings>(text: &str) -> Result<S, HostError> {
     Ok(read)
 }
 
-/// The file's text.
+/// Serialises the settings.
 pub fn to_text<S: Settings>(settings: &S) -> Result<String, HostError> {
     toml::to_string(settings).map_err(|error| HostError::Settings { what: error.to_string() })
 }

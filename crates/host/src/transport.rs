@@ -1,4 +1,4 @@
-//! TLS between the parts of an installation: whom each expects at the other end.
+//! TLS configurations for connections within a cluster, and the peer that each expects.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,35 +16,35 @@ use tonic::transport::Channel;
 use crate::HostError;
 use crate::dial::{dial, dial_member};
 
-/// The protocol of a member's services, for all who have a certificate that is good.
+/// The protocol of a member's services, for all clients with a valid certificate.
 pub const ALPN: &[u8] = b"h2";
 /// The protocol of renewal.
 pub const RENEWAL_ALPN: &[u8] = b"strongroom-renew/1";
-/// What those name besides for whom places are kept: members and operators.
+/// An extra protocol that members and operators offer, to claim a reserved connection slot.
 pub const RESERVED_ALPN: &[u8] = b"strongroom-reserved/1";
 /// The protocol of enrolment.
 pub const ENROLMENT_ALPN: &[u8] = b"strongroom-enrol/1";
 /// The protocol of uploads.
 pub const UPLOAD_ALPN: &[u8] = b"strongroom-upload/1";
 
-/// One end's identity, and what it believes.
+/// One endpoint's identity, and the roots and deny-list with which it verifies peers.
 pub struct Transport {
-    /// Who this end is.
+    /// This endpoint's identity.
     pub own: Arc<HotIdentity>,
-    /// Who was denied.
+    /// The deny-list.
     pub denied: Arc<DenyWatch>,
-    /// The roots.
+    /// The trusted root certificates.
     pub bundle: TrustBundle,
-    /// What time it is.
+    /// The clock for checking certificate validity.
     pub clock: Arc<dyn Clock>,
-    /// The members that this end has learned of.
+    /// The member addresses that this endpoint has learned.
     pub members: crate::discovery::LearnedMembers,
-    /// How long after its end a peer's certificate is accepted for renewal, and between members.
+    /// How long after its expiry a peer's certificate is accepted for renewal, and between members.
     pub grace: Duration,
 }
 
 impl Transport {
-    /// An end that believes these roots.
+    /// Creates an endpoint that trusts these roots.
     pub fn new(own: Arc<HotIdentity>, bundle: TrustBundle, clock: Arc<dyn Clock>) -> Self {
         Self {
             own,
@@ -56,35 +56,35 @@ impl Transport {
         }
     }
 
-    /// To members, as one of those who may ask them.
+    /// The client configuration for requests to members.
     pub fn to_members(&self) -> Result<Arc<ClientConfig>, HostError> {
         self.client(self.expect(&[Role::Coordinator]), ALPN)
     }
 
-    /// To the other members of the group, as one of them.
+    /// The client configuration with which a member connects to the other members.
     pub fn to_other_members(&self) -> Result<Arc<ClientConfig>, HostError> {
         self.client(self.expect(&[Role::Coordinator]).with_grace_for_members(), ALPN)
     }
 
-    /// To a member's renewal service.
+    /// The client configuration for a member's renewal service.
     pub fn to_renewal(&self) -> Result<Arc<ClientConfig>, HostError> {
         self.client(self.expect(&[Role::Coordinator]), RENEWAL_ALPN)
     }
 
-    /// To members, to ask what time it is and for nothing else.
+    /// The client configuration for time queries to members. It ignores validity periods, so use it for nothing else.
     pub fn to_clocks(&self) -> Result<Arc<ClientConfig>, HostError> {
         self.client(self.expect(&[Role::Coordinator]).whenever(), ALPN)
     }
 
-    /// Those of these roles in this trust domain, with a certificate that is good now.
+    /// Expects a peer with one of these roles in this trust domain, and a currently valid certificate.
     pub fn expect(&self, roles: &[Role]) -> Expect {
         Expect { grace: self.grace, ..Expect::roles(self.bundle.trust_domain().clone(), roles.iter().copied()) }
     }
 
-    /// What it takes to connect to somebody.
+    /// A client configuration that accepts the expected peer.
     pub fn client(&self, expect: Expect, alpn: &[u8]) -> Result<Arc<ClientConfig>, HostError> {
         let verifier = self.verifier(expect)?;
-        // Places are kept for some, who say so before it is known who they are.
+        // Members and operators claim their reserved connection slots before they are authenticated.
         let alpn = match self.own.current().id().role {
             Role::Coordinator | Role::Operator => &[alpn, RESERVED_ALPN][..],
             Role::Agent | Role::Depot | Role::Issuer => &[alpn],
@@ -93,7 +93,7 @@ impl Transport {
         config.map(Arc::new).map_err(HostError::Tls)
     }
 
-    /// What it takes to let somebody in.
+    /// A server configuration that accepts the expected peers.
     pub fn server(&self, expect: Expect, alpn: &[u8]) -> Result<Arc<ServerConfig>, HostError> {
         let verifier = self.verifier(expect)?;
         let config = server_config(Arc::clone(&self.own), verifier, Arc::clone(&self.clock), &[alpn]);
@@ -107,7 +107,7 @@ impl Transport {
     }
 }
 
-/// The subject of a member that is named by 16 hexadecimal digits: they are its end.
+/// The subject id of a member whose id is 16 hexadecimal digits, which are the last digits of the subject id.
 fn subject_of(member: &str) -> Option<SubjectId> {
     format!("{member:0>32}").parse().ok().filter(|_| member.len() == 16)
 }

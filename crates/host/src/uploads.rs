@@ -1,3 +1,3 @@
-//! The sending end of an upload, which the wire crate defines.
+//! Re-exports the sending side of an upload from `strongroom_proto`.
 
 pub use strongroom_proto::uploads::{Contents, LaneOver, Shipping};

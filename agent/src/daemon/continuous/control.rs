@@ -20,7 +20,7 @@ pub(super) enum Stop {
     Retire,
 }
 
-/// What others request of the follower.
+/// Requests to the follower from other threads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Signals {
     pub stop: Option<Stop>,
@@ -51,7 +51,7 @@ pub(super) struct Shared {
     pub awaits_snapshot: Option<u64>,
     /// The start and the reason of the open gap.
     pub gap: Option<(WallTime, String)>,
-    /// The text names no class and no address.
+    /// The follower's current failure. The text contains no class name and no address.
     pub failure: Option<(Code, String)>,
     pub recovery: Recovery,
     pub has_undropped_slot: bool,

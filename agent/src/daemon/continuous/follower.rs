@@ -25,7 +25,7 @@ use crate::daemon::job::JobContext;
 use crate::registered::RegisteredSource;
 use crate::spool::{SegmentSpool, SourceSpool, SpoolPosition, spooled_snapshot};
 
-/// The interval between marks, which bounds what is lost with the site.
+/// The interval between marks, which bounds the data loss if the site is lost.
 const MARK_INTERVAL: Duration = Duration::from_secs(3);
 /// The interval at which an idle source's position is saved and acknowledged.
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 const READ_FAILED: &str = "the agent can't read the server's transaction log";
 
-/// Where segments go.
+/// The spools to which a follower writes.
 pub(super) struct Outlet {
     pub segments: SegmentSpool,
     pub snapshots: SourceSpool,
@@ -50,7 +50,7 @@ pub(super) struct Follower<'a> {
 }
 
 impl Follower<'_> {
-    /// Follows until it is stopped.
+    /// Follows the log until a stop is requested.
     pub(super) fn run(&self) {
         let (control, mut delay, mut logged) = (self.control, RETRY_DELAY_MIN, String::new());
         loop {
@@ -96,7 +96,8 @@ struct Session<'a> {
     source: RegisteredSource,
     store: Store<'a>,
     state: State,
-    /// The newest segment, until the spool has it. A segment is encrypted once, so that its name never gets other bytes.
+    /// The newest segment, until the spool has it. A segment is encrypted only once, so its name always has the same
+    /// bytes.
     unspooled: Vec<u8>,
     saved_at: Option<MonotonicTime>,
 }
@@ -266,7 +267,7 @@ impl<'a> Session<'a> {
         !current.is_ok_and(|it| it.has_login_of(&self.source) && !is_masking(&it.facts.profile))
     }
 
-    /// Returns whether it was time to save it.
+    /// Saves the state after an idle mark if a save is due, and returns whether it was.
     fn save_idle_mark(&mut self, request: MarkRequest) -> Result<bool, Failure> {
         let is_awaited = request.sync > self.follower.control.lock().synced;
         let is_due = is_awaited || self.saved_at.is_none_or(|at| request.at.since(at) >= IDLE_SAVE_INTERVAL);
@@ -285,7 +286,7 @@ impl<'a> Session<'a> {
         captures: u64,
     ) -> Result<(), Failure> {
         let Follower { control, outlet, .. } = *self.follower;
-        // The signals are read after the mark has arrived: a view that is opened later contains all that precedes it.
+        // Read the signals after the mark has arrived: a view that is opened later contains everything before the mark.
         let signals = control.signals();
         if let Some(position) = saved.filter(|_| !signals.is_capturing && signals.captures == captures) {
             reader.acknowledge(position).attempt(|| READ_FAILED)?;

@@ -1,7 +1,7 @@
-//! Cuts the entries of the open interval into parts.
+//! Splits the entries of the open interval into parts.
 //!
-//! The serialized fields describe only finished parts and idle marks. After a crash, reading resumes after the last commit
-//! in those; the next `Begin` discards the rest of an interrupted transaction.
+//! The serialised fields describe only finished parts and idle marks. After a crash, reading resumes after the last
+//! commit in those; the next `Begin` discards the rest of an interrupted transaction.
 
 use std::mem::take;
 
@@ -25,9 +25,9 @@ pub(super) struct Interval {
     /// The corrected time of the last mark, and that of the last mark in the newest part.
     pub until: Option<WallTime>,
     pub part_until: Option<WallTime>,
-    /// Why it ended: without the class, and with it.
+    /// Why the interval ended: the reason without the class name, and with it.
     pub gap: Option<(String, String)>,
-    /// The encoded `Start`, until there is a part.
+    /// The encoded `Start` entry, until the first part is finished.
     start: Vec<u8>,
     /// The encoded last mark, if it confirmed no change. It is stored only when something follows it.
     idle_mark: Vec<u8>,
@@ -123,7 +123,7 @@ impl Interval {
         self.cut()
     }
 
-    /// The entries up to the last mark that are in no part.
+    /// The entries up to the last mark that are not yet in any part.
     pub(super) fn tail(&self) -> Vec<u8> {
         [self.start.as_slice(), &self.idle_mark].concat()
     }

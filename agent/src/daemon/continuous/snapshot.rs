@@ -43,7 +43,8 @@ pub(in crate::daemon) struct SnapshotJournal<'a> {
 }
 
 impl<'a> SnapshotJournal<'a> {
-    /// First lets the follower create its slot or advance it, which back-to-back snapshots would otherwise prevent.
+    /// Starts a backup. The follower first gets to create or advance its slot, which back-to-back snapshots would
+    /// otherwise prevent.
     pub(in crate::daemon) fn begin(context: &'a JobContext, options: &JobOptions<'a>, control: &'a Control) -> Self {
         let (cancel, source) = (&options.progress.stop, options.source);
         control.sync(OPEN_TIMEOUT, cancel);
@@ -122,7 +123,7 @@ impl OpenJournal for SnapshotJournal<'_> {
     }
 }
 
-/// What became of the interval before a snapshot that was taken at `time`.
+/// Reports the outcome of the interval before a snapshot that was taken at `time`.
 pub(super) fn report(
     interval: Option<&Interval>,
     absorbed: Option<&AbsorbedJournal>,
@@ -146,8 +147,8 @@ fn store_of<'a>(context: &'a JobContext, options: &JobOptions<'_>) -> Option<Sto
 }
 
 impl JobContext {
-    /// Like [`Self::take_with`], where no daemon runs. It follows the log of a continuous source during the backup, so that
-    /// the snapshot absorbs what was committed since the daemon stopped, and the slot advances.
+    /// Like [`Self::take_with`], for use without a daemon. Follows the log of a continuous source during the backup, so
+    /// that the snapshot absorbs the transactions committed since the daemon stopped, and the slot advances.
     pub fn take_embedded(
         &self,
         options: &JobOptions<'_>,

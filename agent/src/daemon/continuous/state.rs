@@ -10,7 +10,7 @@ use super::interval::Interval;
 /// A replication slot, or for MySQL the moment from which the binlog is followed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Slot {
-    /// Distinguishes it from earlier slots of the same name.
+    /// Distinguishes the slot from earlier slots of the same name.
     pub created: WallTime,
     /// The source's URL without secrets.
     pub url: String,
@@ -21,12 +21,12 @@ pub(super) struct Slot {
 pub(super) struct Base {
     pub snapshot: SnapshotId,
     pub sequence: u64,
-    /// The slot that existed before its view was opened.
+    /// The slot that existed before the snapshot's view was opened.
     pub slot: Slot,
-    /// Its corrected time.
+    /// The snapshot's corrected time.
     pub time: WallTime,
     pub is_complete: bool,
-    /// The id of its blob `sequences`.
+    /// The id of the snapshot's `sequences` blob.
     pub sequences: Option<BlobId>,
 }
 
@@ -38,12 +38,12 @@ pub(super) struct State {
     pub needs_full_scan: bool,
 }
 
-/// What the follower finds on its host.
+/// The state of the host, as input to the follower's next step.
 #[derive(Clone, Copy)]
 pub(super) struct Observed<'a> {
     pub url: &'a str,
     pub newest: Option<SnapshotId>,
-    /// What a backup offered for the newest sequence number. That backup may have failed afterwards.
+    /// The base that a backup offered for the newest sequence number. That backup may have failed afterwards.
     pub offered: Option<&'a Base>,
     pub is_capturing: bool,
 }

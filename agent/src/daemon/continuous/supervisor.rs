@@ -23,7 +23,7 @@ use super::control::{Control, Recovery, Shared, Stop};
 use super::follower::{Follower, Outlet};
 use super::store::{RECOVERY, Store};
 use crate::daemon::job::JobContext;
-use crate::daemon::site::Site;
+use crate::daemon::site::AgentState;
 use crate::spool::SegmentSpool;
 
 const TICK: Duration = Duration::from_secs(1);
@@ -43,7 +43,7 @@ struct Supervised {
     control: Arc<Control>,
     /// The policy with which the follower was started.
     policy: Option<Contract>,
-    /// When following was last turned on. Earlier receipts would count the time without it as a breach.
+    /// When following was last enabled. Earlier receipts are ignored, or the disabled period would count as a breach.
     enabled: Option<MonotonicTime>,
     /// The recovery point that was saved last.
     saved: Option<WallTime>,
@@ -51,24 +51,24 @@ struct Supervised {
     upkeep: Option<(MonotonicTime, std::thread::JoinHandle<()>)>,
 }
 
-/// Supervises until it is dropped.
-pub(in crate::daemon) async fn supervise(site: Arc<Site>) {
-    let is_used = || site.promises().has_continuous() || !site.folder().sources_with_slots().is_empty();
+/// Supervises the followers until the future is dropped or the agent stops.
+pub(in crate::daemon) async fn supervise(agent: Arc<AgentState>) {
+    let is_used = || agent.policy_cache().has_continuous() || !agent.folder().sources_with_slots().is_empty();
     if is_used() {
         // The policies may have changed while the agent was stopped.
-        drop(tokio::time::timeout(WAIT_MAX, site.learn_policies()).await);
+        drop(tokio::time::timeout(WAIT_MAX, agent.fetch_policies()).await);
     }
     let learn = async {
-        while !site.is_stopping() {
+        while !agent.is_stopping() {
             pause(POLICY_INTERVAL).await;
             if is_used() {
-                site.learn_policies().await;
+                agent.fetch_policies().await;
             }
         }
     };
     let tick = async {
-        while !site.is_stopping() {
-            reconcile(&site);
+        while !agent.is_stopping() {
+            reconcile(&agent);
             pause(TICK).await;
         }
     };
@@ -76,16 +76,16 @@ pub(in crate::daemon) async fn supervise(site: Arc<Site>) {
 }
 
 /// Applies a source's current policy. If it is no longer followed, waits briefly until its slot is dropped.
-pub(in crate::daemon) async fn refresh(site: &Arc<Site>, source: SourceId) {
-    site.learn_policies().await;
-    let control = site.followers().control(source);
-    let is_retired = site.promises().followed(source).is_none() && site.folder().sources_with_slots().contains(&source);
+pub(in crate::daemon) async fn refresh(agent: &Arc<AgentState>, source: SourceId) {
+    agent.fetch_policies().await;
+    let control = agent.followers().control(source);
+    let is_retired = agent.policy_cache().followed(source).is_none() && agent.folder().sources_with_slots().contains(&source);
     if is_retired {
         stop_follower(Arc::clone(&control), Stop::Retire).await;
     }
-    reconcile(site);
+    reconcile(agent);
     let dropped = async {
-        while is_retired && site.folder().sources_with_slots().contains(&source) && !control.lock().has_undropped_slot {
+        while is_retired && agent.folder().sources_with_slots().contains(&source) && !control.lock().has_undropped_slot {
             pause(TICK / 20).await;
         }
     };
@@ -102,40 +102,40 @@ async fn stop_follower(control: Arc<Control>, stop: Stop) {
     drop(stopping.await);
 }
 
-fn reconcile(site: &Arc<Site>) {
+fn reconcile(agent: &Arc<AgentState>) {
     // `source rm` on this host is visible before the coordinator is asked again.
-    let mut wanted = site.promises().all_followed();
-    wanted.retain(|source, _| !matches!(site.folder().source(*source), Ok(None)));
-    let (with_slots, mut all) = (site.folder().sources_with_slots(), site.followers().lock());
-    if site.is_stopping() {
+    let mut wanted = agent.policy_cache().all_followed();
+    wanted.retain(|source, _| !matches!(agent.folder().source(*source), Ok(None)));
+    let (with_slots, mut all) = (agent.folder().sources_with_slots(), agent.followers().lock());
+    if agent.is_stopping() {
         return;
     }
     for source in wanted.keys().chain(&with_slots) {
         all.entry(*source).or_default();
     }
     for (source, supervised) in &mut *all {
-        supervised.reconcile(site, *source, wanted.get(source), with_slots.contains(source));
+        supervised.reconcile(agent, *source, wanted.get(source), with_slots.contains(source));
     }
 }
 
 impl Supervised {
-    fn reconcile(&mut self, site: &Arc<Site>, source: SourceId, wanted: Option<&Contract>, has_slot: bool) {
+    fn reconcile(&mut self, agent: &Arc<AgentState>, source: SourceId, wanted: Option<&Contract>, has_slot: bool) {
         let is_running = self.control.lock().is_running;
         if is_running && self.policy.as_ref() != wanted {
             let stop = if wanted.is_some() { Stop::Suspend } else { Stop::Retire };
             return self.control.update(|shared| shared.signals.stop = Some(stop));
         }
         if let Some(policy) = wanted {
-            if !is_running && let Err(failure) = self.start(site, source, policy) {
+            if !is_running && let Err(failure) = self.start(agent, source, policy) {
                 self.control.lock().failure = Some((failure.code(), failure.to_string()));
             }
-            self.observe(site.context());
-            self.save_if_due(site, source, policy.rpo_s);
+            self.observe(agent.context());
+            self.save_if_due(agent, source, policy.rpo_s);
         } else {
             if self.policy.take().is_some() {
                 (self.upkeep, self.control.lock().recovery) = (None, Recovery::default());
             }
-            let is_gone = || site.promises().contract(source).is_none();
+            let is_gone = || agent.policy_cache().contract(source).is_none();
             if let Some((_, task)) =
                 self.uploader.take_if(|(spool, _)| spool.progress().waiting_bytes == 0 || is_gone())
             {
@@ -143,35 +143,35 @@ impl Supervised {
             }
         }
         self.control.lock().has_undropped_slot &= has_slot;
-        let now = site.machine().clock.monotonic();
+        let now = agent.machine().clock.monotonic();
         if has_slot
             && self.upkeep.as_ref().is_none_or(|(at, thread)| thread.is_finished() && now.since(*at) >= UPKEEP_INTERVAL)
         {
-            let (site, control) = (Arc::clone(site), Arc::clone(&self.control));
+            let (agent, control) = (Arc::clone(agent), Arc::clone(&self.control));
             self.upkeep =
-                std::thread::Builder::new().spawn(move || upkeep(&site, source, &control)).ok().map(|it| (now, it));
+                std::thread::Builder::new().spawn(move || upkeep(&agent, source, &control)).ok().map(|it| (now, it));
         }
     }
 
-    fn start(&mut self, site: &Site, source: SourceId, policy: &Contract) -> Result<(), Failure> {
+    fn start(&mut self, agent: &AgentState, source: SourceId, policy: &Contract) -> Result<(), Failure> {
         let what = "the agent can't start to follow the transaction log";
         if self.policy.replace(policy.clone()).is_none() {
-            self.enabled = Some(site.machine().clock.monotonic());
-            let saved = store(site.context(), source).and_then(|store| store.read(RECOVERY).ok()?);
+            self.enabled = Some(agent.machine().clock.monotonic());
+            let saved = store(agent.context(), source).and_then(|store| store.read(RECOVERY).ok()?);
             self.control.lock().recovery = saved.map(|(recovery, _)| recovery).unwrap_or_default();
         }
-        let snapshots = site.spool_of(source).attempt(|| what)?;
+        let snapshots = agent.spool_of(source).attempt(|| what)?;
         let segments = if let Some((segments, _)) = &self.uploader {
             segments.clone()
         } else {
             let segments = SegmentSpool::open(&snapshots).attempt(|| what)?;
-            self.uploader = Some((segments.clone(), tokio::spawn(site.shipper(source, segments.clone()).run())));
+            self.uploader = Some((segments.clone(), tokio::spawn(agent.shipper(source, segments.clone()).run())));
             segments
         };
         self.control.update(|shared| {
             (shared.is_running, shared.signals.stop, shared.awaits_snapshot, shared.failure) = (true, None, None, None);
         });
-        let (context, control, policy) = (site.context().clone(), Arc::clone(&self.control), policy.clone());
+        let (context, control, policy) = (agent.context().clone(), Arc::clone(&self.control), policy.clone());
         let spawned = std::thread::Builder::new().name("follower".to_owned()).spawn(move || {
             let outlet = Outlet { segments, snapshots };
             Follower { context: &context, control: &control, source, policy: &policy, outlet: Some(&outlet) }.run();
@@ -183,12 +183,12 @@ impl Supervised {
     }
 
     /// Saves the recovery point often enough that a crash neither hides a breach nor looks like one.
-    fn save_if_due(&mut self, site: &Arc<Site>, source: SourceId, rpo_s: u64) {
+    fn save_if_due(&mut self, agent: &Arc<AgentState>, source: SourceId, rpo_s: u64) {
         let Some(confirmed) = self.control.lock().recovery.confirmed else { return };
         if self.saved.is_none_or(|saved| confirmed.0.abs_diff(saved.0) / 1_000_000 >= rpo_s / 4) {
             self.saved = Some(confirmed);
-            let (site, control) = (Arc::clone(site), Arc::clone(&self.control));
-            spawn_blocking(move || save_recovery(site.context(), source, &control));
+            let (agent, control) = (Arc::clone(agent), Arc::clone(&self.control));
+            spawn_blocking(move || save_recovery(agent.context(), source, &control));
         }
     }
 
@@ -240,7 +240,7 @@ fn store(context: &JobContext, source: SourceId) -> Option<Store<'_>> {
     Store::open(context, &context.registered(source).ok()?).ok()
 }
 
-/// A failure loses only the record of recent breaches, and the follower reports the disk.
+/// Ignores failures: they lose only the record of recent breaches, and the follower reports disk errors itself.
 fn save_recovery(context: &JobContext, source: SourceId, control: &Control) {
     let recovery = control.lock().recovery.clone();
     if let Some(store) = recovery.confirmed.and_then(|_| store(context, source)) {
@@ -248,11 +248,11 @@ fn save_recovery(context: &JobContext, source: SourceId, control: &Control) {
     }
 }
 
-fn upkeep(site: &Site, source: SourceId, control: &Control) {
+fn upkeep(agent: &AgentState, source: SourceId, control: &Control) {
     let _slots = control.lock_slots();
-    let is_followed = site.promises().followed(source).is_some();
-    let is_masked = site.context().registered(source).is_ok_and(|it| is_masking(&it.facts.profile));
-    let failure = site.context().release_unused_slots(source, is_followed && !is_masked).err();
+    let is_followed = agent.policy_cache().followed(source).is_some();
+    let is_masked = agent.context().registered(source).is_ok_and(|it| is_masking(&it.facts.profile));
+    let failure = agent.context().release_unused_slots(source, is_followed && !is_masked).err();
     let was_known = std::mem::replace(&mut control.lock().has_undropped_slot, failure.is_some());
     if let Some(failure) = failure.filter(|_| !was_known) {
         tracing::warn!(%source, why = failure.chain().join(": "), next = failure.next(), "failed to drop a replication slot");
@@ -296,7 +296,7 @@ impl Followers {
         }
     }
 
-    /// Stops all of them when the agent stops. The slots stay.
+    /// Stops all followers and uploaders at shutdown. The replication slots are kept.
     pub(in crate::daemon) async fn stop(&self, context: &JobContext) {
         let mut all = std::mem::take(&mut *self.lock());
         all.retain(|_, it| it.uploader.is_some());

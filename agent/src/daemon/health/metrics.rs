@@ -1,7 +1,7 @@
-//! How an agent stands, in numbers: from facts of one moment to their names.
+//! Renders the agent's current status as metrics.
 //!
-//! Owns the names, which dashboards rely on: they grow and are never given another meaning. `docs/reference/metrics.md` has them all.
-//! A source is told by its id.
+//! Dashboards rely on the metric names: names may be added, but never change their meaning. `docs/reference/metrics.md`
+//! lists them all. Sources are labelled by id.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,52 +11,52 @@ use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
 use strongroom_host::health::Page;
 
-use crate::daemon::tally::Backups;
+use crate::daemon::tally::SourceCounters;
 use crate::spool::Waiting;
 
-/// What is known of an agent at one moment.
+/// The status of an agent at one moment.
 #[derive(Clone, Debug)]
-pub(super) struct Facts {
-    /// What its spool holds.
+pub(super) struct AgentStatus {
+    /// The contents of the spool.
     pub(super) waiting: Waiting,
     /// Bytes that the spool may hold.
     pub(super) spool_bytes_max: u64,
-    /// Bytes that the spool's volume has left, if that can be told.
+    /// Free bytes on the spool's volume, if known.
     pub(super) free_bytes: Option<u64>,
     /// Bytes of the volume that the spool leaves free.
     pub(super) free_bytes_min: u64,
-    /// Bytes of packs that were read to be sent.
+    /// Bytes of packs that were read for upload.
     pub(super) bytes_sent: u64,
-    /// Sources whose snapshots can't leave, by the reason.
-    pub(super) held_up: BTreeMap<Code, u64>,
-    /// Sources whose snapshots are on their way.
+    /// The number of sources whose uploads are blocked, by error code.
+    pub(super) blocked_sources: BTreeMap<Code, u64>,
+    /// Sources with an upload in progress.
     pub(super) uploads: BTreeMap<SourceId, Uploading>,
-    /// What became of the backups of each source.
-    pub(super) backups: BTreeMap<SourceId, Backups>,
-    /// Whether a leader lets it in.
-    pub(super) is_let_in: bool,
-    /// What time it is.
+    /// The backup counters of each source.
+    pub(super) backups: BTreeMap<SourceId, SourceCounters>,
+    /// Whether the agent is connected to a leader.
+    pub(super) is_connected: bool,
+    /// The current time.
     pub(super) now: WallTime,
 }
 
-/// What is known of snapshots on their way.
+/// The status of one source's upload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Uploading {
-    /// How long it will take until all depots have them.
+    /// Estimated time until all depots have the snapshots.
     pub(super) takes: Duration,
-    /// Seconds for which the source's window is still open, if it closes.
+    /// Seconds until the source's backup window closes; `None` if it never closes.
     pub(super) window_s: Option<u64>,
 }
 
-impl Facts {
+impl AgentStatus {
     pub(super) fn to_page(&self) -> Page {
         let mut page = Page::default();
         let connected = "Whether this agent is connected to the coordinator leader.";
-        page.put("strongroom_agent_is_connected", connected, u64::from(self.is_let_in));
+        page.put("strongroom_agent_is_connected", connected, u64::from(self.is_connected));
         self.put_spool(&mut page);
         let sent = "Bytes of packs sent to depots, including retransmissions.";
         page.put("strongroom_agent_bytes_sent_total", sent, self.bytes_sent);
-        for (code, number) in &self.held_up {
+        for (code, number) in &self.blocked_sources {
             let help = "Sources whose snapshots can't be uploaded, by error code.";
             page.put_of("strongroom_agent_sources_held_up", help, &[("code", &code.to_string())], *number);
         }
@@ -96,7 +96,7 @@ impl Facts {
                 page.put_of("strongroom_agent_backups_total", "Backups that ended.", &labels, number);
             }
         }
-        let mut of = |name, help, value: fn(&Backups) -> Option<u64>| {
+        let mut of = |name, help, value: fn(&SourceCounters) -> Option<u64>| {
             for (source, it) in &self.backups {
                 if let Some(value) = value(it) {
                     page.put_of(name, help, &[("source", &source.to_string())], value);
@@ -110,7 +110,7 @@ impl Facts {
         let took = "How long the newest backup took until its snapshot was in the spool, or it failed.";
         of("strongroom_backup_duration_seconds", took, |it| Some(it.took.as_secs()));
         let last = "When the newest complete snapshot was taken, by this host's clock.";
-        let seconds = |it: &Backups| u64::try_from(it.last_success?.0 / 1_000_000).ok();
+        let seconds = |it: &SourceCounters| u64::try_from(it.last_success?.0 / 1_000_000).ok();
         of("strongroom_agent_last_snapshot_timestamp_seconds", last, seconds);
     }
 }
@@ -120,32 +120,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sources_are_told_by_id_and_what_waits_by_its_age() {
-        let backups = Backups {
+    fn metrics_label_sources_by_id_and_report_the_spool_age() {
+        let backups = SourceCounters {
             complete: 2,
             failed: 1,
             bytes_read: 10,
             took: Duration::from_secs(90),
             last_success: Some(WallTime(1_700_000_000_900_000)),
-            ..Backups::default()
+            ..SourceCounters::default()
         };
-        let facts = Facts {
+        let status = AgentStatus {
             waiting: Waiting { bytes: 7, packs: 3, snapshots: 2, oldest: Some(WallTime(1_700_000_000_000_000)) },
             now: WallTime(1_700_000_060_000_000),
             free_bytes: Some(5),
             free_bytes_min: 10,
-            held_up: [(Code::DepotUnreachable, 1)].into(),
+            blocked_sources: [(Code::DepotUnreachable, 1)].into(),
             uploads: [
                 (SourceId([1; 16]), Uploading { takes: Duration::from_mins(2), window_s: Some(60) }),
                 (SourceId([2; 16]), Uploading { takes: Duration::ZERO, window_s: None }),
             ]
             .into(),
-            backups: [(SourceId([1; 16]), backups), (SourceId([2; 16]), Backups::default())].into(),
+            backups: [(SourceId([1; 16]), backups), (SourceId([2; 16]), SourceCounters::default())].into(),
             spool_bytes_max: 100,
             bytes_sent: 0,
-            is_let_in: false,
+            is_connected: false,
         };
-        let text = facts.to_page().to_text();
+        let text = status.to_page().to_text();
         let source = format!("source=\"{}\"", "01".repeat(16));
         for line in [
             "strongroom_agent_is_connected 0".to_owned(),
@@ -161,7 +161,7 @@ mod tests {
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is not in:\n{text}");
         }
-        // Numbers of one name stand together, and a source without a success has no time of one.
+        // Samples of one metric are grouped, and a source that never succeeded has no last-snapshot timestamp.
         assert_eq!(text.matches("# TYPE strongroom_backup_bytes_read_total counter").count(), 1);
         assert_eq!(text.matches("\nstrongroom_agent_last_snapshot_timestamp_seconds{").count(), 1);
     }

@@ -1,4 +1,4 @@
-//! The serialized form of [`Settings`], in which `after_restore` is a key of `[hooks.SOURCE]`.
+//! The serialised form of [`Settings`], in which `after_restore` is a key of `[hooks.SOURCE]`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

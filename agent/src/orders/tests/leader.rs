@@ -1,4 +1,4 @@
-//! A leader that does as it is told by a test, over a real connection.
+//! Tests against a scripted leader, over a real connection.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -10,7 +10,7 @@ use strongroom_platform::disk::{Disk, SimDisk};
 use strongroom_platform::rng::SimEntropy;
 use strongroom_proto::agents::v1;
 use strongroom_proto::agents::v1::agents_server::{Agents, AgentsServer};
-use strongroom_proto::agents::v1::from_agent::Message as Said;
+use strongroom_proto::agents::v1::from_agent::Message as AgentMessage;
 use strongroom_proto::agents::v1::run_ended::Outcome;
 use strongroom_proto::agents::v1::to_agent::Message;
 use strongroom_proto::agents::v1::{
@@ -30,49 +30,49 @@ use super::{order, run};
 use crate::orders::{Dial, Follower, Host, Memory, RunEnd, RunHandle, RunOrder, Runner};
 
 /// A stream that an agent has opened.
-struct Opened {
+struct AgentStream {
     said: Streaming<FromAgent>,
     orders: mpsc::Sender<Result<ToAgent, Status>>,
 }
 
-impl Opened {
-    async fn hears(&mut self) -> Said {
+impl AgentStream {
+    async fn receive(&mut self) -> AgentMessage {
         let message = within(self.said.message()).await.unwrap().expect("the stream goes on");
         message.message.expect("a message")
     }
 
-    /// The next thing said that is no sign of life.
-    async fn hears_more(&mut self) -> Said {
+    /// The next message that is not a heartbeat.
+    async fn receive_non_heartbeat(&mut self) -> AgentMessage {
         loop {
-            match self.hears().await {
-                Said::Alive(_) => {}
+            match self.receive().await {
+                AgentMessage::Alive(_) => {}
                 said => return said,
             }
         }
     }
 
-    async fn says(&self, message: Message) {
+    async fn send_message(&self, message: Message) {
         self.orders.send(Ok(ToAgent { message: Some(message) })).await.expect("the agent listens");
     }
 
-    async fn starts(&self, number: u8) {
+    async fn send_start(&self, number: u8) {
         let order = order(number);
         let (run, source) = (order.run.0.to_vec(), order.source.0.to_vec());
-        self.says(Message::Start(StartRun { run, source, period: 7, attempt: 1, cause: 1, fence: order.fence })).await;
+        self.send_message(Message::Start(StartRun { run, source, period: 7, attempt: 1, cause: 1, fence: order.fence })).await;
     }
 }
 
-struct Scripted(mpsc::Sender<Opened>);
+struct ScriptedLeader(mpsc::Sender<AgentStream>);
 
 type Orders = Pin<Box<dyn Stream<Item = Result<ToAgent, Status>> + Send>>;
 
 #[tonic::async_trait]
-impl Agents for Scripted {
+impl Agents for ScriptedLeader {
     type FollowStream = Orders;
 
     async fn follow(&self, request: Request<Streaming<FromAgent>>) -> Result<Response<Orders>, Status> {
         let (orders, queue) = mpsc::channel(16);
-        self.0.send(Opened { said: request.into_inner(), orders }).await.expect("the test goes on");
+        self.0.send(AgentStream { said: request.into_inner(), orders }).await.expect("the test goes on");
         Ok(Response::new(Box::pin(ReceiverStream::new(queue))))
     }
 
@@ -127,18 +127,18 @@ async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(20), future).await.expect("it takes too long")
 }
 
-async fn listen() -> (SocketAddr, mpsc::Receiver<Opened>) {
+async fn listen() -> (SocketAddr, mpsc::Receiver<AgentStream>) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (opened, streams) = mpsc::channel(4);
     let incoming = TcpListenerStream::new(listener).filter(Result::is_ok);
-    tokio::spawn(Server::builder().add_service(AgentsServer::new(Scripted(opened))).serve_with_incoming(incoming));
+    tokio::spawn(Server::builder().add_service(AgentsServer::new(ScriptedLeader(opened))).serve_with_incoming(incoming));
     (address, streams)
 }
 
-struct Plain;
+struct PlainDialer;
 
-impl Dial for Plain {
+impl Dial for PlainDialer {
     type Error = tonic::transport::Error;
 
     async fn dial(&self, address: &str) -> Result<Channel, Self::Error> {
@@ -146,19 +146,19 @@ impl Dial for Plain {
     }
 }
 
-/// Hands each run to the test.
-struct Handed(mpsc::Sender<(RunOrder, RunHandle)>);
+/// Passes each run to the test.
+struct ForwardingRunner(mpsc::Sender<(RunOrder, RunHandle)>);
 
-impl Runner for Handed {
+impl Runner for ForwardingRunner {
     fn begin(&self, order: RunOrder, handle: RunHandle) {
         self.0.try_send((order, handle)).expect("the test goes on");
     }
 }
 
-fn host<D: Dial>(dial: D, handed: mpsc::Sender<(RunOrder, RunHandle)>, members: &[SocketAddr]) -> Host<D, Handed> {
+fn host<D: Dial>(dial: D, handed: mpsc::Sender<(RunOrder, RunHandle)>, members: &[SocketAddr]) -> Host<D, ForwardingRunner> {
     Host {
         dial,
-        runner: Handed(handed),
+        runner: ForwardingRunner(handed),
         entropy: Arc::new(SimEntropy::from_seed(1)),
         version: "0.1.0".into(),
         members: members.iter().map(ToString::to_string).collect(),
@@ -175,7 +175,7 @@ impl Agent {
     fn start(disk: &Arc<dyn Disk>, members: &[SocketAddr]) -> Self {
         let (memory, book) = Memory::open(Arc::clone(disk), "orders").unwrap();
         let (handed, begun) = mpsc::channel(16);
-        let host = host(Plain, handed, members);
+        let host = host(PlainDialer, handed, members);
         let (stop, stopped) = watch::channel(false);
         let task = tokio::spawn(async move { Follower::new(host, memory, book).keep(stopped).await.unwrap() });
         Self { begun, stop, task }
@@ -186,10 +186,10 @@ impl Agent {
     }
 }
 
-async fn welcome(streams: &mut mpsc::Receiver<Opened>) -> (Opened, u64, usize) {
+async fn welcome(streams: &mut mpsc::Receiver<AgentStream>) -> (AgentStream, u64, usize) {
     let mut opened = within(streams.recv()).await.unwrap();
-    let Said::Hello(hello) = opened.hears().await else { panic!("a stream must begin with a hello") };
-    opened.says(Message::Welcome(Welcome { alive_every_ms: 100 })).await;
+    let AgentMessage::Hello(hello) = opened.receive().await else { panic!("a stream must begin with a hello") };
+    opened.send_message(Message::Welcome(Welcome { alive_every_ms: 100 })).await;
     (opened, hello.boot, hello.runs.len())
 }
 
@@ -198,21 +198,21 @@ fn disk() -> Arc<dyn Disk> {
 }
 
 #[tokio::test]
-async fn a_run_is_taken_reported_and_ended_over_one_stream() {
+async fn run_starts_reports_progress_and_ends_over_one_stream() {
     let (address, mut streams) = listen().await;
     let mut agent = Agent::start(&disk(), &[address]);
     let (mut stream, boot, held) = welcome(&mut streams).await;
     assert_eq!((boot, held), (1, 0));
-    stream.starts(1).await;
+    stream.send_start(1).await;
     let (order, handle) = agent.begins().await;
     assert_eq!(order, super::order(1));
     handle.progress(10, 2);
-    let Said::Progress(progress) = stream.hears_more().await else { panic!("no progress") };
+    let AgentMessage::Progress(progress) = stream.receive_non_heartbeat().await else { panic!("no progress") };
     assert_eq!((progress.bytes, progress.records), (10, 2));
     handle.end(RunEnd::Snapshot(SnapshotId([5; 16])));
-    let Said::Ended(ended) = stream.hears_more().await else { panic!("no end") };
+    let AgentMessage::Ended(ended) = stream.receive_non_heartbeat().await else { panic!("no end") };
     assert_eq!((ended.run, ended.outcome), (run(1).0.to_vec(), Some(Outcome::Snapshot(vec![5; 16]))));
-    stream.says(Message::EndNoted(EndNoted { run: run(1).0.to_vec() })).await;
+    stream.send_message(Message::EndNoted(EndNoted { run: run(1).0.to_vec() })).await;
     drop(stream);
     let (_, _, held) = welcome(&mut streams).await;
     assert_eq!(held, 0, "what was noted is forgotten");
@@ -221,40 +221,40 @@ async fn a_run_is_taken_reported_and_ended_over_one_stream() {
 }
 
 #[tokio::test]
-async fn a_run_goes_on_while_there_is_no_stream_and_its_end_is_said_on_the_next() {
+async fn run_continues_while_disconnected_and_its_result_is_sent_on_reconnect() {
     let (address, mut streams) = listen().await;
     let mut agent = Agent::start(&disk(), &[address]);
     let (stream, _, _) = welcome(&mut streams).await;
-    stream.starts(1).await;
+    stream.send_start(1).await;
     let (_, handle) = agent.begins().await;
     drop(stream);
     drop(handle);
     let (mut stream, _, held) = welcome(&mut streams).await;
     assert_eq!(held, 1);
-    stream.starts(1).await;
-    let Said::Ended(ended) = stream.hears_more().await else { panic!("no end") };
+    stream.send_start(1).await;
+    let AgentMessage::Ended(ended) = stream.receive_non_heartbeat().await else { panic!("no end") };
     assert_eq!(ended.outcome, Some(Outcome::Failed(74)), "a handle that is dropped has failed");
     assert!(agent.begun.try_recv().is_err(), "it is not begun again");
 }
 
 #[tokio::test]
-async fn a_run_that_is_called_off_hears_of_it() {
+async fn cancellation_reaches_the_run() {
     let (address, mut streams) = listen().await;
     let mut agent = Agent::start(&disk(), &[address]);
     let (mut stream, _, _) = welcome(&mut streams).await;
-    stream.starts(1).await;
+    stream.send_start(1).await;
     let (_, handle) = agent.begins().await;
-    stream.says(Message::CallOff(CallOffRun { run: run(1).0.to_vec() })).await;
+    stream.send_message(Message::CallOff(CallOffRun { run: run(1).0.to_vec() })).await;
     within(handle.stop().wait_for(|stop| *stop)).await.unwrap();
     handle.end(RunEnd::Failed(60));
-    let Said::Ended(ended) = stream.hears_more().await else { panic!("no end") };
+    let AgentMessage::Ended(ended) = stream.receive_non_heartbeat().await else { panic!("no end") };
     assert!(matches!(ended.outcome, Some(Outcome::CalledOff(_))));
 }
 
-/// Connections that nobody answers.
-struct Silent;
+/// A dialer that never connects.
+struct HangingDialer;
 
-impl Dial for Silent {
+impl Dial for HangingDialer {
     type Error = tonic::transport::Error;
 
     async fn dial(&self, _: &str) -> Result<Channel, Self::Error> {
@@ -263,13 +263,13 @@ impl Dial for Silent {
 }
 
 #[tokio::test]
-async fn a_run_that_ends_while_the_agent_dials_is_written_down() {
+async fn result_is_saved_while_the_agent_dials() {
     let (disk, address) = (disk(), SocketAddr::from(([127, 0, 0, 1], 1)));
     let (memory, mut book) = Memory::open(Arc::clone(&disk), "orders").unwrap();
     book.heard(crate::orders::Said::Start(order(1)));
     memory.keep(&book).unwrap();
     let (handed, mut begun) = mpsc::channel(1);
-    let mut follower = Follower::new(host(Silent, handed, &[address]), memory, book);
+    let mut follower = Follower::new(host(HangingDialer, handed, &[address]), memory, book);
     follower.begin(order(1));
     let (_stop, stopped) = watch::channel(false);
     let task = tokio::spawn(follower.keep(stopped));
@@ -292,64 +292,64 @@ async fn a_newer_run_of_a_source_waits_for_the_older_one() {
     let (address, mut streams) = listen().await;
     let mut agent = Agent::start(&disk(), &[address]);
     let (mut stream, _, _) = welcome(&mut streams).await;
-    stream.starts(1).await;
+    stream.send_start(1).await;
     let (_, older) = agent.begins().await;
     let (newer, source) = (run(2).0.to_vec(), order(1).source.0.to_vec());
-    stream.says(Message::Start(StartRun { run: newer, source, period: 8, attempt: 1, cause: 1, fence: 2 })).await;
+    stream.send_message(Message::Start(StartRun { run: newer, source, period: 8, attempt: 1, cause: 1, fence: 2 })).await;
     within(older.stop().wait_for(|stop| *stop)).await.unwrap();
     assert!(agent.begun.try_recv().is_err());
     older.end(RunEnd::CalledOff);
     assert_eq!(agent.begins().await.0.run, run(2));
-    let Said::Ended(ended) = stream.hears_more().await else { panic!("no end") };
+    let AgentMessage::Ended(ended) = stream.receive_non_heartbeat().await else { panic!("no end") };
     assert_eq!(ended.run, run(1).0.to_vec());
 }
 
 #[tokio::test]
-async fn an_end_that_the_group_does_not_take_is_a_failure() {
+async fn result_rejected_by_the_cluster_becomes_a_failure() {
     let (address, mut streams) = listen().await;
     let mut agent = Agent::start(&disk(), &[address]);
     let (mut stream, _, _) = welcome(&mut streams).await;
-    stream.starts(1).await;
+    stream.send_start(1).await;
     let (_, handle) = agent.begins().await;
     handle.end(RunEnd::Snapshot(SnapshotId([5; 16])));
-    stream.hears_more().await;
+    stream.receive_non_heartbeat().await;
     let refused = EndRefused { run: run(1).0.to_vec(), code: "missing".into(), ..EndRefused::default() };
-    stream.says(Message::EndRefused(refused.clone())).await;
-    let Said::Ended(ended) = stream.hears_more().await else { panic!("no end") };
+    stream.send_message(Message::EndRefused(refused.clone())).await;
+    let AgentMessage::Ended(ended) = stream.receive_non_heartbeat().await else { panic!("no end") };
     assert_eq!(ended.outcome, Some(Outcome::Failed(71)));
-    stream.says(Message::EndRefused(EndRefused { is_over: true, ..refused })).await;
+    stream.send_message(Message::EndRefused(EndRefused { is_over: true, ..refused })).await;
     drop(stream);
     let (_, _, held) = welcome(&mut streams).await;
     assert_eq!(held, 0, "it is forgotten");
 }
 
 #[tokio::test]
-async fn an_agent_goes_where_the_leader_is() {
+async fn agent_follows_a_redirect_to_the_leader() {
     let (first, mut of_first) = listen().await;
     let (second, mut of_second) = listen().await;
     let _agent = Agent::start(&disk(), &[first]);
     let opened = within(of_first.recv()).await.unwrap();
     let failure = Failure { code: "not-leader".into(), leader: second.to_string(), ..Failure::default() };
-    opened.says(Message::Failure(failure)).await;
+    opened.send_message(Message::Failure(failure)).await;
     welcome(&mut of_second).await;
 }
 
 #[tokio::test]
-async fn a_process_that_starts_anew_says_that_its_run_is_lost() {
+async fn restarted_agent_reports_its_run_as_lost() {
     let (address, mut streams) = listen().await;
     let disk = disk();
     let mut agent = Agent::start(&disk, &[address]);
     let (stream, _, _) = welcome(&mut streams).await;
-    stream.starts(1).await;
+    stream.send_start(1).await;
     let (_, _handle) = agent.begins().await;
     agent.task.abort();
     drop(within(agent.task).await);
     let mut agent = Agent::start(&disk, &[address]);
     let (mut stream, boot, held) = welcome(&mut streams).await;
     assert_eq!((boot, held), (2, 1));
-    let Said::Ended(ended) = stream.hears_more().await else { panic!("no end") };
+    let AgentMessage::Ended(ended) = stream.receive_non_heartbeat().await else { panic!("no end") };
     assert_eq!(ended.outcome, Some(Outcome::Failed(74)));
-    stream.starts(1).await;
-    let Said::Ended(_) = stream.hears_more().await else { panic!("no end") };
+    stream.send_start(1).await;
+    let AgentMessage::Ended(_) = stream.receive_non_heartbeat().await else { panic!("no end") };
     assert!(agent.begun.try_recv().is_err());
 }

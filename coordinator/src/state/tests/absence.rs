@@ -1,4 +1,4 @@
-//! Which certificate of a host that was away can be renewed.
+//! Tests of which certificates a host can renew after a long time offline.
 
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::CertificateSerial;
@@ -22,7 +22,7 @@ fn serial(number: u8) -> CertificateSerial {
     CertificateSerial([number; 16])
 }
 
-/// The agent has the certificates 1 and 2.
+/// A cluster in which the agent has certificates 1 and 2.
 fn renewed_once() -> World {
     let mut world = World::installed();
     world.done(issue(1, AGENT, None));
@@ -30,7 +30,7 @@ fn renewed_once() -> World {
     world
 }
 
-/// Runs the cluster until the records of both are pruned.
+/// Runs the cluster until the records of both certificates are pruned.
 fn prune(world: &mut World) {
     pass(world, 16);
     world.done(issue(50, ("depot", 1), None));
@@ -55,7 +55,7 @@ fn only_the_latest_certificate_is_renewed_once_the_records_are_pruned() {
 }
 
 #[test]
-fn a_denied_certificate_stays_out_whether_or_not_its_denial_was_dropped_before_the_upgrade() {
+fn denied_certificate_is_refused_even_if_its_denial_was_dropped_before_the_upgrade() {
     for is_upgraded_in_time in [true, false] {
         let mut world = renewed_once();
         world.done(Deny { denial: Denial::Serial(serial(2)) });

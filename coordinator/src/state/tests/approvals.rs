@@ -9,7 +9,7 @@ use strongroom_access::{Settings, totp};
 use strongroom_core::id::ClientSession;
 use strongroom_core::time::WallTime;
 
-use super::world::{World, name, promise, source_id, subject};
+use super::world::{World, name, policy_document, source_id, subject};
 use crate::state::access::{ChangeAccess, query};
 use crate::state::base::actor::Actor;
 use crate::state::cluster::session::OpenSession;
@@ -29,8 +29,8 @@ fn settings(needs_approvals: bool) -> Settings {
     Settings { needs_approvals, approval_ms: LIFETIME_MS, totp_roles: BTreeSet::new() }
 }
 
-/// Three operators.
-fn staffed(settings: Settings) -> World {
+/// A cluster with three operators.
+fn with_operators(settings: Settings) -> World {
     let mut world = World::installed();
     for (number, who) in [(ADA, "ada"), (BOB, "bob"), (CY, "cy")] {
         let roles = BTreeSet::from([OperatorRole::Operator]);
@@ -54,7 +54,7 @@ fn by(world: &mut World, operator: u8, command: impl Into<Command>) -> Result<()
 }
 
 fn allow(jurisdictions: &[&str]) -> SetContract {
-    SetContract { source: source_id(1), contract: promise(2, 2, jurisdictions) }
+    SetContract { source: source_id(1), contract: policy_document(2, 2, jurisdictions) }
 }
 
 fn requested(world: &mut World, operator: u8, command: impl Into<Command>) -> u64 {
@@ -70,7 +70,7 @@ fn approve(world: &mut World, operator: u8, id: u64) -> Result<(), Refusal> {
 
 #[test]
 fn nobody_approves_their_own_request_and_an_approval_is_used_once() {
-    let mut world = staffed(settings(true));
+    let mut world = with_operators(settings(true));
     let id = requested(&mut world, ADA, allow(&["de", "fr"]));
     assert_eq!(approve(&mut world, ADA, id), Err(Refusal::OwnRequest));
     assert_eq!(requested(&mut world, ADA, allow(&["de", "fr"])), id);
@@ -82,10 +82,10 @@ fn nobody_approves_their_own_request_and_an_approval_is_used_once() {
 
 #[test]
 fn an_approval_covers_neither_a_changed_request_nor_another_requester() {
-    let mut world = staffed(settings(true));
+    let mut world = with_operators(settings(true));
     let id = requested(&mut world, ADA, allow(&["de", "fr"]));
     approve(&mut world, BOB, id).unwrap();
-    let changed = SetContract { contract: promise(3, 2, &["de", "fr"]), ..allow(&["de"]) };
+    let changed = SetContract { contract: policy_document(3, 2, &["de", "fr"]), ..allow(&["de"]) };
     assert_ne!(requested(&mut world, ADA, changed), id);
     assert_ne!(requested(&mut world, CY, allow(&["de", "fr"])), id);
     by(&mut world, ADA, allow(&["de", "fr"])).unwrap();
@@ -93,7 +93,7 @@ fn an_approval_covers_neither_a_changed_request_nor_another_requester() {
 
 #[test]
 fn requests_and_approvals_expire_in_cluster_time() {
-    let mut world = staffed(settings(true));
+    let mut world = with_operators(settings(true));
     let id = requested(&mut world, ADA, allow(&["de", "fr"]));
     world.pass(LIFETIME_MS);
     assert_eq!(approve(&mut world, BOB, id), Err(Refusal::Missing(Thing::Request)));
@@ -105,7 +105,7 @@ fn requests_and_approvals_expire_in_cluster_time() {
 
 #[test]
 fn an_approval_ends_with_its_approver_and_two_approvers_always_remain() {
-    let mut world = staffed(settings(true));
+    let mut world = with_operators(settings(true));
     let id = requested(&mut world, ADA, ChangeAccess(Change::Configure(settings(false))));
     approve(&mut world, CY, id).unwrap();
     by(&mut world, BOB, RemoveOperator { name: name("cy") }).unwrap();
@@ -118,7 +118,7 @@ fn an_approval_ends_with_its_approver_and_two_approvers_always_remain() {
 
 #[test]
 fn a_one_time_password_is_accepted_once_and_its_effect_ends() {
-    let mut world = staffed(Settings { totp_roles: BTreeSet::from(["operator".to_owned()]), ..settings(false) });
+    let mut world = with_operators(Settings { totp_roles: BTreeSet::from(["operator".to_owned()]), ..settings(false) });
     let (secret, step) = ([7; 20], totp::step_at(WALL));
     let needs_code =
         |world: &World| query::needs_totp(world.machine.rows(), &subject("operator", ADA), world.now_ms, WALL).unwrap();

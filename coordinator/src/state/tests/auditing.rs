@@ -1,4 +1,4 @@
-//! The audit log by the plainest means: all its events, hashed anew, against what the rows say and prove.
+//! Checks the audit log's stored hashes and proofs against a naive implementation that rehashes all events.
 
 use proptest::prelude::*;
 use strongroom_core::audit::{
@@ -22,7 +22,7 @@ use crate::state::schedule::runs::RunOutcome;
 use crate::state::schedule::runs::commands::FinishRun;
 use crate::state::{Outcome, Refusal, Rows};
 
-/// RFC 9162 §2.1.1 word for word.
+/// A literal implementation of RFC 9162 §2.1.1.
 fn naive(leaves: &[TreeHash]) -> TreeHash {
     match leaves {
         [] => empty_root(),
@@ -34,7 +34,7 @@ fn naive(leaves: &[TreeHash]) -> TreeHash {
     }
 }
 
-/// All events, page by page.
+/// Reads all events, page by page.
 pub(super) fn events(rows: &Rows) -> Vec<(Vec<u8>, AuditEvent)> {
     let mut events = Vec::new();
     loop {
@@ -53,19 +53,19 @@ fn leaves(rows: &Rows) -> Vec<TreeHash> {
     events(rows).iter().map(|(bytes, _)| leaf_hash(bytes)).collect()
 }
 
-/// The head of the first so many events, by the plainest means.
+/// The tree head of the first `size` events, computed naively.
 fn naive_head(leaves: &[TreeHash], size: usize) -> TreeHead {
     TreeHead { size: TreeSize(size as u64), root: naive(&leaves[..size]) }
 }
 
-/// The head is that of all events.
+/// Asserts that the stored tree head matches all events.
 pub(super) fn check_head(rows: &Rows) {
     let leaves = leaves(rows);
     assert_eq!(head(rows).unwrap(), naive_head(&leaves, leaves.len()));
 }
 
-/// An installation whose log has at least so many events, part of which are in the base and part above it.
-fn long(events: u64) -> World {
+/// A cluster with at least this many audit events, some flushed to the state store and some only in memory.
+fn with_long_log(events: u64) -> World {
     let mut world = World::installed();
     for number in 0.. {
         let size = head(world.machine.rows()).unwrap().size.0;
@@ -95,7 +95,7 @@ fn trusted() -> TrustedKeys {
 
 #[test]
 fn a_completed_tile_has_a_row() {
-    let world = long(600);
+    let world = with_long_log(600);
     let tiles = world.machine.rows().list::<AuditTiles>(&[], None, 10).unwrap();
     let leaves = leaves(world.machine.rows());
     let found: Vec<_> = tiles.iter().map(|(at, hash)| (at.level, at.index, *hash)).collect();
@@ -104,7 +104,7 @@ fn a_completed_tile_has_a_row() {
 
 #[test]
 fn an_export_of_the_whole_log_verifies() {
-    let world = long(300);
+    let world = with_long_log(300);
     let rows = world.machine.rows();
     let key = signer().verifier_key().clone();
     let (mut writer, mut export) = ExportWriter::start(key.name().clone(), vec![key]).unwrap();
@@ -160,7 +160,7 @@ fn a_request_that_policy_denies_does_nothing_and_is_audited() {
 }
 
 #[test]
-fn what_the_system_does_is_told_from_what_somebody_asked_for() {
+fn system_actions_are_distinguished_from_operator_requests() {
     let mut world = World::new();
     let asked = world.request(RemoveSite { name: name("nowhere") });
     let mut own = world.request(RemoveSite { name: name("nowhere") });
@@ -177,7 +177,7 @@ proptest! {
 
     #[test]
     fn proofs_from_the_rows_verify(picks in proptest::collection::vec((any::<prop::sample::Index>(), any::<prop::sample::Index>()), 12)) {
-        let world = long(700);
+        let world = with_long_log(700);
         let (rows, source) = (world.machine.rows(), AuditHashes::of(world.machine.rows()));
         let (leaves, events) = (leaves(rows), events(rows));
         check_head(rows);

@@ -1,4 +1,4 @@
-//! Damaged copies: which snapshots they affect, and what no longer relies on them.
+//! Tests of damaged copies: which snapshots they affect, and which decisions must not rely on them.
 
 use strongroom_core::id::DepotId;
 use strongroom_core::receipt::manifest_entry;
@@ -25,7 +25,7 @@ fn store(world: &mut World, sequence: u8, restarts: bool) {
     }
 }
 
-/// The chains 1 to 3, and 4 to 5.
+/// A source with two chains: snapshots 1 to 3, and 4 to 5.
 fn two_chains() -> World {
     let mut world = World::installed();
     assert_eq!(world.upload(1, 1), 1);

@@ -1,4 +1,4 @@
-//! The deny-list over time, and what is told of those who ask for what they may not.
+//! Tests of the deny-list's expiry, and of how denied requests are audited.
 
 use strongroom_core::audit::Decision as Decided;
 use strongroom_core::id::{CertificateSerial, ClientSession};
@@ -30,25 +30,25 @@ fn listed(world: &World) -> Vec<Denial> {
     rows.into_iter().map(|(_, denial)| denial).collect()
 }
 
-/// Lets days pass, a minute with each entry.
+/// Advances cluster time by whole days, one minute per log entry.
 pub(super) fn pass(world: &mut World, days: u64) {
     for _ in 0..days * 24 * 60 {
         world.now_ms += 60_000;
         world.done_without_session(PassTime);
     }
-    // The session was idle for too long.
+    // The session has expired while idle, so open a new one.
     world.session = ClientSession([u8::try_from(world.sequence % 251).unwrap(); 16]);
     world.done_without_session(OpenSession { session: world.session });
 }
 
 #[test]
-fn slow_an_entry_leaves_the_list_when_nothing_that_it_shuts_out_could_be_used_and_no_name_comes_back() {
+fn slow_denial_is_unlisted_after_its_certificates_expire_and_the_identity_stays_denied() {
     let mut world = World::installed();
     world.done(identity("agent", 1));
     world.done(identity("issuer", 2));
     world.done(serial(3));
     assert_eq!(world.count(Counter::Denials), 3);
-    // A day of life, a week of grace, and a day or two of slack.
+    // One day of validity, a week of grace, and a day or two of margin.
     pass(&mut world, 9);
     assert_eq!(listed(&world).len(), 3);
     pass(&mut world, 2);
@@ -69,7 +69,7 @@ fn slow_an_entry_leaves_the_list_when_nothing_that_it_shuts_out_could_be_used_an
 }
 
 #[test]
-fn what_names_nobody_is_not_taken_for_denied() {
+fn invalid_identity_cannot_be_denied() {
     let mut world = World::installed();
     for text in ["spiffe://example.org/berlin/agent", "agent-1", "spiffe://example.org/berlin/king/00"] {
         let denial = Denial::Identity(Subject::new(text).unwrap());
@@ -78,7 +78,7 @@ fn what_names_nobody_is_not_taken_for_denied() {
 }
 
 #[test]
-fn a_denial_that_does_not_fit_is_refused_and_told() {
+fn denial_is_refused_when_the_list_is_full() {
     let mut world = World::installed();
     world.done(identity("agent", 1));
     world.flushed();
@@ -101,7 +101,7 @@ fn deny_as(world: &mut World, number: u8, site: &str) {
     assert_eq!(world.send(&request), Outcome::Rejected(Refusal::Forbidden));
 }
 
-fn told(rows: &Rows, from: usize) -> Vec<(String, String, String, Decided)> {
+fn audited(rows: &Rows, from: usize) -> Vec<(String, String, String, Decided)> {
     let events = events(rows).into_iter().skip(from).map(|(_, event)| event);
     let text = |text: &str| text.to_owned();
     events
@@ -110,7 +110,7 @@ fn told(rows: &Rows, from: usize) -> Vec<(String, String, String, Decided)> {
 }
 
 #[test]
-fn who_repeats_what_is_denied_is_told_once_and_counted() {
+fn repeated_denied_requests_are_audited_once_and_counted() {
     let mut world = World::installed();
     let before = events(world.machine.rows()).len();
     for _ in 0..50 {
@@ -119,20 +119,20 @@ fn who_repeats_what_is_denied_is_told_once_and_counted() {
     deny_as(&mut world, 8, "berlin-1");
     let who = |number| subject("operator", number).to_string();
     let first = |number| (who(number), "site.remove".to_owned(), "berlin-1".to_owned(), Decided::Denied);
-    assert_eq!(told(world.machine.rows(), before), [first(7), first(8)]);
+    assert_eq!(audited(world.machine.rows(), before), [first(7), first(8)]);
     for _ in 0..=WINDOW_MS / 60_000 {
         world.now_ms += 60_000;
         world.done_without_session(PassTime);
     }
     let counted = (who(7), "site.remove".to_owned(), "repeated 49 times".to_owned(), Decided::Denied);
-    assert_eq!(told(world.machine.rows(), before), [first(7), first(8), counted], "a single attempt needs no count");
+    assert_eq!(audited(world.machine.rows(), before), [first(7), first(8), counted], "a single attempt needs no count");
     assert_eq!(world.count(Counter::RefusalsKept), 0);
     deny_as(&mut world, 7, "berlin-1");
-    assert_eq!(told(world.machine.rows(), before).len(), 4, "the next hour begins with an event");
+    assert_eq!(audited(world.machine.rows(), before).len(), 4, "the next hour begins with an event");
 }
 
 #[test]
-fn callers_beyond_those_that_are_kept_apart_are_counted_together() {
+fn callers_beyond_the_tracking_limit_share_one_count() {
     let mut world = World::installed();
     let before = events(world.machine.rows()).len();
     let kept = u8::try_from(KEPT_MAX - 1).unwrap();
@@ -146,19 +146,19 @@ fn callers_beyond_those_that_are_kept_apart_are_counted_together() {
         request.actor = Actor::Identity(subject("agent", number));
         world.send(&request);
     }
-    assert_eq!(told(world.machine.rows(), before).len(), usize::from(kept) + 1);
+    assert_eq!(audited(world.machine.rows(), before).len(), usize::from(kept) + 1);
     for _ in 0..=WINDOW_MS / 60_000 * 4 {
         world.now_ms += 60_000;
         world.done_without_session(PassTime);
     }
-    let all = told(world.machine.rows(), before);
+    let all = audited(world.machine.rows(), before);
     let others = ("system".to_owned(), "request.deny".to_owned(), "repeated 3 times".to_owned(), Decided::System);
     assert_eq!(all.len(), usize::from(kept) + 2);
     assert_eq!(all.last(), Some(&others));
 }
 
 #[test]
-fn what_was_denied_very_often_is_not_proposed_any_more() {
+fn frequently_denied_request_is_no_longer_proposed() {
     let mut world = World::installed();
     let actor = Actor::Identity(subject("operator", 7));
     let is_enough = |world: &World| is_told_enough(world.machine.rows(), &actor, "site.remove", world.now_ms).unwrap();
@@ -173,7 +173,7 @@ fn what_was_denied_very_often_is_not_proposed_any_more() {
 }
 
 #[test]
-fn callers_that_are_not_kept_apart_are_not_proposed_for_ever_either() {
+fn denied_requests_of_untracked_callers_share_a_proposal_limit() {
     let mut world = World::installed();
     for number in 0..u8::try_from(KEPT_MAX - 1).unwrap() {
         deny_as(&mut world, number, "berlin-1");
@@ -186,7 +186,7 @@ fn callers_that_are_not_kept_apart_are_not_proposed_for_ever_either() {
     let mut request = world.request(RemoveSite { name: name("berlin-1") });
     request.session = None;
     request.decision.verdict = Verdict::Denied;
-    // Whoever counts them out can be somebody else each time.
+    // The requests that exhaust the shared limit may each come from a different caller.
     for number in 0..PROPOSED_MAX {
         assert!(!is_enough(&world, 0));
         request.actor = Actor::Identity(subject("agent", u8::try_from(number % 250).unwrap()));
@@ -200,7 +200,7 @@ fn callers_that_are_not_kept_apart_are_not_proposed_for_ever_either() {
 }
 
 #[test]
-fn a_change_of_the_members_tells_who_asked_and_what_it_led_to() {
+fn membership_change_audits_the_requester_and_the_resulting_configurations() {
     let mut world = World::installed();
     let of = |voters: &[u64], outgoing: &[u64]| Configuration {
         voters: voters.iter().copied().map(member).collect(),
@@ -220,7 +220,7 @@ fn a_change_of_the_members_tells_who_asked_and_what_it_led_to() {
     assert!(matches!(outcome, Outcome::Done(_)));
     world.index += 1;
     world.machine.apply_configuration(at(world.index), single.clone(), &[]).unwrap();
-    let told = told(world.machine.rows(), before);
+    let audited = audited(world.machine.rows(), before);
     let (two, system) = (of(&[1, 2], &[]), "system".to_owned());
     let configured = |from: &Configuration, to: &Configuration| {
         let object = format!("{} > {}", from.summary(), to.summary());
@@ -232,21 +232,21 @@ fn a_change_of_the_members_tells_who_asked_and_what_it_led_to() {
         format!("remove {}", member(2)),
         Decided::Allowed,
     );
-    assert_eq!(told, [asked, configured(&two, &joint), configured(&joint, &single)]);
+    assert_eq!(audited, [asked, configured(&two, &joint), configured(&joint, &single)]);
     let indices: Vec<u64> = events(world.machine.rows()).iter().skip(before).map(|(_, it)| it.index.0).collect();
     assert_eq!(indices.first(), indices.get(1), "what was asked for and what came of it share an entry");
     assert!(joint.summary().starts_with("1 voters, 0 learners, 2 outgoing ["), "{}", joint.summary());
 }
 
 #[test]
-fn leadership_is_handed_to_one_that_votes() {
+fn leadership_is_transferred_only_to_a_voter() {
     let mut world = World::installed();
     world.index += 1;
     world.machine.apply_configuration(at(world.index), Configuration::single(member(1)), &[]).unwrap();
     let before = events(world.machine.rows()).len();
     assert_eq!(world.refused(HandOver { from: member(1), to: member(2) }), Refusal::Missing(Thing::Member));
     world.done(HandOver { from: member(1), to: member(1) });
-    let objects: Vec<String> = told(world.machine.rows(), before).into_iter().map(|(_, _, object, _)| object).collect();
+    let objects: Vec<String> = audited(world.machine.rows(), before).into_iter().map(|(_, _, object, _)| object).collect();
     let (one, two) = (member(1), member(2));
     assert_eq!(objects, [format!("from {one} to {two}"), format!("from {one} to {one}")]);
 }

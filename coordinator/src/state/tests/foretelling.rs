@@ -1,4 +1,4 @@
-//! What is foretold of the commit rule is what comes.
+//! Tests that the commit rule predicted from pending log entries matches the result of applying them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::state::pending_rule::{Waiting, turned_off};
 use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
 use crate::state::{Actor, Command, Request, Verdict};
 
-/// A machine with two operators, and what waits behind its state.
+/// A state machine with two operators, and the pending requests that it has not applied yet.
 struct Log {
     world: World,
     waiting: Vec<Request>,
@@ -25,7 +25,7 @@ fn operator(number: u8, role: OperatorRole) -> AddOperator {
     }
 }
 
-fn order(seen: u64, rule: CommitRule) -> SetCommitRule {
+fn set_rule(seen: u64, rule: CommitRule) -> SetCommitRule {
     SetCommitRule { seen, rule }
 }
 
@@ -41,7 +41,7 @@ impl Log {
         Self { world, waiting: Vec::new() }
     }
 
-    /// An operator's request; an order about the rule comes in no session.
+    /// Queues an operator's request. A change of the commit rule is sent without a session.
     fn ask(&mut self, number: u8, command: impl Into<Command>) -> &mut Request {
         let actor = Actor::Identity(subject("operator", number));
         let mut request = Request { actor, ..self.world.request(command) };
@@ -52,7 +52,7 @@ impl Log {
         self.waiting.last_mut().unwrap()
     }
 
-    fn foretold(&mut self) -> Option<usize> {
+    fn predicted(&mut self) -> Option<usize> {
         let next = self.world.machine.position().index.0 + 1;
         let waiting: BTreeMap<LogIndex, Waiting> = (next..)
             .zip(&self.waiting)
@@ -62,69 +62,69 @@ impl Log {
         found.map(|index| usize::try_from(index.0 - next).unwrap())
     }
 
-    /// What the rule is behind each of those that wait.
-    fn come(&mut self) -> Vec<CommitRule> {
-        let mut come = Vec::new();
+    /// Applies the pending requests, and returns the commit rule after each.
+    fn applied_rules(&mut self) -> Vec<CommitRule> {
+        let mut applied_rules = Vec::new();
         for request in std::mem::take(&mut self.waiting) {
             self.world.send(&request);
-            come.push(rules(self.world.machine.rows()).unwrap().commit.rule);
+            applied_rules.push(rules(self.world.machine.rows()).unwrap().commit.rule);
         }
-        come
+        applied_rules
     }
 }
 
 #[test]
-fn an_order_by_whoever_saw_the_rule_turns_it_off() {
+fn request_with_the_current_version_turns_the_rule_off() {
     let mut log = Log::new();
-    log.ask(1, order(0, OFF));
-    assert_eq!(log.foretold(), Some(0));
-    assert_eq!(log.come(), [OFF]);
-    // It is off: nothing is left to be turned off.
-    log.ask(1, order(1, OFF));
-    assert_eq!(log.foretold(), None);
+    log.ask(1, set_rule(0, OFF));
+    assert_eq!(log.predicted(), Some(0));
+    assert_eq!(log.applied_rules(), [OFF]);
+    // The rule is already off, so no request can turn it off.
+    log.ask(1, set_rule(1, OFF));
+    assert_eq!(log.predicted(), None);
 }
 
 #[test]
-fn an_order_that_will_be_rejected_turns_nothing_off() {
+fn request_that_will_be_rejected_does_not_turn_the_rule_off() {
     let mut log = Log::new();
-    log.ask(1, order(3, OFF));
-    log.ask(9, order(0, OFF));
-    log.ask(2, order(0, OFF)).decision.verdict = Verdict::Denied;
-    assert_eq!(log.foretold(), None);
-    assert_eq!(log.come(), [ON; 3]);
+    log.ask(1, set_rule(3, OFF));
+    log.ask(9, set_rule(0, OFF));
+    log.ask(2, set_rule(0, OFF)).decision.verdict = Verdict::Denied;
+    assert_eq!(log.predicted(), None);
+    assert_eq!(log.applied_rules(), [ON; 3]);
 }
 
 #[test]
-fn an_order_counts_behind_those_that_make_way_for_it() {
+fn prediction_accounts_for_earlier_pending_requests() {
     let mut log = Log::new();
-    log.ask(1, order(5, OFF));
-    log.ask(1, order(0, OFF));
-    log.ask(2, order(1, ON));
-    log.ask(1, order(2, OFF));
-    assert_eq!(log.foretold(), Some(1));
-    assert_eq!(log.come(), [ON, OFF, ON, OFF]);
+    log.ask(1, set_rule(5, OFF));
+    log.ask(1, set_rule(0, OFF));
+    log.ask(2, set_rule(1, ON));
+    log.ask(1, set_rule(2, OFF));
+    assert_eq!(log.predicted(), Some(1));
+    assert_eq!(log.applied_rules(), [ON, OFF, ON, OFF]);
 }
 
 #[test]
-fn an_order_of_an_operator_who_may_be_gone_by_then_is_not_certain_and_that_of_another_is() {
+fn request_is_not_predicted_if_its_operator_may_be_removed_first() {
     let mut log = Log::new();
     log.ask(2, RemoveOperator { name: name("operator-1") });
-    log.ask(1, order(0, OFF));
-    assert_eq!(log.foretold(), None);
-    log.ask(2, order(0, OFF));
-    assert_eq!(log.foretold(), Some(2));
-    assert_eq!(log.come().last(), Some(&OFF));
+    log.ask(1, set_rule(0, OFF));
+    assert_eq!(log.predicted(), None);
+    log.ask(2, set_rule(0, OFF));
+    assert_eq!(log.predicted(), Some(2));
+    assert_eq!(log.applied_rules().last(), Some(&OFF));
 }
 
 #[test]
-fn an_order_in_a_session_is_not_certain() {
+fn request_in_a_session_is_not_predicted() {
     let mut log = Log::new();
-    let session = log.world.request(order(0, OFF)).session;
-    log.ask(1, order(0, OFF)).session = session;
-    assert_eq!(log.foretold(), None);
+    let session = log.world.request(set_rule(0, OFF)).session;
+    log.ask(1, set_rule(0, OFF)).session = session;
+    assert_eq!(log.predicted(), None);
 }
 
-/// A request that waits: what it is, who asks, and what was seen.
+/// Generates pending requests: the kind, the operator, and the rule version that the operator saw.
 fn steps() -> impl Strategy<Value = Vec<(u8, u8, u64)>> {
     proptest::collection::vec((0..10_u8, 1..4_u8, 0..4_u64), 0..12)
 }
@@ -133,18 +133,18 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn what_is_foretold_comes(steps in steps()) {
+    fn prediction_matches_the_applied_result(steps in steps()) {
         let mut log = Log::new();
         for (kind, number, seen) in steps {
             let other = number % 3 + 1;
             match kind {
                 0..4 => {
-                    log.ask(number, order(seen, OFF));
+                    log.ask(number, set_rule(seen, OFF));
                 }
                 4..6 => {
-                    log.ask(number, order(seen, ON));
+                    log.ask(number, set_rule(seen, ON));
                 }
-                6 => log.ask(number, order(seen, OFF)).decision.verdict = Verdict::Denied,
+                6 => log.ask(number, set_rule(seen, OFF)).decision.verdict = Verdict::Denied,
                 7 => {
                     log.ask(number, RemoveOperator { name: name(&format!("operator-{other}")) });
                 }
@@ -157,10 +157,10 @@ proptest! {
                 }
             }
         }
-        let foretold = log.foretold();
-        let come = log.come();
-        if let Some(at) = foretold {
-            prop_assert_eq!(come[at], OFF, "{:?}", come);
+        let predicted = log.predicted();
+        let applied_rules = log.applied_rules();
+        if let Some(at) = predicted {
+            prop_assert_eq!(applied_rules[at], OFF, "{:?}", applied_rules);
         }
     }
 }

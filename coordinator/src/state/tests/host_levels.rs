@@ -1,4 +1,4 @@
-//! Which depots and agents keep a cluster from using delta manifests.
+//! Tests of which depots and agents prevent a cluster from using delta manifests.
 
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{AgentId, DepotId};
@@ -8,7 +8,7 @@ use crate::state::cluster::features::EnableFeatures;
 use crate::state::host_levels::HostLevels;
 
 #[test]
-fn an_older_host_always_counts_and_a_silent_one_until_the_level_is_enabled() {
+fn older_host_is_always_outdated_and_an_unreported_one_only_until_the_level_is_enabled() {
     let (mut world, level) = (World::installed(), FeatureLevel::COMPACT_HISTORY);
     let upgraded = HostLevels {
         depots: (0..10).map(|it| (DepotId([it; 16]), level)).collect(),

@@ -1,4 +1,4 @@
-//! Who gets in by a token, who comes back by one, and how many certificates anybody gets.
+//! Tests of enrolment and re-enrolment with tokens, and of the limits on certificates.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ use crate::state::{Configuration, Outcome, Refusal, Thing, query};
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
-fn enter(number: u64) -> Enrolment {
+fn member_enrolment(number: u64) -> Enrolment {
     let put = put_member(number);
     Enrolment::Member { member: put.member, details: put.details }
 }
@@ -50,7 +50,7 @@ fn token_of(world: &World, number: u8, role: JoinRole, renews: Option<(&str, u8)
 }
 
 #[test]
-fn a_token_puts_nobody_in_the_place_of_a_member_that_is_known() {
+fn token_cannot_replace_a_known_member() {
     let mut world = World::installed();
     world.done(put_member(1));
     world.done(MemberBooted { member: member(1), boot: 3 });
@@ -62,16 +62,16 @@ fn a_token_puts_nobody_in_the_place_of_a_member_that_is_known() {
     let before = query::member(world.machine.rows(), &member(1)).unwrap();
     for known in [1, 2, 3] {
         world.done(mint(10 + u8::try_from(known).unwrap(), JoinRole::Member, "berlin", world.now_ms));
-        let refused = world.refused(spend(10 + u8::try_from(known).unwrap(), enter(known)));
+        let refused = world.refused(spend(10 + u8::try_from(known).unwrap(), member_enrolment(known)));
         assert_eq!(refused, Refusal::Exists(Thing::Member), "{known}");
     }
     assert_eq!(query::member(world.machine.rows(), &member(1)).unwrap(), before);
     world.done(mint(20, JoinRole::Member, "berlin", world.now_ms));
-    world.done(spend(20, enter(4)));
+    world.done(spend(20, member_enrolment(4)));
 }
 
 #[test]
-fn a_member_does_not_join_under_the_name_of_one_that_is_part_of_the_group() {
+fn member_cannot_join_under_the_name_of_a_current_member() {
     let mut world = World::installed();
     world.done(put_member(1));
     let voters = Configuration { voters: BTreeSet::from([member(1)]), ..Configuration::default() };
@@ -83,10 +83,10 @@ fn a_member_does_not_join_under_the_name_of_one_that_is_part_of_the_group() {
 }
 
 #[test]
-fn whoever_heard_no_answer_asks_again_with_the_same_key_and_nobody_with_another() {
+fn enrolment_can_be_retried_only_with_the_same_key() {
     let mut world = World::installed();
     world.done(mint(2, JoinRole::Member, "berlin", world.now_ms));
-    let first = spend(2, enter(1));
+    let first = spend(2, member_enrolment(1));
     world.done_without_session(first.clone());
     let row = query::member(world.machine.rows(), &member(1)).unwrap();
     for _ in 1..SPENT_TIMES_MAX {
@@ -97,12 +97,12 @@ fn whoever_heard_no_answer_asks_again_with_the_same_key_and_nobody_with_another(
     assert_eq!(world.refused(first.clone()), Refusal::TokenClosed, "a key is heard only so often");
 
     world.done(mint(3, JoinRole::Member, "berlin", world.now_ms));
-    let first = spend(3, enter(2));
+    let first = spend(3, member_enrolment(2));
     world.done(first.clone());
     let mut other_key = first.clone();
     other_key.key = KeyDigest([9; 32]);
     assert_eq!(world.refused(other_key), Refusal::TokenClosed);
-    assert_eq!(world.refused(spend(3, enter(5))), Refusal::TokenClosed, "the same key under another id");
+    assert_eq!(world.refused(spend(3, member_enrolment(5))), Refusal::TokenClosed, "the same key under another id");
     world.pass(HOUR_MS);
     assert_eq!(world.refused(first), Refusal::TokenExpired);
 }
@@ -128,7 +128,7 @@ fn a_name_is_not_given_to_another_host_or_depot() {
 }
 
 #[test]
-fn a_host_that_comes_back_has_its_older_certificates_denied_and_keeps_its_place() {
+fn re_enrolled_host_keeps_its_registration_and_its_old_certificates_are_denied() {
     let mut world = World::installed();
     for serial in [1, 2] {
         world.done(issue(serial, ("agent", 1), None));
@@ -146,10 +146,10 @@ fn a_host_that_comes_back_has_its_older_certificates_denied_and_keeps_its_place(
 }
 
 #[test]
-fn a_certificate_from_before_the_return_is_not_renewed_in_its_grace() {
+fn certificate_from_before_re_enrolment_is_not_renewed_in_its_grace_period() {
     let mut world = World::installed();
     world.done(issue(1, ("depot", 1), None));
-    // A day later it counts no more, and so is not on the deny-list.
+    // A day later the certificate has expired, so it is not put on the deny-list.
     world.pass(25 * HOUR_MS);
     world.done(token_of(&world, 50, JoinRole::Depot, Some(("depot", 1))));
     let mut back = new_depot(1);
@@ -162,7 +162,7 @@ fn a_certificate_from_before_the_return_is_not_renewed_in_its_grace() {
 }
 
 #[test]
-fn a_token_for_a_return_is_for_somebody_who_is_registered() {
+fn renewal_token_requires_a_registered_identity() {
     let mut world = World::installed();
     let token = |world: &World, role, renews| token_of(world, 50, role, Some(renews));
     let refused = [
@@ -229,7 +229,7 @@ fn an_operator_who_enrols_again_has_the_older_certificate_denied() {
 }
 
 #[test]
-fn whoever_left_gets_no_certificate() {
+fn removed_or_unknown_identity_gets_no_certificate() {
     let mut world = World::installed();
     world.join_agent(2, "berlin");
     world.done(RetireAgent { agent: AgentId([2; 16]) });
@@ -254,7 +254,7 @@ fn whoever_left_gets_no_certificate() {
 }
 
 #[test]
-fn a_name_gets_few_certificates_a_day() {
+fn certificates_per_identity_are_limited_per_day() {
     let mut world = World::installed();
     let most = u8::try_from(CERTIFICATES_PER_DAY_MAX).unwrap();
     for serial in 1..=most {
@@ -266,14 +266,14 @@ fn a_name_gets_few_certificates_a_day() {
     let refused = crate::state::enrolment::issuance::refused(world.machine.rows(), &agent, world.now_ms).unwrap();
     assert_eq!(refused, Some(Refusal::TooMany(Thing::Certificate)));
     world.done(issue(91, ("depot", 1), None));
-    // One by one, those of yesterday make room.
+    // The previous day's certificates leave the limit one by one.
     world.pass((24 - u64::from(most)) * HOUR_MS);
     world.done(issue(92, ("agent", 1), Some(1)));
     assert_eq!(world.refused(issue(93, ("agent", 1), None)), Refusal::TooMany(Thing::Certificate));
 }
 
 #[test]
-fn certificates_are_forgotten_long_after_they_ended() {
+fn certificate_records_are_pruned_long_after_expiry() {
     let mut world = World::installed();
     for serial in 1..=6 {
         world.done(issue(serial, ("agent", 1), None));
@@ -295,7 +295,7 @@ fn certificates_are_forgotten_long_after_they_ended() {
 }
 
 #[test]
-fn whoever_came_back_by_another_token_has_shut_out_the_bearer_of_the_first() {
+fn re_enrolment_with_another_token_invalidates_the_first() {
     let mut world = World::installed();
     world.done(add(1, OperatorRole::Operator));
     for token in [50, 51] {
@@ -312,7 +312,7 @@ fn whoever_came_back_by_another_token_has_shut_out_the_bearer_of_the_first() {
 }
 
 #[test]
-fn a_token_is_worth_no_more_than_whoever_minted_it() {
+fn token_is_invalid_once_its_creator_is_removed() {
     let mut world = World::installed();
     world.done(add(1, OperatorRole::Operator));
     world.done(add(2, OperatorRole::Operator));
@@ -325,6 +325,6 @@ fn a_token_is_worth_no_more_than_whoever_minted_it() {
     world.done(spend(50, operator(1)));
     world.done(RemoveOperator { name: name("operator-2") });
     assert_eq!(world.refused(spend(51, operator(1))), Refusal::TokenClosed);
-    // What was spent before stays spent.
+    // A token that was spent before the removal can still be retried.
     world.done_without_session(spend(50, operator(1)));
 }

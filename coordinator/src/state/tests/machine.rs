@@ -1,4 +1,4 @@
-//! Entries, positions, flushes, stamps and configurations.
+//! Tests of log entries, positions, flushes, timestamps and Raft configurations.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::state::registry::places::{PutSite, RemoveSite};
 use crate::state::{Answer, Configuration, Machine, MemoryBase, Outcome, Refusal, StateDigest, query};
 
 #[test]
-fn an_empty_base_is_the_state_before_the_first_entry() {
+fn empty_state_store_is_the_state_before_the_first_entry() {
     let machine = Machine::open(Arc::new(MemoryBase::default())).unwrap();
     assert_eq!((machine.position(), machine.digest()), (Position::default(), StateDigest::default()));
     assert_eq!(machine.configuration(), &Configuration::default());
@@ -36,7 +36,7 @@ fn an_entry_that_was_applied_is_not_applied_again() {
 }
 
 #[test]
-fn bytes_that_are_no_request_are_rejected_and_change_nothing() {
+fn invalid_request_bytes_are_rejected_and_change_nothing() {
     let mut world = World::new();
     let before = world.machine.digest();
     for (bytes, refusal) in [(&[2_u8, 1][..], Refusal::UnknownVersion), (&[1, 255, 255], Refusal::Malformed)] {
@@ -47,7 +47,7 @@ fn bytes_that_are_no_request_are_rejected_and_change_nothing() {
 }
 
 #[test]
-fn bytes_behind_a_request_make_it_malformed() {
+fn trailing_bytes_make_a_request_malformed() {
     let mut world = World::new();
     let mut bytes = world.request(RemoveSite { name: name("berlin-1") }).encode().unwrap();
     bytes.push(0);
@@ -66,7 +66,7 @@ fn a_machine_opens_as_it_was_last_flushed() {
 }
 
 #[test]
-fn one_layer_is_on_its_way_at_a_time() {
+fn only_one_layer_is_flushed_at_a_time() {
     let mut world = World::installed();
     let frozen = world.machine.freeze().unwrap();
     assert_eq!((frozen.position, frozen.digest), (world.machine.position(), world.machine.digest()));
@@ -105,7 +105,7 @@ fn the_registry_follows_the_configuration() {
 }
 
 #[test]
-fn a_configuration_holds_even_if_its_request_is_rejected() {
+fn configuration_applies_even_if_its_request_is_rejected() {
     let mut world = World::installed();
     let context = world.request(RemoveSite { name: name("nowhere") }).encode().unwrap();
     let outcome = world.machine.apply_configuration(at(900), voters(&[1]), &context).unwrap();
@@ -115,7 +115,7 @@ fn a_configuration_holds_even_if_its_request_is_rejected() {
 }
 
 #[test]
-fn accrued_time_is_clamped_as_entries_apply() {
+fn cluster_time_is_clamped_as_entries_apply() {
     let mut world = World::new();
     let mut request = world.request(RemoveSite { name: name("nowhere") });
     request.stamp.accrued_ms = u64::MAX;

@@ -1,4 +1,4 @@
-//! Sources that move to another agent, and depots that are removed.
+//! Tests of moving a source to another agent, and of removing a depot.
 
 use strongroom_core::id::{AgentId, DepotId, HostGroup};
 

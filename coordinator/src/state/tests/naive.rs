@@ -1,4 +1,4 @@
-//! When a snapshot is protected, by the plainest means: all packs that it needs, every copy, every depot.
+//! A naive reference implementation of snapshot protection: it scans every needed pack, copy and depot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use crate::state::{Rows, query};
 
 const ALL: usize = 1_000;
 
-/// The packs that a snapshot needs: the fold of the differences up to it.
+/// The packs that a snapshot needs, computed by applying every pack difference up to it.
 pub(super) fn packs_of(rows: &Rows, source: SourceId, sequence: u64) -> BTreeSet<PackId> {
     let mut fold = BTreeSet::new();
     for (snapshot, row) in query::snapshots(rows, source, None, ALL).unwrap().rows.iter().rev() {
@@ -34,7 +34,7 @@ fn covered(rows: &Rows, jurisdictions: impl IntoIterator<Item = JurisdictionName
     rows.flat_map(|row| row.codes).collect()
 }
 
-/// Whether enough lawful copies of a pack lie in enough regions.
+/// Whether a pack has enough compliant copies in enough regions.
 fn is_placed(rows: &Rows, source: SourceId, pack: PackId) -> bool {
     let terms = query::source(rows, &source).unwrap().unwrap().terms;
     let allowed = covered(rows, terms.jurisdictions);
@@ -43,8 +43,8 @@ fn is_placed(rows: &Rows, source: SourceId, pack: PackId) -> bool {
         let depot = query::depot(rows, &depot).unwrap().unwrap();
         let region = query::site(rows, &depot.site).unwrap().unwrap().region;
         let jurisdiction = query::region(rows, &region).unwrap().unwrap().jurisdiction;
-        let is_lawful = covered(rows, [jurisdiction]).is_subset(&allowed);
-        if depot.state != DepotState::Lost && depot.generation == copy.generation && is_lawful {
+        let is_compliant = covered(rows, [jurisdiction]).is_subset(&allowed);
+        if depot.state != DepotState::Lost && depot.generation == copy.generation && is_compliant {
             regions.push(region);
         }
     }
@@ -53,12 +53,12 @@ fn is_placed(rows: &Rows, source: SourceId, pack: PackId) -> bool {
     copies >= usize::from(terms.copies) && regions.len() >= usize::from(terms.regions)
 }
 
-/// Whether all that a snapshot needs lies where it should.
-pub(super) fn is_whole(rows: &Rows, source: SourceId, sequence: u64) -> bool {
+/// Whether every pack that a snapshot needs has enough compliant copies.
+pub(super) fn is_fully_placed(rows: &Rows, source: SourceId, sequence: u64) -> bool {
     packs_of(rows, source, sequence).into_iter().all(|pack| is_placed(rows, source, pack))
 }
 
-/// Which snapshots are protected.
+/// The snapshots that the state machine has marked as protected.
 pub(super) fn protected(world: &World, source: SourceId) -> BTreeMap<SnapshotId, u64> {
     let listed = query::snapshots(world.machine.rows(), source, None, ALL).unwrap().rows;
     let protected = listed.into_iter().filter(|(_, row)| row.protected_ms.is_some());

@@ -1,7 +1,7 @@
-//! The persisted form of requests, and bytes that are none.
+//! Tests of the persisted encoding of requests, and of invalid bytes.
 //!
-//! The golden file has the bytes of one request of each kind. A line of it never changes: what was once written into a
-//! log must be read as the same request. New kinds add lines.
+//! The golden file has the bytes of one request of each kind. Existing lines never change, because an entry that was
+//! once written to a log must always decode to the same request. New kinds add lines.
 
 use std::fmt::Write as _;
 
@@ -34,13 +34,13 @@ pub(super) fn kind(command: &Command) -> String {
 }
 
 #[test]
-fn there_is_a_sample_of_each_command_in_their_order() {
+fn samples_cover_every_command_in_order() {
     let kinds: Vec<String> = samples::all().iter().map(kind).collect();
     assert_eq!(kinds, Command::NAMES);
 }
 
 #[test]
-fn requests_are_written_as_they_always_were() {
+fn request_encoding_matches_the_golden_file() {
     let mut text = String::new();
     for command in samples::all() {
         writeln!(text, "{} {}", kind(&command), hex::encode(request(command).encode().unwrap())).unwrap();
@@ -49,7 +49,7 @@ fn requests_are_written_as_they_always_were() {
 }
 
 #[test]
-fn outcomes_are_written_as_they_always_were() {
+fn outcome_encoding_is_stable() {
     let outcomes = [
         Outcome::Done(Answer::Applied),
         Outcome::Done(Answer::Epoch(300)),
@@ -65,7 +65,7 @@ fn outcomes_are_written_as_they_always_were() {
 }
 
 #[test]
-fn a_request_is_read_as_it_was_written() {
+fn request_encoding_round_trips() {
     for command in samples::all() {
         let request = request(command);
         let (read, _) = Request::decode(&request.encode().unwrap()).unwrap();
@@ -74,7 +74,7 @@ fn a_request_is_read_as_it_was_written() {
 }
 
 #[test]
-fn an_id_is_its_bytes_in_a_log_and_hexadecimal_for_people() {
+fn id_is_raw_bytes_in_the_log_and_hexadecimal_in_json() {
     let id = ClientSession([0xab; 16]);
     assert_eq!(postcard::to_stdvec(&id).unwrap(), [0xab; 16]);
     assert_eq!(postcard::from_bytes::<ClientSession>(&[0xab; 16]).unwrap(), id);
@@ -84,7 +84,7 @@ fn an_id_is_its_bytes_in_a_log_and_hexadecimal_for_people() {
 }
 
 #[test]
-fn no_request_says_where_a_source_is_reached_or_what_it_holds() {
+fn registration_reveals_neither_a_sources_address_nor_its_contents() {
     let registered = samples::all().into_iter().find(|command| matches!(command, Command::RegisterSource(_)));
     let Some(Command::RegisterSource(RegisterSource { source, facts, contract })) = registered else {
         panic!("no sample of a registration");
@@ -100,7 +100,7 @@ fn no_request_says_where_a_source_is_reached_or_what_it_holds() {
 }
 
 #[test]
-fn a_request_longer_than_the_log_takes_is_not_written() {
+fn oversized_request_is_not_encoded() {
     let mut commit = super::world::commit(1, 1, 1, 1, super::world::packs(&[1], &[]));
     commit.packs.added = vec![commit.packs.added[0]; REQUEST_BYTES_MAX / 40];
     assert!(request(commit.clone().into()).encode().is_err());

@@ -1,35 +1,35 @@
-//! Where the packs of a source are to go.
+//! Tests of which depots are assigned a source's packs.
 
 use std::collections::BTreeSet;
 
 use strongroom_core::id::{DepotId, PackId};
 
-use super::world::{World, commit, packs, promise, receipt, register, source_id};
+use super::world::{World, commit, packs, policy_document, receipt, register, source_id};
 use crate::state::placement::{depots_for, keepers, unsigned};
 use crate::state::query;
 use crate::state::registry::depots::{DepotState, SetDepotState};
 use crate::state::registry::sources::SetContract;
 
-fn places(world: &World, source: u8) -> BTreeSet<u8> {
+fn assigned_depots(world: &World, source: u8) -> BTreeSet<u8> {
     let (rows, source) = (world.machine.rows(), source_id(source));
     let row = query::source(rows, &source).unwrap().unwrap();
     depots_for(rows, source, &row).unwrap().into_iter().map(|(depot, _)| depot.0[0]).collect()
 }
 
-fn set_contract(world: &mut World, copies: u8, regions: u8, laws: &[&str]) {
-    world.done(SetContract { source: source_id(1), contract: promise(copies, regions, laws) });
+fn set_policy(world: &mut World, copies: u8, regions: u8, jurisdictions: &[&str]) {
+    world.done(SetContract { source: source_id(1), contract: policy_document(copies, regions, jurisdictions) });
 }
 
 #[test]
-fn packs_go_where_the_contract_allows_and_nowhere_else() {
+fn packs_are_placed_only_where_the_policy_allows() {
     let mut world = World::installed();
-    assert_eq!(places(&world, 1), BTreeSet::from([1, 2]), "both lie in Germany, and the third does not");
-    set_contract(&mut world, 3, 3, &["de"]);
-    assert_eq!(places(&world, 1), BTreeSet::from([1, 2]), "there are no more that are lawful");
-    set_contract(&mut world, 3, 3, &["de", "fr"]);
-    assert_eq!(places(&world, 1), BTreeSet::from([1, 2, 3]));
+    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([1, 2]), "both lie in Germany, and the third does not");
+    set_policy(&mut world, 3, 3, &["de"]);
+    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([1, 2]), "there are no more that are lawful");
+    set_policy(&mut world, 3, 3, &["de", "fr"]);
+    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([1, 2, 3]));
     world.done(SetDepotState { depot: DepotId([1; 16]), from: DepotState::Active, to: DepotState::Draining });
-    assert_eq!(places(&world, 1), BTreeSet::from([2, 3]), "one that is emptied gets nothing new");
+    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([2, 3]), "one that is emptied gets nothing new");
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn copies_are_spread_over_regions_first() {
     for depot in 4..8 {
         world.join_depot(depot, "berlin");
     }
-    let chosen = places(&world, 1);
+    let chosen = assigned_depots(&world, 1);
     assert!(chosen.len() == 2 && chosen.contains(&2), "Hamburg has one depot, which every source needs: {chosen:?}");
 }
 
@@ -48,16 +48,16 @@ fn a_source_stays_with_the_depots_that_hold_its_packs() {
     for depot in 4..12 {
         world.join_depot(depot, "berlin");
     }
-    let first = places(&world, 1);
+    let first = assigned_depots(&world, 1);
     let other = (4..12).find(|depot| !first.contains(depot)).unwrap();
     let epoch = world.upload(1, 1);
     world.done(commit(1, 1, epoch, 1, packs(&[1, 2], &[])));
     for depot in [other, 2] {
         world.done(receipt(1, epoch, depot, &[1, 2]));
     }
-    assert_eq!(places(&world, 1), BTreeSet::from([other, 2]));
+    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([other, 2]));
     world.done(SetDepotState { depot: DepotId([other; 16]), from: DepotState::Active, to: DepotState::Lost });
-    assert_eq!(places(&world, 1), first, "what a lost depot held does not count");
+    assert_eq!(assigned_depots(&world, 1), first, "what a lost depot held does not count");
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn sources_are_spread_over_the_depots_of_a_region() {
     for source in 2..40 {
         world.done(register(source));
     }
-    let used: BTreeSet<u8> = (1..40).flat_map(|source| places(&world, source)).collect();
+    let used: BTreeSet<u8> = (1..40).flat_map(|source| assigned_depots(&world, source)).collect();
     assert_eq!(used, BTreeSet::from([1, 2, 4, 5, 6, 7]));
 }
 
@@ -79,16 +79,16 @@ fn unsigned_by(world: &World, depot: u8) -> Vec<u64> {
 }
 
 #[test]
-fn a_depot_is_told_what_lacks_copies_and_its_signature() {
+fn depot_is_asked_to_sign_for_snapshots_that_lack_copies() {
     let mut world = World::installed();
-    set_contract(&mut world, 1, 1, &["de"]);
+    set_policy(&mut world, 1, 1, &["de"]);
     let epoch = world.upload(1, 1);
     world.done(commit(1, 1, epoch, 1, packs(&[1, 2], &[])));
     assert_eq!((unsigned_by(&world, 1), unsigned_by(&world, 2)), (vec![1], vec![1]));
     world.done(receipt(1, epoch, 1, &[1, 2]));
     assert!(unsigned_by(&world, 2).is_empty(), "one copy is enough");
-    // More copies are promised: what was protected lacks one, and is nowhere noted as waiting.
-    set_contract(&mut world, 2, 2, &["de"]);
+    // The policy now requires more copies. The protected snapshot lacks one, but is not in the pending list.
+    set_policy(&mut world, 2, 2, &["de"]);
     world.done(commit(1, 1, epoch, 2, packs(&[3], &[])));
     world.done(receipt(1, epoch, 1, &[3]));
     assert_eq!((unsigned_by(&world, 1), unsigned_by(&world, 2)), (vec![], vec![1, 2]));
@@ -97,7 +97,7 @@ fn a_depot_is_told_what_lacks_copies_and_its_signature() {
 }
 
 #[test]
-fn a_few_depots_in_different_regions_keep_the_state() {
+fn state_backups_go_to_a_few_depots_in_different_regions() {
     let mut world = World::installed();
     for depot in 4..9 {
         world.join_depot(depot, "berlin");

@@ -1,4 +1,4 @@
-//! What the planner is told, and what it makes of it.
+//! Tests of the planner's inputs, and of the runs that it plans from them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use strongroom_core::schedule::{
 };
 use strongroom_core::time::{AccruedMs, WallTime};
 
-use super::world::{World, commit, packs, plan, promise, receipt, register, run_id, snapshot_id, source_id};
+use super::world::{World, commit, packs, plan, policy_document, receipt, register, run_id, snapshot_id, source_id};
 use crate::state::catalog::snapshots::CommitSnapshot;
 use crate::state::planning::{SourceViews, TermsCache, WithoutTerms, source_views};
 use crate::state::query;
@@ -21,8 +21,8 @@ use crate::state::schedule::open_upload::OpenUpload;
 use crate::state::schedule::runs::commands::{FinishRun, QueueRun, StartRun};
 use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan, Schedules};
 
-/// What the cache has no terms for, checked without zone data and kept.
-fn fill(world: &World, cache: &mut TermsCache, found: &SourceViews) {
+/// Validates the policies that the cache lacks, without time zone data, and caches them.
+fn fill_cache(world: &World, cache: &mut TermsCache, found: &SourceViews) {
     for WithoutTerms { source, terms_version, .. } in &found.without_terms {
         let document = query::contract(world.machine.rows(), source).unwrap().unwrap();
         let terms = document.contract().validate(&TimeZoneDatabase::none()).unwrap();
@@ -33,7 +33,7 @@ fn fill(world: &World, cache: &mut TermsCache, found: &SourceViews) {
 fn view(world: &World, source: u8) -> SourceView {
     let mut cache = TermsCache::default();
     let unknown = source_views(world.machine.rows(), &cache, None, 10).unwrap();
-    fill(world, &mut cache, &unknown);
+    fill_cache(world, &mut cache, &unknown);
     let found = source_views(world.machine.rows(), &cache, None, 10).unwrap();
     found.sources.into_iter().map(|it| it.view).find(|view| view.source == source_id(source)).unwrap()
 }
@@ -55,7 +55,7 @@ fn upload(world: &mut World, upload: u8, run: u8) {
 }
 
 #[test]
-fn a_source_that_was_never_run_owes_since_its_registration() {
+fn source_that_never_ran_is_due_from_its_registration() {
     let world = World::installed();
     let view = view(&world, 1);
     assert_eq!((view.registered, view.host_group), (AccruedMs(1_000), HostGroup([1; 16])));
@@ -64,7 +64,7 @@ fn a_source_that_was_never_run_owes_since_its_registration() {
 }
 
 #[test]
-fn a_run_whose_row_was_pushed_out_is_remembered_by_its_period() {
+fn period_of_the_last_run_survives_the_pruning_of_its_row() {
     let mut world = World::installed();
     start(&mut world, 1, plan(1, 5, 3));
     world.done(failed(1));
@@ -80,7 +80,7 @@ fn a_run_whose_row_was_pushed_out_is_remembered_by_its_period() {
 }
 
 #[test]
-fn terms_are_asked_for_until_they_are_those_of_the_contract() {
+fn source_lacks_terms_until_the_cache_has_its_current_policy() {
     let mut world = World::installed();
     world.done(register(2));
     let mut cache = TermsCache::default();
@@ -89,17 +89,17 @@ fn terms_are_asked_for_until_they_are_those_of_the_contract() {
         [WithoutTerms { source: source_id(source), agent: AgentId([1; 16]), terms_version, running: None }]
     };
     assert_eq!((first.without_terms.as_slice(), first.more_after), (without(1, 0).as_slice(), Some(source_id(1))));
-    fill(&world, &mut cache, &first);
+    fill_cache(&world, &mut cache, &first);
     let found = source_views(world.machine.rows(), &cache, None, 10).unwrap();
     assert_eq!((found.sources.len(), found.without_terms.as_slice()), (1, without(2, 0).as_slice()));
     assert_eq!(found.more_after, None);
-    world.done(SetContract { source: source_id(1), contract: promise(1, 1, &["de"]) });
+    world.done(SetContract { source: source_id(1), contract: policy_document(1, 1, &["de"]) });
     let found = source_views(world.machine.rows(), &cache, None, 1).unwrap();
     assert_eq!((found.sources.len(), found.without_terms), (0, without(1, 1).to_vec()));
 }
 
 #[test]
-fn the_newest_run_is_told_by_what_became_of_it() {
+fn view_reports_the_state_of_the_newest_run() {
     let mut world = World::installed();
     world.pass(60_000);
     start(&mut world, 1, plan(1, 5, 1));
@@ -114,7 +114,7 @@ fn the_newest_run_is_told_by_what_became_of_it() {
 }
 
 #[test]
-fn a_run_by_hand_that_waits_is_a_request() {
+fn queued_manual_run_appears_as_a_request() {
     let mut world = World::installed();
     world.done(PauseSource { source: source_id(1), is_paused: true });
     world.done(QueueRun { run: run_id(1), plan: RunPlan { cause: RunCause::Manual, ..plan(1, 0, 1) } });
@@ -123,7 +123,7 @@ fn a_run_by_hand_that_waits_is_a_request() {
 }
 
 #[test]
-fn the_newest_snapshot_that_is_protected_and_complete_is_the_success() {
+fn last_success_is_the_newest_protected_and_complete_snapshot() {
     let mut world = World::installed();
     world.pass(60_000);
     start(&mut world, 1, plan(1, 5, 1));
@@ -150,7 +150,7 @@ fn the_newest_snapshot_that_is_protected_and_complete_is_the_success() {
 }
 
 #[test]
-fn the_planner_starts_what_the_rows_say_is_due() {
+fn planner_starts_the_runs_that_are_due() {
     let mut world = World::installed();
     let caps = Caps { runs_max: 4, host_group_runs_max: 1, host_groups: BTreeMap::new() };
     let wall = WallTime(1_700_000_000_000_000);
@@ -172,7 +172,7 @@ fn the_planner_starts_what_the_rows_say_is_due() {
 }
 
 #[test]
-fn a_run_that_ended_durable_has_failed_until_its_snapshot_is_protected() {
+fn captured_run_counts_as_failed_until_its_snapshot_is_protected() {
     let mut world = World::installed();
     start(&mut world, 1, plan(1, 5, 1));
     upload(&mut world, 1, 1);
@@ -186,7 +186,7 @@ fn a_run_that_ended_durable_has_failed_until_its_snapshot_is_protected() {
 }
 
 #[test]
-fn a_disabled_source_and_a_forced_run_are_told() {
+fn view_reports_a_disabled_source_and_a_forced_run() {
     let mut world = World::installed();
     world.done(QueueRun { run: run_id(1), plan: RunPlan { cause: RunCause::Forced, ..plan(1, 0, 1) } });
     assert_eq!(view(&world, 1).request, Some(RunRequest { is_forced: true }));

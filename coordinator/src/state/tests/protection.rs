@@ -1,11 +1,11 @@
-//! Chains of heads, lists of packs, receipts, and when a snapshot is protected.
+//! Tests of manifest chains, pack lists, receipts, and when a snapshot is protected.
 
 use std::collections::BTreeSet;
 
 use strongroom_core::id::DepotId;
 use strongroom_core::receipt::manifest_entry;
 
-use super::world::{World, codes, commit, law, pack_id, packs, promise, receipt, register, snapshot_id, source_id};
+use super::world::{World, codes, commit, jurisdiction_name, pack_id, packs, policy_document, receipt, register, snapshot_id, source_id};
 use crate::state::base::counters::Counter;
 use crate::state::catalog::pending::PENDING_MAX;
 use crate::state::catalog::receipts::RegisterReceipt;
@@ -32,7 +32,7 @@ fn set_depot(depot: u8, from: DepotState, to: DepotState) -> SetDepotState {
 }
 
 #[test]
-fn a_head_follows_the_newest_one() {
+fn committed_head_must_follow_the_newest_one() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     assert_eq!(world.refused(commit(1, 1, epoch, 2, packs(&[1], &[]))), Refusal::ChainBroken);
@@ -48,7 +48,7 @@ fn a_head_follows_the_newest_one() {
 }
 
 #[test]
-fn the_list_of_packs_is_the_fold_of_the_differences() {
+fn pack_list_is_the_result_of_applying_all_differences() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     world.done(commit(1, 1, epoch, 1, packs(&[1, 2], &[])));
@@ -67,7 +67,7 @@ fn the_list_of_packs_is_the_fold_of_the_differences() {
 }
 
 #[test]
-fn a_difference_that_does_not_fit_is_refused() {
+fn inconsistent_pack_difference_is_refused() {
     let mut world = World::installed();
     world.done(register(2));
     let epoch = world.upload(1, 1);
@@ -104,24 +104,24 @@ fn receipts_before_the_commit_count() {
 }
 
 #[test]
-fn a_receipt_from_beyond_the_contract_is_refused() {
+fn receipt_from_a_non_compliant_depot_is_refused() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     assert_eq!(world.refused(receipt(1, epoch, 3, &[1])), Refusal::Unlawful);
-    world.done(SetContract { source: source_id(1), contract: promise(2, 2, &["de", "fr"]) });
+    world.done(SetContract { source: source_id(1), contract: policy_document(2, 2, &["de", "fr"]) });
     world.done(receipt(1, epoch, 3, &[1]));
 }
 
 #[test]
-fn a_group_that_covers_less_makes_its_depots_unlawful() {
+fn narrowing_a_jurisdiction_makes_its_former_depots_non_compliant() {
     let mut world = World::installed();
-    world.done(PutJurisdiction { name: law("eu"), codes: codes(&["DE", "FR"]) });
-    world.done(SetContract { source: source_id(1), contract: promise(2, 2, &["eu"]) });
+    world.done(PutJurisdiction { name: jurisdiction_name("eu"), codes: codes(&["DE", "FR"]) });
+    world.done(SetContract { source: source_id(1), contract: policy_document(2, 2, &["eu"]) });
     let epoch = world.upload(1, 1);
     world.done(receipt(1, epoch, 1, &[1, 2]));
     world.done(receipt(1, epoch, 3, &[1, 2]));
     assert_eq!(world.done(commit(1, 1, epoch, 1, packs(&[1], &[]))), PROTECTED);
-    world.done(PutJurisdiction { name: law("eu"), codes: codes(&["DE"]) });
+    world.done(PutJurisdiction { name: jurisdiction_name("eu"), codes: codes(&["DE"]) });
     assert_eq!(world.done(commit(1, 1, epoch, 2, packs(&[2], &[]))), DURABLE);
     assert!(is_protected(&world, 1), "once protected, for good");
 }
@@ -157,25 +157,25 @@ fn a_late_copy_protects_the_snapshots_that_list_the_pack() {
 }
 
 #[test]
-fn stricter_terms_hold_for_what_waits_and_what_comes() {
+fn stricter_policy_applies_to_pending_and_future_snapshots() {
     let mut world = World::installed();
     world.join_depot(4, "berlin");
     let epoch = world.upload(1, 1);
     world.done(receipt(1, epoch, 1, &[1]));
     assert_eq!(world.done(commit(1, 1, epoch, 1, packs(&[1], &[]))), DURABLE);
-    world.done(SetContract { source: source_id(1), contract: promise(3, 2, &["de"]) });
+    world.done(SetContract { source: source_id(1), contract: policy_document(3, 2, &["de"]) });
     assert_eq!(world.done(receipt(1, epoch, 2, &[1])), DURABLE);
     assert_eq!(world.done(receipt(1, epoch, 4, &[1])), PROTECTED);
     assert!(is_protected(&world, 1));
 }
 
 #[test]
-fn a_receipt_that_comes_again_changes_nothing() {
+fn duplicate_receipt_changes_nothing() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     world.done(receipt(1, epoch, 1, &[1]));
     world.done_without_session(receipt(1, epoch, 1, &[1]));
-    // An agent that did not hear of it brings the same packs under its next upload, and has them signed for again.
+    // An agent that missed the response sends the same packs in its next upload, and gets a new receipt.
     let mut again = receipt(1, world.upload(1, 2), 1, &[1]);
     again.signature = crate::state::base::bytes::Signature::new(&[0; 64]).unwrap();
     world.done_without_session(again);
@@ -185,7 +185,7 @@ fn a_receipt_that_comes_again_changes_nothing() {
 }
 
 #[test]
-fn a_snapshot_that_waited_behind_too_many_others_stays_durable() {
+fn snapshot_dropped_from_the_full_pending_list_stays_unprotected() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     world.done(receipt(1, epoch, 1, &[1]));
@@ -206,7 +206,7 @@ fn confirmed_manifests_protect_a_snapshot_that_is_no_longer_pending() {
     world.done(receipt(1, epoch, 1, &[1]));
     world.done(commit(1, 1, epoch, 1, packs(&[1], &[])));
     world.done(commit(1, 1, epoch, 2, packs(&[2], &[1])));
-    // A lost depot has the source's packs re-evaluated, which drops snapshot 1 from the pending list.
+    // Losing a depot re-evaluates the source's packs, which drops snapshot 1 from the pending list.
     world.done(set_depot(3, DepotState::Active, DepotState::Lost));
     world.done(receipt(1, epoch, 2, &[1]));
     let shown = [1, 2].map(|depot| {

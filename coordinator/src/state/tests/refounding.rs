@@ -1,4 +1,4 @@
-//! Foundings of the group after the first.
+//! Tests of forcing a new cluster.
 
 use strongroom_core::audit::LeafIndex;
 
@@ -31,8 +31,8 @@ fn voters(ids: &[u64]) -> Configuration {
     Configuration { voters, ..Configuration::default() }
 }
 
-/// A group of two, with two more that were registered and never joined, founded anew by one.
-fn founded_anew(forsaken: &[u64]) -> World {
+/// A cluster of two voters and two registered members that never joined, after one member has forced a new cluster.
+fn after_forced_new_cluster(forsaken: &[u64]) -> World {
     let mut world = World::installed();
     for number in 1..=4 {
         world.done(put_member(number));
@@ -46,8 +46,8 @@ fn founded_anew(forsaken: &[u64]) -> World {
 }
 
 #[test]
-fn nobody_of_the_epoch_before_is_left_not_even_who_never_joined() {
-    let mut world = founded_anew(&[]);
+fn all_members_of_the_previous_epoch_are_removed_even_if_they_never_joined() {
+    let mut world = after_forced_new_cluster(&[]);
     for number in 1..=4 {
         assert_eq!(state_of(&world, number), MemberState::Removed, "member {number}");
     }
@@ -61,9 +61,9 @@ fn nobody_of_the_epoch_before_is_left_not_even_who_never_joined() {
 }
 
 #[test]
-fn who_is_given_up_stands_in_the_record_and_in_the_audit_log() {
+fn abandoned_members_are_recorded_and_audited() {
     for (forsaken, object) in [(vec![], "epoch-2"), (vec![1, 2], "epoch-2-forsaking-2-members")] {
-        let world = founded_anew(&forsaken);
+        let world = after_forced_new_cluster(&forsaken);
         let rows = world.machine.rows();
         let row = query::refounding(rows, &ClusterEpoch(2)).unwrap().unwrap();
         assert_eq!(row.forsaken, forsaken.iter().copied().map(member).collect());
@@ -75,7 +75,7 @@ fn who_is_given_up_stands_in_the_record_and_in_the_audit_log() {
 }
 
 #[test]
-fn more_are_not_given_up_than_a_group_can_have() {
+fn abandoning_more_members_than_a_cluster_can_have_is_refused() {
     let mut world = World::installed();
     let many =
         Refound { forsaken: (1..=65).map(|number| MemberId::from_number(number).unwrap()).collect(), ..refound(&[]) };

@@ -1,12 +1,12 @@
-//! Snapshots that depots bring back after a founding.
+//! Tests of recovering snapshots from depots after a new cluster is forced.
 
 use super::world::{World, at, commit, head_hash, member, packs, receipt, regain, source_id};
 use crate::id::{ClusterEpoch, LogIndex, Position, Term};
 use crate::state::cluster::forced_bootstrap::{Refound, RefoundedFrom};
 use crate::state::{Answer, Configuration, Refusal, Thing, query};
 
-/// Founds the group anew, out of the state as it is.
-fn found_anew(world: &mut World) {
+/// Forces a new cluster from the current state.
+fn force_new_cluster(world: &mut World) {
     world.now_ms += 1;
     let place = Position { index: LogIndex(world.index), term: Term(1) };
     let refound = Refound {
@@ -29,12 +29,12 @@ fn newest(world: &World) -> u64 {
 }
 
 #[test]
-fn what_depots_hold_comes_back_after_a_founding_until_an_upload_commits() {
+fn snapshots_are_recovered_from_depots_after_a_forced_new_cluster_until_an_upload_commits() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     world.done(commit(1, 1, epoch, 1, packs(&[1], &[])));
     assert_eq!(world.refused(regain(1, 2, packs(&[2], &[]))), Refusal::Fenced(epoch), "nothing was lost");
-    found_anew(&mut world);
+    force_new_cluster(&mut world);
     assert_eq!(world.refused(regain(1, 3, packs(&[3], &[]))), Refusal::ChainBroken);
     let mut forked = regain(1, 2, packs(&[2], &[]));
     forked.facts.previous = Some(head_hash(9, 1));
@@ -58,7 +58,7 @@ fn what_depots_hold_comes_back_after_a_founding_until_an_upload_commits() {
 }
 
 #[test]
-fn a_group_that_knows_nothing_of_a_source_takes_its_chain_from_the_beginning() {
+fn source_without_snapshots_recovers_its_chain_from_the_start() {
     let mut world = World::installed();
     assert_eq!(world.refused(regain(2, 1, packs(&[1], &[]))), Refusal::Missing(Thing::Source));
     assert_eq!(world.refused(regain(1, 2, packs(&[2], &[]))), Refusal::ChainBroken);

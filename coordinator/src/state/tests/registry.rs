@@ -1,4 +1,4 @@
-//! Places, members, identity, depots, agents, sources and operators.
+//! Tests of locations, members, identities, depots, agents, sources and operators.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use strongroom_core::id::{AgentId, CertificateSerial, DepotId, DomainId, TokenId
 use strongroom_core::time::WallTime;
 
 use super::world::{
-    World, at, codes, ground, law, member, mint, name, new_agent, new_depot, promise, put_member, register, source_id,
+    World, at, codes, ground, jurisdiction_name, member, mint, name, new_agent, new_depot, policy_document, put_member, register, source_id,
     source_name, spend, subject,
 };
 use crate::state::base::counters::Counter;
@@ -26,10 +26,10 @@ use crate::state::schedule::source_lifecycle::ChangeSource;
 use crate::state::{Answer, Configuration, Refusal, Thing, query};
 
 #[test]
-fn a_place_that_is_referred_to_is_not_removed() {
+fn referenced_location_cannot_be_removed() {
     let mut world = World::installed();
     let referenced = [
-        (world.refused(RemoveJurisdiction { name: law("de") }), Thing::Jurisdiction),
+        (world.refused(RemoveJurisdiction { name: jurisdiction_name("de") }), Thing::Jurisdiction),
         (world.refused(RemoveRegion { name: name("berlin") }), Thing::Region),
         (world.refused(RemoveSite { name: name("berlin-1") }), Thing::Site),
     ];
@@ -39,9 +39,9 @@ fn a_place_that_is_referred_to_is_not_removed() {
 }
 
 #[test]
-fn a_place_in_use_is_not_moved_elsewhere() {
+fn location_in_use_cannot_be_moved() {
     let mut world = World::installed();
-    let moved = PutRegion { name: name("berlin"), jurisdiction: law("fr") };
+    let moved = PutRegion { name: name("berlin"), jurisdiction: jurisdiction_name("fr") };
     assert_eq!(world.refused(moved), Refusal::Referenced(Thing::Region));
     let moved = PutSite { name: name("berlin-1"), region: name("paris") };
     assert_eq!(world.refused(moved), Refusal::Referenced(Thing::Site));
@@ -49,23 +49,23 @@ fn a_place_in_use_is_not_moved_elsewhere() {
 }
 
 #[test]
-fn places_go_once_nothing_refers_to_them() {
+fn unreferenced_locations_can_be_removed() {
     let mut world = World::new();
-    world.done(PutJurisdiction { name: law("at"), codes: codes(&["AT"]) });
-    world.done(PutRegion { name: name("wien"), jurisdiction: law("at") });
+    world.done(PutJurisdiction { name: jurisdiction_name("at"), codes: codes(&["AT"]) });
+    world.done(PutRegion { name: name("wien"), jurisdiction: jurisdiction_name("at") });
     world.done(PutSite { name: name("wien-1"), region: name("wien") });
     world.done(RemoveSite { name: name("wien-1") });
     world.done(RemoveRegion { name: name("wien") });
-    world.done(RemoveJurisdiction { name: law("at") });
+    world.done(RemoveJurisdiction { name: jurisdiction_name("at") });
     assert_eq!(world.refused(RemoveRegion { name: name("wien") }), Refusal::Missing(Thing::Region));
 }
 
 #[test]
-fn a_place_needs_the_place_that_it_lies_in() {
+fn location_requires_its_parent() {
     let mut world = World::new();
-    let region = PutRegion { name: name("berlin"), jurisdiction: law("de") };
+    let region = PutRegion { name: name("berlin"), jurisdiction: jurisdiction_name("de") };
     assert_eq!(world.refused(region), Refusal::Missing(Thing::Jurisdiction));
-    let empty = PutJurisdiction { name: law("de"), codes: BTreeSet::new() };
+    let empty = PutJurisdiction { name: jurisdiction_name("de"), codes: BTreeSet::new() };
     assert_eq!(world.refused(empty), Refusal::TooMany(Thing::Jurisdiction));
 }
 
@@ -73,10 +73,10 @@ fn a_place_needs_the_place_that_it_lies_in() {
 fn a_countrys_code_covers_that_country_alone() {
     let mut world = World::new();
     for covered in [&["FR"][..], &["DE", "FR"]] {
-        let put = PutJurisdiction { name: law("DE"), codes: codes(covered) };
+        let put = PutJurisdiction { name: jurisdiction_name("DE"), codes: codes(covered) };
         assert_eq!(world.refused(put), Refusal::CountryMismatch);
     }
-    world.done(PutJurisdiction { name: law("DE"), codes: codes(&["DE"]) });
+    world.done(PutJurisdiction { name: jurisdiction_name("DE"), codes: codes(&["DE"]) });
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn a_removed_members_id_is_never_used_again() {
 }
 
 #[test]
-fn a_member_of_the_group_is_removed_by_configuration_only() {
+fn current_member_is_removed_only_by_a_configuration_change() {
     let mut world = World::installed();
     world.done(put_member(1));
     let voters = Configuration { voters: BTreeSet::from([member(1)]), ..Configuration::default() };
@@ -121,7 +121,7 @@ fn a_token_is_spent_once() {
 }
 
 #[test]
-fn a_token_lets_in_only_what_it_was_minted_for() {
+fn token_enrols_only_its_role_and_name() {
     let mut world = World::installed();
     let mut token = mint(2, JoinRole::Agent, "berlin", world.now_ms);
     token.terms.name_hint = Some(name("agent-2"));
@@ -135,7 +135,7 @@ fn a_token_lets_in_only_what_it_was_minted_for() {
 }
 
 #[test]
-fn a_token_expires_in_accrued_time() {
+fn token_expires_in_cluster_time() {
     let mut world = World::installed();
     world.done(mint(2, JoinRole::Agent, "berlin", world.now_ms));
     world.pass(3_600_000);
@@ -146,7 +146,7 @@ fn a_token_expires_in_accrued_time() {
 }
 
 #[test]
-fn tokens_that_nobody_came_for_leave_the_count() {
+fn expired_unused_tokens_are_no_longer_counted() {
     let mut world = World::installed();
     let open = world.count(Counter::TokensOpen);
     for number in 10..15 {
@@ -164,7 +164,7 @@ fn tokens_that_nobody_came_for_leave_the_count() {
 }
 
 #[test]
-fn a_revoked_token_lets_nobody_in() {
+fn revoked_token_cannot_be_spent() {
     let mut world = World::installed();
     world.done(mint(2, JoinRole::Agent, "berlin", world.now_ms));
     world.done(RevokeToken { token: TokenId([2; 8]) });
@@ -232,7 +232,7 @@ fn a_certificate_renews_one_of_the_same_identity() {
 }
 
 #[test]
-fn a_depots_state_changes_only_from_what_was_seen() {
+fn depot_state_changes_only_from_the_expected_state() {
     let mut world = World::installed();
     let set = |from, to| SetDepotState { depot: DepotId([1; 16]), from, to };
     world.done(set(DepotState::Active, DepotState::Draining));
@@ -274,7 +274,7 @@ fn an_agents_report_is_kept_and_not_audited() {
 }
 
 #[test]
-fn a_sources_name_is_its_own_and_its_domain_fixed() {
+fn source_name_is_unique_and_its_domain_is_fixed() {
     let mut world = World::installed();
     let mut twin = register(2);
     twin.facts.name = source_name("source-1");
@@ -290,18 +290,18 @@ fn a_sources_name_is_its_own_and_its_domain_fixed() {
 }
 
 #[test]
-fn a_contract_promises_what_can_be_kept() {
+fn unsatisfiable_backup_policy_is_refused() {
     let mut world = World::installed();
     let set = |contract| SetContract { source: source_id(1), contract };
-    for bad in [promise(0, 1, &["de"]), promise(1, 2, &["de"]), promise(9, 1, &["de"]), promise(1, 1, &[])] {
+    for bad in [policy_document(0, 1, &["de"]), policy_document(1, 2, &["de"]), policy_document(9, 1, &["de"]), policy_document(1, 1, &[])] {
         assert_eq!(world.refused(set(bad)), Refusal::BadContract);
     }
-    assert_eq!(world.refused(set(promise(1, 1, &["it"]))), Refusal::Missing(Thing::Jurisdiction));
-    world.done(set(promise(1, 1, &["fr"])));
-    assert_eq!(query::contract(world.machine.rows(), &source_id(1)).unwrap(), Some(promise(1, 1, &["fr"])));
+    assert_eq!(world.refused(set(policy_document(1, 1, &["it"]))), Refusal::Missing(Thing::Jurisdiction));
+    world.done(set(policy_document(1, 1, &["fr"])));
+    assert_eq!(query::contract(world.machine.rows(), &source_id(1)).unwrap(), Some(policy_document(1, 1, &["fr"])));
     let terms = query::source(world.machine.rows(), &source_id(1)).unwrap().unwrap().terms;
     assert_eq!((terms.rpo_s, terms.copies, terms.regions), (14_400, 1, 1));
-    assert_eq!(terms.jurisdictions, [law("fr")].into());
+    assert_eq!(terms.jurisdictions, [jurisdiction_name("fr")].into());
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn add(number: u8, roles: &[OperatorRole]) -> AddOperator {
 }
 
 #[test]
-fn somebody_who_can_operate_is_always_left() {
+fn last_operator_cannot_be_removed_or_demoted() {
     let mut world = World::new();
     world.done(add(1, &[OperatorRole::Operator]));
     world.done(add(2, &[OperatorRole::Auditor]));
@@ -352,7 +352,7 @@ fn an_identity_belongs_to_one_operator() {
 }
 
 #[test]
-fn a_listing_goes_on_where_the_page_ended() {
+fn listing_continues_after_the_previous_page() {
     let world = World::installed();
     let first = query::depots(world.machine.rows(), None, 2).unwrap();
     let after = first.rows.last().map(|(depot, _)| *depot);

@@ -1,4 +1,4 @@
-//! What the state machine guarantees about deletion, for any proposer.
+//! Tests of the state machine's guarantees about deletion, which hold for any proposer.
 
 use strongroom_core::contract::{Cadence, Contract, Retention};
 use strongroom_core::features::FeatureLevel;
@@ -10,7 +10,7 @@ use strongroom_retention::change::Change;
 use strongroom_retention::holds::{HoldReason, REASON_BYTES_MAX, Scope};
 use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport};
 
-use super::world::{World, commit, pack_id, packs, plan, promise, receipt, regain, run_id, snapshot_id, source_id};
+use super::world::{World, commit, pack_id, packs, plan, policy_document, receipt, regain, run_id, snapshot_id, source_id};
 use crate::state::catalog::packs::PackDifference;
 use crate::state::catalog::receipts::{Receipts, RegisterReceipt};
 use crate::state::catalog::retention::pruning::SkipCollected;
@@ -36,7 +36,7 @@ fn forget(first: u64, last: u64) -> ChangeRetention {
 fn active() -> World {
     let mut world = World::installed();
     let retention = Retention { last: 1, ..Retention::default() };
-    let contract = Contract { retention, ..promise(2, 2, &["de"]).contract().clone() };
+    let contract = Contract { retention, ..policy_document(2, 2, &["de"]).contract().clone() };
     world.done(SetContract { source: source_id(1), contract: ContractDocument::new(contract).unwrap() });
     world.done(change(Change::Activate { is_new: true }));
     world.done(SetTrashPeriod { trash_ms: 60_000 });
@@ -44,14 +44,14 @@ fn active() -> World {
     world
 }
 
-/// Commits a protected full snapshot of one pack, which has the snapshot's number.
+/// Commits a protected full snapshot of one pack. `number` identifies both.
 fn push(world: &mut World, number: u8) {
     world.done(receipt(1, 1, 1, &[number]));
     world.done(receipt(1, 1, 2, &[number]));
     world.done(commit(1, 1, 1, number.into(), PackDifference { restarts: true, ..packs(&[number], &[]) }));
 }
 
-/// The same as the result of a run.
+/// Like [`push`], as the result of a run.
 fn run(world: &mut World, number: u8) {
     let seen = query::schedule(world.machine.rows(), &source_id(1)).unwrap().unwrap_or_default().seen;
     world.done(StartRun { run: run_id(number), plan: plan(1, number.into(), 1), seen });
@@ -60,7 +60,7 @@ fn run(world: &mut World, number: u8) {
     world.done(FinishRun { run: run_id(number), outcome });
 }
 
-/// The snapshots that the rules would forget.
+/// The snapshots that the retention rules would forget.
 fn due(world: &World) -> Vec<u64> {
     let (rows, wall) = (world.machine.rows(), world.machine.stamp().wall);
     let state = retention::state(rows, source_id(1), retention::now(rows, world.now_ms, wall, false).unwrap());
@@ -91,7 +91,7 @@ fn both_sides_of_a_suspect_change_are_kept_until_it_is_accepted() {
         ReportComparison { source, report }
     };
     run(&mut world, 1);
-    // This one is about a snapshot that is never committed.
+    // This report is about a snapshot that is never committed.
     world.done(suspect(2, snapshot_id(2, 2)));
     run(&mut world, 2);
     world.done(suspect(3, snapshot_id(1, 3)));
@@ -129,7 +129,7 @@ fn packs_are_collected_after_the_trash_period_and_are_never_listed_again() {
     assert!(collected(&mut world).is_empty());
     let reason = HoldReason::try_from("r".repeat(REASON_BYTES_MAX)).unwrap();
     world.done(change(Change::AddHold { id: 1, scope: Scope::Snapshot(2), reason: reason.clone() }));
-    // The longest audit event.
+    // This hold produces the longest audit event.
     let scope = Scope::Period { from: Some(WallTime(0)), until: Some(WallTime(1)) };
     world.done(change(Change::AddHold { id: 2, scope, reason }));
     assert_eq!(world.refused(forget(2, 2)), Refusal::Held);
@@ -220,7 +220,7 @@ fn a_depot_can_skip_snapshots_only_during_a_recovery_and_no_other_depot_deletes_
 #[test]
 fn absorbed_segments_are_deleted_after_the_trash_period_and_never_under_a_hold() {
     let (mut world, source) = (active(), source_id(1));
-    let mut policy = promise(2, 2, &["de"]).contract().clone();
+    let mut policy = policy_document(2, 2, &["de"]).contract().clone();
     policy.cadence = Cadence::new(policy.cadence.snapshots(), true);
     world.done(SetContract { source, contract: ContractDocument::new(policy).unwrap() });
     for (number, is_absorbed) in [(1_u8, false), (2, true), (3, false), (4, true)] {

@@ -1,9 +1,9 @@
-//! Sources that are retired: what ends with them, and what stays.
+//! Tests of retiring a source: what is removed, and what is kept.
 
 use strongroom_core::id::{AgentId, DomainId};
 
 use super::world::{
-    World, commit, open_upload, packs, plan, promise, receipt, register, run_id, snapshot_id, source_id, source_name,
+    World, commit, open_upload, packs, plan, policy_document, receipt, register, run_id, snapshot_id, source_id, source_name,
 };
 use crate::state::base::counters::Counter;
 use crate::state::registry::agents::RetireAgent;
@@ -16,7 +16,7 @@ use crate::state::{Answer, Refusal, Thing, query};
 const RETIRE: RetireSource = RetireSource { source: source_id(1) };
 
 #[test]
-fn a_source_with_a_run_under_way_is_not_retired() {
+fn source_with_a_run_in_progress_cannot_be_retired() {
     let mut world = World::installed();
     world.done(StartRun { run: run_id(1), plan: plan(1, 1, 1), seen: ScheduleSeen::default() });
     assert_eq!(world.refused(RETIRE), Refusal::Busy);
@@ -25,7 +25,7 @@ fn a_source_with_a_run_under_way_is_not_retired() {
 }
 
 #[test]
-fn a_run_that_waits_is_called_off_with_its_source() {
+fn retiring_a_source_cancels_its_queued_run() {
     let mut world = World::installed();
     world.done(QueueRun { run: run_id(1), plan: plan(1, 1, 1) });
     world.done(RETIRE);
@@ -35,7 +35,7 @@ fn a_run_that_waits_is_called_off_with_its_source() {
 }
 
 #[test]
-fn a_retired_source_takes_nothing_more_and_its_name_is_free() {
+fn retired_source_refuses_all_commands_and_frees_its_name() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     world.done(PauseSource { source: source_id(1), is_paused: true });
@@ -48,7 +48,7 @@ fn a_retired_source_takes_nothing_more_and_its_name_is_free() {
     assert_eq!(world.refused(open_upload(1, 2)), missing);
     assert_eq!(world.refused(QueueRun { run: run_id(2), plan: plan(1, 1, 1) }), missing);
     assert_eq!(world.refused(ChangeSource { source: source_id(1), facts: register(1).facts }), missing);
-    assert_eq!(world.refused(SetContract { source: source_id(1), contract: promise(1, 1, &["de"]) }), missing);
+    assert_eq!(world.refused(SetContract { source: source_id(1), contract: policy_document(1, 1, &["de"]) }), missing);
     let counters = [Counter::Sources, Counter::SourcesPaused, Counter::UploadsLive].map(|each| world.count(each));
     assert_eq!(counters, [0, 0, 0]);
     let mut heir = register(2);
@@ -57,7 +57,7 @@ fn a_retired_source_takes_nothing_more_and_its_name_is_free() {
 }
 
 #[test]
-fn what_a_retired_source_brought_stays() {
+fn snapshots_of_a_retired_source_are_kept() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     for depot in [1, 2] {
@@ -74,7 +74,7 @@ fn what_a_retired_source_brought_stays() {
 }
 
 #[test]
-fn an_agent_is_free_to_go_once_its_sources_are_retired() {
+fn agent_can_be_retired_once_its_sources_are() {
     let mut world = World::installed();
     world.done(RETIRE);
     world.done(RetireAgent { agent: AgentId([1; 16]) });

@@ -1,4 +1,4 @@
-//! What a spent token is worth yet, and what is left of somebody who was taken out.
+//! Tests of what a spent token still allows, and of the tokens and certificates of a removed identity.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ fn issue(serial: u8, of: (&str, u8), ground: Ground) -> IssueCertificate {
     IssueCertificate { serial: CertificateSerial([serial; 16]), subject, not_after: WallTime(1), ground }
 }
 
-/// Resting on a token that was spent with the key of its number.
+/// Grounds for a certificate: a token that was spent with the key of the same number.
 fn by_token(token: u8) -> Ground {
     Ground::Token { token: TokenId([token; 8]), key: KeyDigest([token; 32]) }
 }
@@ -40,8 +40,8 @@ fn row(world: &World, token: u8) -> TokenRow {
     world.machine.rows().get::<Tokens>(&TokenId([token; 8])).unwrap().unwrap()
 }
 
-/// Why the service would ask for nothing in the name of this token's bearer.
-fn foreseen(world: &World, token: u8, subject: &Subject) -> Option<Refusal> {
+/// The refusal that the enrolment service would return for this token without making a proposal.
+fn predicted_refusal(world: &World, token: u8, subject: &Subject) -> Option<Refusal> {
     let (rows, row) = (world.machine.rows(), row(world, token));
     let over = worthless(rows, &row, world.now_ms).unwrap();
     over.or_else(|| match row.state {
@@ -63,7 +63,7 @@ fn operator(number: u8) -> Enrolment {
     Enrolment::Operator { name: name(&format!("operator-{number}")), subject: subject("operator", number) }
 }
 
-/// Mints a token for an operator, as somebody.
+/// Mints a token for operator `number`, as operator `by`.
 fn mint_for(world: &mut World, token: u8, number: u8, by: u8) {
     let mut minted = mint(token, JoinRole::Operator, "berlin", world.now_ms);
     minted.terms.name_hint = Some(name(&format!("operator-{number}")));
@@ -72,8 +72,8 @@ fn mint_for(world: &mut World, token: u8, number: u8, by: u8) {
     assert!(matches!(world.send(&request), Outcome::Done(_)));
 }
 
-/// Two who can operate, and operator 1, who is taken out and added.
-fn operated() -> World {
+/// A cluster with three operators. The tests remove operator 1 and add it again.
+fn with_operators() -> World {
     let mut world = World::installed();
     for number in [1, 2, 3] {
         world.done(add(number, OperatorRole::Operator));
@@ -82,7 +82,7 @@ fn operated() -> World {
 }
 
 #[test]
-fn a_certificate_rests_on_a_token_that_was_spent_for_its_name_and_key() {
+fn certificate_requires_a_token_spent_for_the_same_identity_and_key() {
     let mut world = World::installed();
     world.done(mint(2, JoinRole::Agent, "berlin", world.now_ms));
     assert_eq!(world.refused(issue(1, ("agent", 1), by_token(2))), Refusal::TokenClosed, "nobody spent it");
@@ -102,7 +102,7 @@ fn a_certificate_rests_on_a_token_that_was_spent_for_its_name_and_key() {
 }
 
 #[test]
-fn nobody_but_the_group_itself_has_a_certificate_that_rests_on_nothing() {
+fn only_the_system_can_issue_a_bootstrap_certificate() {
     let mut world = World::installed();
     let mut request = world.request(issue(1, ("agent", 1), Ground::Founding));
     request.actor = Actor::Identity(subject("coordinator", 1));
@@ -110,18 +110,18 @@ fn nobody_but_the_group_itself_has_a_certificate_that_rests_on_nothing() {
 }
 
 #[test]
-fn a_token_that_was_shut_out_after_it_was_spent_gives_no_certificate() {
-    let mut world = operated();
+fn token_invalidated_after_it_was_spent_gives_no_certificate() {
+    let mut world = with_operators();
     for token in [50, 51] {
         mint_for(&mut world, token, 1, 2);
     }
-    // Between the spending and the note, somebody else comes back by another token.
+    // Between spending the first token and recording its certificate, the operator re-enrols with another token.
     world.done(spend(50, operator(1)));
     world.done(spend(51, operator(1)));
-    assert_eq!(foreseen(&world, 50, &subject("operator", 1)), Some(Refusal::TokenClosed));
+    assert_eq!(predicted_refusal(&world, 50, &subject("operator", 1)), Some(Refusal::TokenClosed));
     assert_eq!(world.refused(issue(1, ("operator", 1), by_token(50))), Refusal::TokenClosed);
     world.done(issue(2, ("operator", 1), by_token(51)));
-    // And so it is when the name was taken out, though it is there again.
+    // The same applies if the operator was removed and then added again.
     world.done(remove(1));
     world.done(add(1, OperatorRole::Operator));
     assert_eq!(world.refused(issue(3, ("operator", 1), by_token(51))), Refusal::TokenClosed);
@@ -129,42 +129,42 @@ fn a_token_that_was_shut_out_after_it_was_spent_gives_no_certificate() {
 }
 
 #[test]
-fn whoever_spent_a_token_is_answered_for_a_while_though_the_token_ends_meanwhile() {
+fn spent_token_can_be_retried_for_a_while_after_it_expires() {
     let mut world = World::installed();
     world.done(mint(2, JoinRole::Agent, "berlin", world.now_ms));
     world.pass(60 * MINUTE_MS - 1);
     let spent = spend(2, Enrolment::Agent(new_agent(2)));
     world.done(spent.clone());
     world.pass(ANSWERED_MS - 1);
-    assert_eq!(foreseen(&world, 2, &subject("agent", 2)), None);
+    assert_eq!(predicted_refusal(&world, 2, &subject("agent", 2)), None);
     world.done_without_session(spent.clone());
     world.done(issue(1, ("agent", 2), by_token(2)));
     world.pass(1);
-    assert_eq!(foreseen(&world, 2, &subject("agent", 2)), Some(Refusal::TokenExpired));
+    assert_eq!(predicted_refusal(&world, 2, &subject("agent", 2)), Some(Refusal::TokenExpired));
     assert_eq!(world.refused(spent), Refusal::TokenExpired);
     assert_eq!(world.refused(issue(2, ("agent", 2), by_token(2))), Refusal::TokenExpired);
 }
 
 #[test]
-fn a_token_is_answered_with_few_certificates_however_often_it_was_spent() {
+fn certificates_per_token_are_limited_however_often_it_is_spent() {
     let mut world = World::installed();
     world.done(mint(2, JoinRole::Agent, "berlin", world.now_ms));
     for _ in 0..3 {
         world.done_without_session(spend(2, Enrolment::Agent(new_agent(2))));
     }
     for serial in 1..=CERTIFICATES_OF_A_TOKEN_MAX {
-        assert_eq!(foreseen(&world, 2, &subject("agent", 2)), None);
+        assert_eq!(predicted_refusal(&world, 2, &subject("agent", 2)), None);
         world.done(issue(serial, ("agent", 2), by_token(2)));
     }
-    assert_eq!(foreseen(&world, 2, &subject("agent", 2)), Some(Refusal::TooMany(Thing::Certificate)));
+    assert_eq!(predicted_refusal(&world, 2, &subject("agent", 2)), Some(Refusal::TooMany(Thing::Certificate)));
     assert_eq!(world.refused(issue(90, ("agent", 2), by_token(2))), Refusal::TooMany(Thing::Certificate));
-    // The day has room for the next one in time.
+    // The daily limit still allows a regular renewal.
     world.done(issue(90, ("agent", 2), ground(Some(1))));
 }
 
 #[test]
 fn an_operator_who_is_added_again_gets_no_old_certificate_and_no_old_token_back() {
-    let mut world = operated();
+    let mut world = with_operators();
     for token in [50, 51] {
         mint_for(&mut world, token, 1, 2);
     }
@@ -173,7 +173,7 @@ fn an_operator_who_is_added_again_gets_no_old_certificate_and_no_old_token_back(
     world.done(remove(1));
     assert!(is_denied(&world, 1), "whoever is taken out is cut off");
     world.done(add(1, OperatorRole::Operator));
-    assert_eq!(foreseen(&world, 51, &subject("operator", 1)), Some(Refusal::TokenClosed));
+    assert_eq!(predicted_refusal(&world, 51, &subject("operator", 1)), Some(Refusal::TokenClosed));
     assert_eq!(
         world.refused(spend(51, operator(1))),
         Refusal::TokenClosed,
@@ -188,8 +188,8 @@ fn an_operator_who_is_added_again_gets_no_old_certificate_and_no_old_token_back(
 }
 
 #[test]
-fn a_token_does_not_pass_to_somebody_else_who_is_added_under_its_name() {
-    let mut world = operated();
+fn token_does_not_pass_to_a_new_operator_with_the_same_name() {
+    let mut world = with_operators();
     mint_for(&mut world, 50, 1, 2);
     world.done(remove(1));
     world.done(AddOperator { subject: subject("operator", 9), ..add(1, OperatorRole::Operator) });
@@ -198,8 +198,8 @@ fn a_token_does_not_pass_to_somebody_else_who_is_added_under_its_name() {
 }
 
 #[test]
-fn a_token_is_for_the_roles_that_its_operator_had() {
-    let mut world = operated();
+fn token_is_invalid_after_its_operators_roles_change() {
+    let mut world = with_operators();
     world.done(add(4, OperatorRole::Auditor));
     let roles = |role| SetOperatorRoles { name: name("operator-4"), roles: BTreeSet::from([role]) };
     for token in [50, 51] {
@@ -214,8 +214,8 @@ fn a_token_is_for_the_roles_that_its_operator_had() {
 }
 
 #[test]
-fn tokens_from_the_hand_of_somebody_who_was_taken_out_stay_worthless_when_he_is_back() {
-    let mut world = operated();
+fn tokens_minted_by_a_removed_operator_stay_invalid_after_it_is_added_again() {
+    let mut world = with_operators();
     mint_for(&mut world, 50, 1, 2);
     world.done(remove(2));
     world.done(add(2, OperatorRole::Operator));
@@ -225,8 +225,8 @@ fn tokens_from_the_hand_of_somebody_who_was_taken_out_stay_worthless_when_he_is_
 }
 
 #[test]
-fn an_operator_who_is_denied_can_be_taken_out() {
-    let mut world = operated();
+fn denied_operator_can_be_removed() {
+    let mut world = with_operators();
     mint_for(&mut world, 50, 1, 2);
     world.done(spend(50, operator(1)));
     world.done(issue(1, ("operator", 1), by_token(50)));
@@ -238,7 +238,7 @@ fn an_operator_who_is_denied_can_be_taken_out() {
 }
 
 #[test]
-fn an_agent_that_is_retired_is_cut_off() {
+fn retired_agent_has_its_certificates_denied() {
     let mut world = World::installed();
     world.join_agent(2, "berlin");
     world.done(issue(1, ("agent", 2), by_token(2)));

@@ -1,4 +1,4 @@
-//! Who is a member, under which name, and what its removal takes with it.
+//! Tests of which identities count as members, and of the effects of removing a member.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::state::registry::members::{PutMember, RetireMember, is_shut_out};
 use crate::state::registry::subjects::is_member;
 use crate::state::{Configuration, Layer, Machine, MemoryBase, Outcome, Refusal, Thing, query};
 
-fn named(region: &str, number: u64) -> Subject {
+fn member_subject(region: &str, number: u64) -> Subject {
     Subject::new(&format!("spiffe://example.org/{region}/coordinator/{number:032x}")).unwrap()
 }
 
@@ -53,13 +53,13 @@ fn world_of_two() -> World {
     let mut world = World::installed();
     for number in [1, 2] {
         world.done(put_member(number));
-        world.done(certify(u8::try_from(number).unwrap(), named("berlin", number)));
+        world.done(certify(u8::try_from(number).unwrap(), member_subject("berlin", number)));
     }
     configure(&mut world, &[1, 2], &[]);
     world
 }
 
-/// The same state, with another length of the deny-list.
+/// Overwrites the deny-list's length counter, and leaves the rest of the state unchanged.
 fn with_denials(world: &mut World, count: u64) {
     world.flushed();
     let mut layer = Layer::default();
@@ -73,47 +73,47 @@ fn with_denials(world: &mut World, count: u64) {
 #[test]
 fn the_entry_that_removes_a_member_denies_it() {
     let mut world = world_of_two();
-    let two = named("berlin", 2);
+    let two = member_subject("berlin", 2);
     configure(&mut world, &[1], &[1, 2]);
     assert!(!is_denied(&world, &two), "in a joint change it still votes");
     assert_eq!(kind(&world, &two), CallerKind::Member);
     configure(&mut world, &[1], &[]);
     assert!(is_denied(&world, &two));
-    assert!(!is_denied(&world, &named("berlin", 1)));
+    assert!(!is_denied(&world, &member_subject("berlin", 1)));
     assert_eq!(kind(&world, &two), CallerKind::Nobody);
     assert_eq!(world.refused(certify(9, two)), Refusal::Denied);
 }
 
 #[test]
-fn a_member_that_never_came_is_denied_when_it_is_taken_out() {
+fn member_that_never_joined_is_denied_when_it_is_removed() {
     let mut world = world_of_two();
     world.done(put_member(3));
-    world.done(certify(3, named("berlin", 3)));
+    world.done(certify(3, member_subject("berlin", 3)));
     world.done(RetireMember { member: member(3) });
-    assert!(is_denied(&world, &named("berlin", 3)));
+    assert!(is_denied(&world, &member_subject("berlin", 3)));
     world.done(put_member(4));
     world.done(RetireMember { member: member(4) });
-    assert_eq!(kind(&world, &named("berlin", 4)), CallerKind::Nobody, "there is no certificate to deny");
+    assert_eq!(kind(&world, &member_subject("berlin", 4)), CallerKind::Nobody, "there is no certificate to deny");
 }
 
 #[test]
-fn only_a_name_that_the_rows_know_is_a_members() {
+fn only_a_registered_identity_counts_as_a_member() {
     let mut world = world_of_two();
     let rows = |world: &World, name: &Subject| {
         let rows = world.machine.rows();
         (is_member(rows, name).unwrap(), is_shut_out(rows, name).unwrap())
     };
-    let elsewhere = Subject::new(&named("berlin", 1).as_str().replace("example.org", "example.net")).unwrap();
-    assert_eq!(rows(&world, &named("berlin", 1)), (true, false));
-    assert_eq!(rows(&world, &named("paris", 1)), (false, true), "a name of another region");
+    let elsewhere = Subject::new(&member_subject("berlin", 1).as_str().replace("example.org", "example.net")).unwrap();
+    assert_eq!(rows(&world, &member_subject("berlin", 1)), (true, false));
+    assert_eq!(rows(&world, &member_subject("paris", 1)), (false, true), "a name of another region");
     assert_eq!(rows(&world, &elsewhere), (false, true), "a name of another installation");
-    assert_eq!(rows(&world, &named("berlin", 7)), (false, false), "these rows may lack its registration");
+    assert_eq!(rows(&world, &member_subject("berlin", 7)), (false, false), "these rows may lack its registration");
     assert_eq!(rows(&world, &subject("agent", 1)), (false, true), "no member's name");
     configure(&mut world, &[1], &[]);
-    assert_eq!(rows(&world, &named("berlin", 2)), (false, true), "it was removed");
-    for stranger in [named("paris", 1), elsewhere, named("berlin", 7)] {
-        assert_eq!(kind(&world, &stranger), CallerKind::Nobody);
-        assert_eq!(world.refused(certify(9, stranger)), Refusal::Missing(Thing::Member));
+    assert_eq!(rows(&world, &member_subject("berlin", 2)), (false, true), "it was removed");
+    for impostor in [member_subject("paris", 1), elsewhere, member_subject("berlin", 7)] {
+        assert_eq!(kind(&world, &impostor), CallerKind::Nobody);
+        assert_eq!(world.refused(certify(9, impostor)), Refusal::Missing(Thing::Member));
     }
 }
 
@@ -130,22 +130,22 @@ fn a_member_never_moves_to_another_region() {
 }
 
 #[test]
-fn a_list_that_is_full_for_others_has_room_for_a_removed_member() {
+fn full_deny_list_has_reserve_capacity_for_a_removed_member() {
     let mut world = world_of_two();
     with_denials(&mut world, DENIALS_MAX);
     let agent = Deny { denial: Denial::Identity(subject("agent", 2)) };
     assert_eq!(world.ask(agent), Outcome::Rejected(Refusal::DenyListFull));
     configure(&mut world, &[1], &[]);
-    assert!(is_denied(&world, &named("berlin", 2)));
+    assert!(is_denied(&world, &member_subject("berlin", 2)));
     assert_eq!(world.count(Counter::Denials), DENIALS_MAX + 1);
 }
 
 #[test]
-fn no_list_is_so_full_that_a_member_stays_one() {
+fn removed_member_is_refused_even_if_the_deny_list_is_completely_full() {
     let mut world = world_of_two();
     with_denials(&mut world, LISTED_MAX);
     configure(&mut world, &[1], &[]);
     assert_eq!(world.count(Counter::Denials), LISTED_MAX, "nothing is listed that nobody could hold");
-    assert_eq!(kind(&world, &named("berlin", 2)), CallerKind::Nobody);
-    assert!(is_shut_out(world.machine.rows(), &named("berlin", 2)).unwrap());
+    assert_eq!(kind(&world, &member_subject("berlin", 2)), CallerKind::Nobody);
+    assert!(is_shut_out(world.machine.rows(), &member_subject("berlin", 2)).unwrap());
 }

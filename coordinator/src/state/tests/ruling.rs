@@ -1,13 +1,13 @@
-//! The rules of the group: who may change what, having seen what.
+//! Tests of the commit rule and the preferred regions, whose changes must name the version that the caller saw.
 
-use super::world::{World, law, name};
+use super::world::{World, jurisdiction_name, name};
 use crate::state::cluster::rules::{
     CommitRule, CommitRuleRow, PREFERRED_MAX, PreferRegions, RulesRow, SetCommitRule, rules,
 };
 use crate::state::registry::places::PutRegion;
 use crate::state::{Answer, Refusal, Thing};
 
-fn known(world: &World) -> RulesRow {
+fn current_rules(world: &World) -> RulesRow {
     rules(world.machine.rows()).unwrap()
 }
 
@@ -16,56 +16,56 @@ fn prefer(seen: u64, regions: &[&str]) -> PreferRegions {
 }
 
 #[test]
-fn a_group_that_nobody_told_otherwise_agrees_across_regions_and_prefers_none() {
-    let rules = known(&World::installed());
+fn default_rules_commit_across_regions_and_prefer_no_region() {
+    let rules = current_rules(&World::installed());
     let commit = CommitRuleRow { version: 0, rule: CommitRule::AcrossRegions };
     assert_eq!(rules, RulesRow { commit, preferred_version: 0, preferred: Vec::new() });
 }
 
 #[test]
-fn a_rule_is_changed_by_who_saw_the_last_one_and_once() {
+fn rule_change_requires_the_current_version_and_is_idempotent() {
     let mut world = World::installed();
     let off = SetCommitRule { seen: 0, rule: CommitRule::AnyMajority };
     assert_eq!(world.done_without_session(off), Answer::Applied);
     let is_off = CommitRuleRow { version: 1, rule: CommitRule::AnyMajority };
-    assert_eq!(known(&world).commit, is_off);
-    // The same again is done, and does nothing, whatever was seen.
+    assert_eq!(current_rules(&world).commit, is_off);
+    // Repeating the change succeeds and has no effect, whatever version it names.
     assert_eq!(world.done_without_session(off), Answer::Applied);
     assert_eq!(world.done_without_session(SetCommitRule { seen: 7, ..off }), Answer::Applied);
-    assert_eq!(known(&world).commit, is_off);
+    assert_eq!(current_rules(&world).commit, is_off);
     world.done_without_session(SetCommitRule { seen: 1, rule: CommitRule::AcrossRegions });
-    // Late, and overtaken.
+    // A delayed request with an outdated version is refused.
     assert_eq!(world.refused(off), Refusal::Changed(Thing::Rules));
-    assert_eq!(known(&world).commit, CommitRuleRow { version: 2, rule: CommitRule::AcrossRegions });
+    assert_eq!(current_rules(&world).commit, CommitRuleRow { version: 2, rule: CommitRule::AcrossRegions });
 }
 
 #[test]
-fn a_change_of_one_rule_does_not_stand_in_the_way_of_the_other() {
+fn the_two_rules_are_versioned_independently() {
     let mut world = World::installed();
     world.done_without_session(prefer(0, &["berlin"]));
     world.done_without_session(SetCommitRule { seen: 0, rule: CommitRule::AnyMajority });
     assert_eq!(world.refused(prefer(0, &[])), Refusal::Changed(Thing::Rules));
-    assert_eq!(known(&world).preferred, [name("berlin")]);
+    assert_eq!(current_rules(&world).preferred, [name("berlin")]);
     world.done_without_session(prefer(1, &[]));
-    assert_eq!((known(&world).preferred_version, known(&world).commit.version), (2, 1));
+    assert_eq!((current_rules(&world).preferred_version, current_rules(&world).commit.version), (2, 1));
 }
 
 #[test]
-fn an_order_of_regions_names_each_that_is_known_once() {
+fn preferred_regions_must_be_known_and_unique() {
     let mut world = World::installed();
     assert_eq!(world.refused(prefer(0, &["nowhere"])), Refusal::Missing(Thing::Region));
     assert_eq!(world.refused(prefer(0, &["berlin", "berlin"])), Refusal::TooMany(Thing::Region));
     world.done_without_session(prefer(0, &["berlin"]));
-    assert_eq!(known(&world).preferred, [name("berlin")]);
+    assert_eq!(current_rules(&world).preferred, [name("berlin")]);
     world.done_without_session(prefer(1, &[]));
-    assert_eq!(known(&world).preferred, []);
+    assert_eq!(current_rules(&world).preferred, []);
     let many: Vec<String> = (0..=PREFERRED_MAX).map(|number| format!("region-{number}")).collect();
     world.done(crate::state::registry::places::PutJurisdiction {
-        name: law("zone"),
+        name: jurisdiction_name("zone"),
         codes: super::world::codes(&["DE"]),
     });
     for region in &many {
-        world.done(PutRegion { name: name(region), jurisdiction: law("zone") });
+        world.done(PutRegion { name: name(region), jurisdiction: jurisdiction_name("zone") });
     }
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
     assert_eq!(world.refused(prefer(2, &many)), Refusal::TooMany(Thing::Region));

@@ -1,4 +1,4 @@
-//! Runs and upload sessions.
+//! Tests of runs and upload sessions.
 
 use strongroom_core::id::{AgentId, HostGroup};
 
@@ -57,7 +57,7 @@ fn schedule(world: &World) -> ScheduleRow {
 }
 
 #[test]
-fn one_run_of_a_source_is_under_way() {
+fn source_has_at_most_one_run_in_progress() {
     let mut world = World::installed();
     world.done(start(&world, 1, plan(1, 5, 1)));
     assert_eq!(world.refused(start(&world, 2, plan(1, 5, 2))), Refusal::Busy);
@@ -89,7 +89,7 @@ fn a_success_needs_a_snapshot_of_the_source() {
 }
 
 #[test]
-fn a_run_by_hand_lies_outside_of_the_periods() {
+fn manual_run_is_independent_of_the_periods() {
     let mut world = with_snapshot();
     world.done(start(&world, 1, plan(1, 5, 1)));
     world.done(finish(1, succeeded(1, 1)));
@@ -100,7 +100,7 @@ fn a_run_by_hand_lies_outside_of_the_periods() {
 }
 
 #[test]
-fn a_plan_that_rests_on_another_state_starts_nothing() {
+fn stale_plan_starts_nothing() {
     let mut world = World::installed();
     let planned = start(&world, 1, plan(1, 5, 1));
     world.done(planned);
@@ -123,7 +123,7 @@ fn a_host_group_has_no_more_runs_than_it_allows() {
 }
 
 #[test]
-fn a_paused_source_starts_only_by_hand() {
+fn paused_source_starts_only_manual_runs() {
     let mut world = World::installed();
     world.done(PauseSource { source: source_id(1), is_paused: true });
     assert_eq!(world.refused(start(&world, 1, plan(1, 1, 1))), Refusal::Paused);
@@ -131,7 +131,7 @@ fn a_paused_source_starts_only_by_hand() {
 }
 
 #[test]
-fn a_queued_run_is_started_or_called_off() {
+fn queued_run_is_started_or_cancelled() {
     let mut world = World::installed();
     world.done(QueueRun { run: run_id(1), plan: plan(1, 1, 1) });
     assert_eq!(world.refused(QueueRun { run: run_id(2), plan: plan(1, 1, 1) }), Refusal::Busy);
@@ -147,7 +147,7 @@ fn a_queued_run_is_started_or_called_off() {
 }
 
 #[test]
-fn reports_only_grow_and_end_with_the_run() {
+fn run_progress_only_grows_and_is_refused_after_the_run_ends() {
     let mut world = World::installed();
     world.done(start(&world, 1, plan(1, 1, 1)));
     world.done(ReportRun { run: run_id(1), bytes: 10, records: 5 });
@@ -176,7 +176,7 @@ fn the_newest_runs_of_a_source_are_kept() {
 }
 
 #[test]
-fn no_number_of_requests_pushes_out_the_run_that_is_under_way() {
+fn queued_runs_never_evict_the_run_in_progress() {
     let mut world = World::installed();
     let kept = u8::try_from(RUNS_KEPT).unwrap();
     let by_hand = RunPlan { cause: RunCause::Manual, ..plan(1, 0, 1) };
@@ -227,7 +227,7 @@ fn a_closed_or_fenced_upload_commits_nothing() {
 }
 
 #[test]
-fn another_agent_fences_the_uploads_of_the_one_before() {
+fn changing_the_agent_fences_the_previous_agents_uploads() {
     let mut world = World::installed();
     world.join_agent(2, "hamburg");
     let epoch = world.upload(1, 1);
@@ -239,7 +239,7 @@ fn another_agent_fences_the_uploads_of_the_one_before() {
 }
 
 #[test]
-fn an_upload_names_a_run_that_is_under_way() {
+fn upload_can_only_name_a_run_in_progress() {
     let mut world = World::installed();
     let with_run = |run| OpenUpload { run: Some(run_id(run)), ..open_upload(1, 1) };
     assert_eq!(world.refused(with_run(1)), Refusal::Missing(Thing::Run));
@@ -250,7 +250,7 @@ fn an_upload_names_a_run_that_is_under_way() {
 }
 
 #[test]
-fn a_run_is_no_success_before_its_snapshot_is_protected() {
+fn run_succeeds_only_once_its_snapshot_is_protected() {
     let mut world = with_durable();
     world.done(start(&world, 1, plan(1, 5, 1)));
     world.done(finish(1, succeeded(1, 1)));
@@ -267,7 +267,7 @@ fn a_run_is_no_success_before_its_snapshot_is_protected() {
 }
 
 #[test]
-fn a_durable_run_is_tried_again_and_failures_end_with_its_protection() {
+fn captured_run_is_retried_and_protection_resets_the_failure_count() {
     let mut world = with_durable();
     world.done(start(&world, 1, plan(1, 5, 1)));
     world.done(finish(1, FAILED));
@@ -282,7 +282,7 @@ fn a_durable_run_is_tried_again_and_failures_end_with_its_protection() {
 }
 
 #[test]
-fn an_incomplete_snapshot_is_no_success() {
+fn run_with_an_incomplete_snapshot_cannot_succeed() {
     let mut world = World::installed();
     let epoch = world.upload(1, 1);
     let mut incomplete = commit(1, 1, epoch, 1, packs(&[], &[]));
@@ -293,7 +293,7 @@ fn an_incomplete_snapshot_is_no_success() {
 }
 
 #[test]
-fn a_forced_run_goes_before_the_cap_of_its_host_group() {
+fn forced_run_overrides_the_host_group_limit() {
     let mut world = World::installed();
     world.done(register(2));
     world.done(start(&world, 1, plan(1, 1, 1)));
@@ -304,7 +304,7 @@ fn a_forced_run_goes_before_the_cap_of_its_host_group() {
 }
 
 #[test]
-fn a_disabled_source_does_not_start_even_by_hand() {
+fn disabled_source_does_not_start_even_manual_runs() {
     let mut world = World::installed();
     world.done(DisableSource { source: source_id(1), is_disabled: true });
     for cause in [RunCause::Schedule, RunCause::Manual, RunCause::Forced] {

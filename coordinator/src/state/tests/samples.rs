@@ -9,7 +9,7 @@ use strongroom_core::time::WallTime;
 use strongroom_failover::placement::Settings;
 
 use super::world::{
-    codes, commit, depot_facts, law, member, mint, name, new_agent, open_upload, packs, plan, put_member, receipt,
+    codes, commit, depot_facts, jurisdiction_name, member, mint, name, new_agent, open_upload, packs, plan, put_member, receipt,
     regain, register, run_id, snapshot_id, source_id, spend, subject,
 };
 use crate::id::{ClusterEpoch, LogIndex, Position, Term};
@@ -51,12 +51,12 @@ pub(super) fn all() -> Vec<Command> {
         identity(),
         protection(),
         operators(),
-        founding(),
+        forced_new_cluster(),
         signing(),
         later(),
         retiring(),
         membership(),
-        ruling(),
+        cluster_rules(),
         vec![
             ReadSource { source: source_id(1), depot: DepotId([1; 16]) }.into(),
             regain(1, 3, packs(&[4], &[1])).into(),
@@ -262,14 +262,14 @@ fn membership() -> Vec<Command> {
     vec![AskChange { step }.into(), HandOver { from: member(1), to: member(2) }.into()]
 }
 
-fn ruling() -> Vec<Command> {
+fn cluster_rules() -> Vec<Command> {
     vec![
         SetCommitRule { seen: 0, rule: CommitRule::AnyMajority }.into(),
         PreferRegions { seen: 0, regions: vec![name("berlin")] }.into(),
     ]
 }
 
-fn founding() -> Vec<Command> {
+fn forced_new_cluster() -> Vec<Command> {
     let put = put_member(2);
     let place = |index| Position { index: LogIndex(index), term: Term(7) };
     let refound = Refound {
@@ -287,9 +287,9 @@ fn founding() -> Vec<Command> {
 fn places() -> Vec<Command> {
     vec![
         OpenSession { session: ClientSession([1; 16]) }.into(),
-        PutJurisdiction { name: law("eu"), codes: codes(&["DE", "FR"]) }.into(),
-        RemoveJurisdiction { name: law("eu") }.into(),
-        PutRegion { name: name("berlin"), jurisdiction: law("eu") }.into(),
+        PutJurisdiction { name: jurisdiction_name("eu"), codes: codes(&["DE", "FR"]) }.into(),
+        RemoveJurisdiction { name: jurisdiction_name("eu") }.into(),
+        PutRegion { name: name("berlin"), jurisdiction: jurisdiction_name("eu") }.into(),
         RemoveRegion { name: name("berlin") }.into(),
         PutSite { name: name("berlin-1"), region: name("berlin") }.into(),
         RemoveSite { name: name("berlin-1") }.into(),
@@ -353,7 +353,7 @@ fn signing() -> Vec<Command> {
     ]
 }
 
-/// A key of the audit log.
+/// A signing key for the audit log.
 pub(super) fn signer() -> LogSigner {
     LogSigner::from_seed(KeyName::new("example.org/strongroom/audit").unwrap(), &[1; 32]).unwrap()
 }

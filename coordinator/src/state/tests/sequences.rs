@@ -1,4 +1,4 @@
-//! Long random histories, applied in several ways that must come to the same.
+//! Applies long random histories in several ways, which must all produce the same state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use strongroom_core::time::WallTime;
 use super::naive;
 use super::persisted::kind;
 use super::world::{
-    World, at, codes, commit, digest_of, dump, flush, ground, law, mint, name, new_agent, open_upload, packs, plan,
-    promise, put_member, receipt, register, run_id, snapshot_id, source_id, spend, subject,
+    World, at, codes, commit, digest_of, dump, flush, ground, jurisdiction_name, mint, name, new_agent, open_upload, packs, plan,
+    policy_document, put_member, receipt, register, run_id, snapshot_id, source_id, spend, subject,
 };
 use crate::id::Position;
 use crate::state::base::actor::Sequence;
@@ -34,7 +34,7 @@ use crate::state::{Machine, MemoryBase, Outcome, StateDigest, query};
 
 type Entry = (Position, Vec<u8>, Outcome);
 
-/// Some numbers from which a command is made, with an eye on the state so that many take effect.
+/// Random numbers from which a command is generated. The generator reads the state, so that many commands take effect.
 #[derive(Clone, Copy, Debug)]
 struct Seed {
     kind: u8,
@@ -51,7 +51,7 @@ fn seeds(most: usize) -> impl Strategy<Value = Vec<Seed>> {
 fn command(world: &World, Seed { kind, a, b, .. }: Seed) -> Command {
     let (few, source) = (a % 4, 1 + a % 2);
     match kind % 25 {
-        0 => PutJurisdiction { name: law(&format!("zone-{few}")), codes: codes(&[["DE", "FR"][usize::from(b % 2)]]) }
+        0 => PutJurisdiction { name: jurisdiction_name(&format!("zone-{few}")), codes: codes(&[["DE", "FR"][usize::from(b % 2)]]) }
             .into(),
         1 => PutSite { name: word("site", few), region: name("berlin") }.into(),
         2 => RemoveSite { name: word("site", few) }.into(),
@@ -74,7 +74,7 @@ fn command(world: &World, Seed { kind, a, b, .. }: Seed) -> Command {
         19 => open_upload(source, b % 4).into(),
         20 => end_upload(world, source, b),
         21 => operator(few, b),
-        // Sources of their own: one that is retired never comes back.
+        // Use separate sources, because a retired source can't be registered again.
         24 if b.is_multiple_of(2) => RetireSource { source: source_id(40 + few) }.into(),
         24 => register(40 + few).into(),
         _ if b.is_multiple_of(2) => some_commit(world, source, a, b).into(),
@@ -100,7 +100,7 @@ fn depot_state(depot: u8, b: u8) -> SetDepotState {
 
 fn contract(source: u8, b: u8) -> SetContract {
     let places: &[&str] = if b.is_multiple_of(2) { &["de"] } else { &["de", "fr"] };
-    SetContract { source: source_id(source), contract: promise(1 + b % 3, 1 + b % 2, places) }
+    SetContract { source: source_id(source), contract: policy_document(1 + b % 3, 1 + b % 2, places) }
 }
 
 fn some_plan(source: u8, b: u8) -> RunPlan {
@@ -185,8 +185,8 @@ fn some_receipt(world: &World, source: u8, a: u8, b: u8) -> crate::state::catalo
     receipt
 }
 
-/// Applies random commands one after the other, most of them within the client's session.
-fn straight(seeds: &[Seed]) -> World {
+/// Applies random commands in order, most of them within the client's session.
+fn apply_in_order(seeds: &[Seed]) -> World {
     let mut world = World::installed();
     for seed in seeds {
         world.now_ms += u64::from(seed.ms);
@@ -202,7 +202,7 @@ fn straight(seeds: &[Seed]) -> World {
     world
 }
 
-/// Applies a history with flushes and restarts where the bits of `points` say so.
+/// Applies a history, with flushes and restarts chosen by the bits of `points`.
 fn replay(history: &[Entry], points: u64) -> StateDigest {
     let base = Arc::new(MemoryBase::default());
     let mut machine = Machine::open(Arc::<MemoryBase>::clone(&base)).unwrap();
@@ -237,14 +237,14 @@ fn replay(history: &[Entry], points: u64) -> StateDigest {
     machine.digest()
 }
 
-/// The audit log has as many events as it counts, and its root is that of the events.
+/// Checks the audit log's event counter and root against its events.
 fn check_audit(world: &World) {
     let frontier = crate::state::audit::frontier(world.machine.rows()).unwrap();
     assert_eq!(frontier.size().0, world.count(crate::state::base::counters::Counter::AuditEvents));
     super::auditing::check_head(world.machine.rows());
 }
 
-/// What the counters say is what a scan finds.
+/// Checks the counters against a full scan.
 fn check_counters(world: &World) {
     use crate::state::base::counters::Counter;
     let rows = world.machine.rows();
@@ -264,7 +264,7 @@ fn check_counters(world: &World) {
     assert_eq!(u64::try_from(protected).unwrap(), world.count(Counter::SnapshotsProtected));
 }
 
-/// The newest head's numbers are those of its packs, and its list is the fold of all differences.
+/// Checks the newest head's totals against its packs, and its pack list against all differences applied in order.
 fn check_packs(world: &World, source: u8) {
     let rows = world.machine.rows();
     let Some(head) = query::head(rows, &source_id(source)).unwrap() else { return };
@@ -279,21 +279,21 @@ fn check_packs(world: &World, source: u8) {
     assert_eq!(needed, live.iter().map(|(pack, _)| *pack).collect::<Vec<_>>());
 }
 
-/// What a step newly calls protected is so by the plainest means, and so it is with the newest snapshot if the step bore
-/// upon it.
-fn check_protection(world: &World, source: SourceId, before: &BTreeMap<SnapshotId, u64>, bears_upon: bool) {
+/// Checks newly protected snapshots against the naive implementation, and also the newest snapshot's placement if the
+/// step affected it.
+fn check_protection(world: &World, source: SourceId, before: &BTreeMap<SnapshotId, u64>, affects: bool) {
     let rows = world.machine.rows();
     let after = naive::protected(world, source);
     assert!(before.keys().all(|snapshot| after.contains_key(snapshot)), "once protected, for good");
     for (_, sequence) in after.iter().filter(|(snapshot, _)| !before.contains_key(*snapshot)) {
-        assert!(naive::is_whole(rows, source, *sequence), "snapshot {sequence} lacks copies");
+        assert!(naive::is_fully_placed(rows, source, *sequence), "snapshot {sequence} lacks copies");
     }
-    if let Some(head) = query::head(rows, &source).unwrap().filter(|_| bears_upon) {
-        assert_eq!(head.unplaced == 0, naive::is_whole(rows, source, head.sequence));
+    if let Some(head) = query::head(rows, &source).unwrap().filter(|_| affects) {
+        assert_eq!(head.unplaced == 0, naive::is_fully_placed(rows, source, head.sequence));
     }
 }
 
-/// Steps from one number, the same each time.
+/// Generates steps deterministically from one number.
 fn steps(number: u8, count: usize) -> Vec<Seed> {
     let mut bytes = vec![0; count * 5];
     blake3::Hasher::new().update(&[number]).finalize_xof().fill(&mut bytes);
@@ -313,13 +313,13 @@ fn long_histories_reach_every_kind_and_protect_nothing_too_early() {
             let command = command(&world, seed);
             let is_done = matches!(world.ask(command.clone()), Outcome::Done(_));
             *done.entry(kind(&command)).or_insert(0) += u32::from(is_done);
-            let bears_upon = match &command {
+            let affects = match &command {
                 Command::CommitSnapshot(command) => Some(command.source),
                 Command::RegisterReceipt(command) => Some(command.source),
                 _ => None,
             };
             for (source, before) in [1, 2].map(source_id).into_iter().zip(&before) {
-                check_protection(&world, source, before, is_done && bears_upon == Some(source));
+                check_protection(&world, source, before, is_done && affects == Some(source));
                 let is_late = matches!(command, Command::RegisterReceipt(_));
                 late += usize::from(is_late) * (naive::protected(&world, source).len() - before.len());
             }
@@ -338,7 +338,7 @@ proptest! {
 
     #[test]
     fn flushes_and_restarts_change_nothing(seeds in seeds(300), points in any::<u64>()) {
-        let world = straight(&seeds);
+        let world = apply_in_order(&seeds);
         check_audit(&world);
         check_counters(&world);
         prop_assert_eq!(replay(&world.history, points), world.machine.digest());
@@ -346,12 +346,12 @@ proptest! {
 
     #[test]
     fn retries_change_nothing_and_get_the_same_answer(seeds in seeds(300), again in any::<prop::sample::Index>()) {
-        let world = straight(&seeds);
+        let world = apply_in_order(&seeds);
         let mut machine = Machine::open(Arc::new(MemoryBase::default())).unwrap();
-        // What the installation acknowledged is forgotten.
+        // Outcomes that were acknowledged during the cluster's setup are no longer stored.
         let acknowledged = |entry: &Entry| Request::decode(&entry.1).map(|(request, _)| request.acknowledged_below);
         let acknowledged = world.history.iter().filter_map(|entry| acknowledged(entry).ok()).max().unwrap();
-        // Places in the log are spread out, so that retries find room between the requests.
+        // Spread out the log indexes, so that retries fit between the requests.
         for (number, (position, bytes, outcome)) in world.history.iter().enumerate() {
             let place = position.index.0;
             prop_assert_eq!(&machine.apply(at(place * 4), bytes).unwrap(), outcome);

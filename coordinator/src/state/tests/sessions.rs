@@ -1,8 +1,8 @@
-//! Client sessions.
+//! Tests of client sessions.
 
 use strongroom_core::id::ClientSession;
 
-use super::world::{World, codes, law};
+use super::world::{World, codes, jurisdiction_name};
 use crate::state::base::actor::Sequence;
 use crate::state::base::counters::Counter;
 use crate::state::cluster::session::{ClientOutcomes, OUTCOMES_MAX, OpenSession, SESSIONS_MAX};
@@ -12,7 +12,7 @@ use crate::state::{Answer, Outcome, Refusal};
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 fn put() -> PutJurisdiction {
-    PutJurisdiction { name: law("de"), codes: codes(&["DE"]) }
+    PutJurisdiction { name: jurisdiction_name("de"), codes: codes(&["DE"]) }
 }
 
 #[test]
@@ -20,7 +20,7 @@ fn a_retry_gets_the_first_outcome_and_changes_nothing() {
     let mut world = World::new();
     let request = world.request(put());
     assert_eq!(world.send(&request), Outcome::Done(Answer::Applied));
-    let remove = world.request(RemoveJurisdiction { name: law("de") });
+    let remove = world.request(RemoveJurisdiction { name: jurisdiction_name("de") });
     assert_eq!(world.send(&remove), Outcome::Done(Answer::Applied));
     let before = world.machine.digest();
     assert_eq!(world.send(&remove), Outcome::Done(Answer::Applied));
@@ -31,14 +31,14 @@ fn a_retry_gets_the_first_outcome_and_changes_nothing() {
 #[test]
 fn a_rejection_is_remembered_too() {
     let mut world = World::new();
-    let remove = world.request(RemoveJurisdiction { name: law("de") });
+    let remove = world.request(RemoveJurisdiction { name: jurisdiction_name("de") });
     let first = world.send(&remove);
     world.done(put());
     assert_eq!(world.send(&remove), first);
 }
 
 #[test]
-fn what_was_acknowledged_is_forgotten() {
+fn acknowledged_outcomes_are_discarded() {
     let mut world = World::new();
     let mut first = world.request(put());
     first.acknowledged_below = Sequence(0);
@@ -103,9 +103,9 @@ fn an_idle_session_is_forgotten_after_a_week_and_a_used_one_is_not() {
 }
 
 #[test]
-fn opening_a_session_again_keeps_what_it_remembers() {
+fn reopening_a_session_keeps_its_outcomes() {
     let mut world = World::new();
-    let remove = world.request(RemoveJurisdiction { name: law("de") });
+    let remove = world.request(RemoveJurisdiction { name: jurisdiction_name("de") });
     let first = world.send(&remove);
     world.done(put());
     let session = world.session;
@@ -115,7 +115,7 @@ fn opening_a_session_again_keeps_what_it_remembers() {
 }
 
 #[test]
-fn slow_no_more_sessions_are_open_than_there_may_be() {
+fn slow_number_of_open_sessions_is_limited() {
     let mut world = World::new();
     let mut session = [1; 16];
     for number in 1..SESSIONS_MAX {

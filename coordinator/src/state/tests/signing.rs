@@ -1,4 +1,4 @@
-//! Who may sign the audit log, what is kept of what was signed, and who may act at all when an entry takes effect.
+//! Tests of audit keys, stored checkpoints, and the authorisation check when an entry is applied.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use strongroom_core::audit::{
 };
 
 use super::samples::signer;
-use super::world::{World, at, codes, law, member, name, subject};
+use super::world::{World, at, codes, jurisdiction_name, member, name, subject};
 use crate::id::MemberId;
 use crate::state::audit::head;
 use crate::state::audit::signing::{AUDIT_KEYS_MAX, KeepCheckpoint, RegisterAuditKey, audit_keys, newest_checkpoint};
@@ -45,7 +45,7 @@ fn world() -> World {
 }
 
 #[test]
-fn a_checkpoint_is_kept_if_a_known_key_signed_what_there_is() {
+fn checkpoint_is_stored_if_a_known_key_signed_the_current_head() {
     let mut world = world();
     let now = head(world.machine.rows()).unwrap();
     world.done(keep(&signer(), now));
@@ -58,7 +58,7 @@ fn a_checkpoint_is_kept_if_a_known_key_signed_what_there_is() {
 }
 
 #[test]
-fn what_promises_more_less_or_something_else_is_refused() {
+fn checkpoint_with_a_wrong_size_root_or_key_is_refused() {
     let mut world = world();
     let now = head(world.machine.rows()).unwrap();
     let stale = Refusal::Changed(Thing::Checkpoint);
@@ -67,8 +67,8 @@ fn what_promises_more_less_or_something_else_is_refused() {
     assert_eq!(world.refused(keep(&signer(), TreeHead { root: empty_root(), ..now })), stale);
     world.done(keep(&signer(), now));
     assert_eq!(world.refused(keep(&signer(), TreeHead { size: TreeSize(0), root: empty_root() })), stale);
-    let stranger = other("example.org/strongroom/audit", 7);
-    assert_eq!(world.refused(keep(&stranger, now)), Refusal::Missing(Thing::AuditKey));
+    let unknown_signer = other("example.org/strongroom/audit", 7);
+    assert_eq!(world.refused(keep(&unknown_signer, now)), Refusal::Missing(Thing::AuditKey));
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn another_leader_signs_the_same_log_with_a_key_of_its_own() {
 }
 
 #[test]
-fn keys_of_strangers_and_of_other_logs_are_refused() {
+fn keys_of_non_members_and_of_other_logs_are_refused() {
     let mut world = world();
     let second = other("example.org/strongroom/audit", 2);
     assert_eq!(world.refused(key_of(member(3), &second)), Refusal::Missing(Thing::Member));
@@ -94,7 +94,7 @@ fn keys_of_strangers_and_of_other_logs_are_refused() {
 }
 
 fn put() -> PutJurisdiction {
-    PutJurisdiction { name: law("eu"), codes: codes(&["DE"]) }
+    PutJurisdiction { name: jurisdiction_name("eu"), codes: codes(&["DE"]) }
 }
 
 fn ask_as(world: &mut World, number: u8, command: impl Into<Command>) -> Outcome {
@@ -127,7 +127,7 @@ fn an_operator_who_lost_the_role_before_the_entry_took_effect_is_rejected() {
 }
 
 #[test]
-fn a_denied_request_without_a_session_is_audited_all_the_same() {
+fn denied_request_without_a_session_is_still_audited() {
     let mut world = World::new();
     let before = head(world.machine.rows()).unwrap().size.0;
     let mut request = world.request(put());
@@ -138,7 +138,7 @@ fn a_denied_request_without_a_session_is_audited_all_the_same() {
 }
 
 #[test]
-fn what_took_effect_before_is_not_told_as_denied_after() {
+fn retry_of_an_applied_request_is_not_reported_as_denied() {
     let mut world = World::new();
     let request = world.request(put());
     assert!(matches!(world.send(&request), Outcome::Done(_)));
@@ -148,11 +148,11 @@ fn what_took_effect_before_is_not_told_as_denied_after() {
 }
 
 #[test]
-fn there_is_always_room_for_the_key_of_a_voter_and_what_was_signed_stays_provable() {
+fn voter_can_always_register_a_key_and_old_checkpoints_stay_verifiable() {
     let mut world = world();
     let log = "example.org/strongroom/audit";
     world.done(keep(&signer(), head(world.machine.rows()).unwrap()));
-    // Member 2 loses its key again and again.
+    // Member 2 loses its key repeatedly.
     for seed in 2..=200_u8 {
         world.done(key_of(member(2), &other(log, seed)));
         let now = head(world.machine.rows()).unwrap();
@@ -169,7 +169,7 @@ fn there_is_always_room_for_the_key_of_a_voter_and_what_was_signed_stays_provabl
     assert_eq!(world.refused(key_of(member(2), &other(log, 2))), Refusal::Retired(Thing::AuditKey));
     let stale = keep(&other(log, 2), head(world.machine.rows()).unwrap());
     assert_eq!(world.refused(stale), Refusal::Missing(Thing::AuditKey), "a retired key signs no more");
-    // Whoever holds an old checkpoint finds the key that signed it in the log.
+    // The holder of an old checkpoint can find its signing key in the audit log.
     let mut registered = super::auditing::events(world.machine.rows()).into_iter().map(|(_, event)| event);
     let text = other(log, 2).verifier_key().to_string();
     assert!(registered.any(|event| event.action.as_str() == "audit.key" && event.object.as_str() == text));

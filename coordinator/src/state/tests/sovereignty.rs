@@ -1,7 +1,7 @@
-//! Random policies, topologies and faults, with each of the three residency checks disabled in turn.
+//! Tests random policies, topologies and faults, with each of the three residency checks disabled in turn.
 //!
-//! The state machine and the hosts' policy stores are the product's. The expected result is computed from the operator's
-//! settings alone.
+//! The state machine and the hosts' policy stores are the production code. The expected result is computed from the
+//! operator's settings alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use strongroom_residency::messages::{Change, PolicyUpdate};
 use strongroom_residency::{Location, Policy};
 use strongroom_testkit::sweep::sampled_or_complete;
 
-use super::world::{World, codes, law, name, register, source_id};
+use super::world::{World, codes, jurisdiction_name, name, register, source_id};
 use crate::state::base::text::Name;
 use crate::state::cluster::features::EnableFeatures;
 use crate::state::placement::{DepotConditions, Placement};
@@ -37,7 +37,7 @@ use crate::state::{query, residency};
 
 const SOURCE: SourceId = source_id(1);
 
-/// Each has one region and one site, which are named after it.
+/// Each jurisdiction has one region and one site, which are named after it.
 const JURISDICTIONS: [&str; 6] = ["DE", "FR", "CH", "US", "eu", "dach"];
 
 fn countries(jurisdiction: &'static str) -> Vec<&'static str> {
@@ -121,7 +121,7 @@ enum Check {
 struct Host {
     disk: Arc<SimDisk>,
     policies: PolicyStore,
-    /// The bits of its policy file that were flipped. Flipping one again would repair the file.
+    /// The number of bits flipped in the host's policy file. Flipping the same bit again would repair the file.
     flipped: u64,
 }
 
@@ -136,7 +136,7 @@ impl Host {
     }
 }
 
-/// The agent and the depots of an installation in which some checks are disabled.
+/// The agent and the depots of a cluster in which some checks are disabled.
 struct Installation {
     disabled: &'static [Check],
     hosts: Vec<Host>,
@@ -219,7 +219,7 @@ fn policy_key(seed: u8) -> SigningKey {
     SigningKey::from_seed(Profile::Blake3, &[seed; 32]).unwrap()
 }
 
-/// The coordinator, and what the operator has set.
+/// The coordinator, and the operator's settings.
 struct Cluster {
     world: World,
     settings: Settings,
@@ -238,8 +238,8 @@ impl Cluster {
         let mut world = World::new();
         for it in JURISDICTIONS {
             let region = name(&it.to_lowercase());
-            world.done(PutJurisdiction { name: law(it), codes: codes(&countries(it)) });
-            world.done(PutRegion { name: region.clone(), jurisdiction: law(it) });
+            world.done(PutJurisdiction { name: jurisdiction_name(it), codes: codes(&countries(it)) });
+            world.done(PutRegion { name: region.clone(), jurisdiction: jurisdiction_name(it) });
             world.done(PutSite { name: site(it), region });
         }
         world.join_agent(1, "de");
@@ -294,7 +294,7 @@ impl Cluster {
         self.locked_hosts = self.hosts.len();
     }
 
-    /// Without a lock, nothing is promised against a compromised coordinator.
+    /// Does nothing without a lock, because only a lock protects against a compromised coordinator.
     fn compromise(&mut self, forgery: Forgery) {
         let Some(first) = self.locks.first().cloned() else { return };
         let wide = Lock { version: 1_000, ..self.new_lock(Policy::default()) }.sign(&policy_key(2)).unwrap();
@@ -423,7 +423,7 @@ fn the_quarters_try_different_cases() {
     assert_eq!((0..4).map(first).collect::<BTreeSet<_>>().len(), 4);
 }
 
-/// A quarter of the 10,000 cases, or of a sample of 400.
+/// Runs a quarter of the 10,000 cases, or of a sample of 400.
 fn no_forbidden_write(quarter: u64) {
     let count = sampled_or_complete(100, 2_500);
     let writes = std::cell::Cell::new(0);

@@ -1,4 +1,4 @@
-//! A machine with a client, and an installation to play with.
+//! The test fixture: a state machine with a client session, and a sample cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub(super) struct World {
     pub(super) index: u64,
     pub(super) sequence: u64,
     pub(super) now_ms: u64,
-    /// Every request sent, with its place in the log and what came of it.
+    /// Every request sent, with its log position and its outcome.
     pub(super) history: Vec<(Position, Vec<u8>, Outcome)>,
 }
 
@@ -57,14 +57,14 @@ pub(super) fn dump(base: &MemoryBase) -> Dump {
     base.scan(&[], &[], usize::MAX).unwrap().into_iter().collect()
 }
 
-/// The digest of all rows but the machine's notes, by a scan.
+/// The digest of all rows except the state machine's metadata, computed by a scan.
 pub(super) fn digest_of(rows: &Dump) -> StateDigest {
     let mut digest = StateDigest::default();
     rows.iter().filter(|(key, _)| key[0] != tables::META).for_each(|(key, value)| digest.add(key, value));
     digest
 }
 
-/// The rows without those of sessions, the audit log and the machine's notes.
+/// The rows except those of sessions, the audit log and the state machine's metadata.
 fn effects(rows: Dump) -> Dump {
     let aside = [
         tables::META,
@@ -102,15 +102,15 @@ impl World {
         world
     }
 
-    /// Two regions in Germany and one in France, a site in each; agent 1 in Berlin; depots 1 (Berlin), 2 (Hamburg) and
-    /// 3 (Paris); source 1, two copies in two regions within Germany.
+    /// A sample cluster: two regions in Germany and one in France, with a site in each; agent 1 in Berlin; depots 1
+    /// (Berlin), 2 (Hamburg) and 3 (Paris); and source 1, which needs two copies in two regions within Germany.
     pub(super) fn installed() -> Self {
         let mut world = Self::new();
         for (jurisdiction, code) in [("de", "DE"), ("fr", "FR")] {
-            world.done(PutJurisdiction { name: law(jurisdiction), codes: codes(&[code]) });
+            world.done(PutJurisdiction { name: jurisdiction_name(jurisdiction), codes: codes(&[code]) });
         }
         for (region, jurisdiction) in [("berlin", "de"), ("hamburg", "de"), ("paris", "fr")] {
-            world.done(PutRegion { name: name(region), jurisdiction: law(jurisdiction) });
+            world.done(PutRegion { name: name(region), jurisdiction: jurisdiction_name(jurisdiction) });
             world.done(PutSite { name: name(&format!("{region}-1")), region: name(region) });
         }
         world.join_agent(1, "berlin");
@@ -176,7 +176,7 @@ impl World {
         }
     }
 
-    /// The command is rejected, and changes no row but those of its session and the audit log.
+    /// Asserts that the command is rejected, and changes no rows except those of its session and the audit log.
     pub(super) fn refused(&mut self, command: impl Into<Command>) -> Refusal {
         let command = command.into();
         let before = effects(self.flushed());
@@ -189,13 +189,13 @@ impl World {
         }
     }
 
-    /// All rows, flushed.
+    /// Flushes the state, and returns all rows.
     pub(super) fn flushed(&mut self) -> Dump {
         flush(&mut self.machine, &self.base);
         dump(&self.base)
     }
 
-    /// Lets accrued time pass, in the steps that an entry may take.
+    /// Advances cluster time, in steps that one log entry may take.
     pub(super) fn pass(&mut self, ms: u64) {
         let until = self.now_ms + ms;
         while self.now_ms < until {
@@ -208,7 +208,7 @@ impl World {
         crate::state::base::counters::count(self.machine.rows(), counter).unwrap()
     }
 
-    /// Opens an upload of a source by agent 1, and gives its epoch.
+    /// Opens an upload of a source by agent 1, and returns its epoch.
     pub(super) fn upload(&mut self, source: u8, upload: u8) -> u64 {
         match self.done(open_upload(source, upload)) {
             Answer::Epoch(epoch) => epoch,
@@ -232,7 +232,7 @@ pub(super) fn source_name(text: &str) -> SourceName {
     SourceName::new(text).unwrap()
 }
 
-pub(super) fn law(text: &str) -> JurisdictionName {
+pub(super) fn jurisdiction_name(text: &str) -> JurisdictionName {
     JurisdictionName::new(text).unwrap()
 }
 
@@ -283,7 +283,7 @@ pub(super) fn spend(number: u8, enrolment: Enrolment) -> SpendToken {
     SpendToken { token, secret_hash, key: KeyDigest([number; 32]), enrolment }
 }
 
-/// On what a certificate rests: on another one, or on nothing that came before.
+/// The grounds for a certificate: the renewal of another one, or the cluster's bootstrap.
 pub(super) fn ground(renews: Option<u8>) -> Ground {
     renews.map_or(Ground::Founding, |serial| Ground::Certificate(CertificateSerial([serial; 16])))
 }
@@ -307,8 +307,8 @@ pub(super) fn depot_facts(number: u8) -> DepotFacts {
     DepotFacts { capacity_bytes: 1 << 40, key: PublicKey::new(&[number; 32]).unwrap(), address }
 }
 
-/// An hourly contract, which may promise what can't be kept.
-pub(super) fn promise(copies: u8, regions: u8, jurisdictions: &[&str]) -> ContractDocument {
+/// An hourly backup policy, which may be unsatisfiable.
+pub(super) fn policy_document(copies: u8, regions: u8, jurisdictions: &[&str]) -> ContractDocument {
     let text = serde_json::json!({
         "rpo_s": 14_400, "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": jurisdictions,
         "copies": copies, "regions": regions, "cadence": {"every": {"minutes": 60}},
@@ -326,7 +326,7 @@ pub(super) fn register(number: u8) -> RegisterSource {
         signer: PublicKey::new(&[number; 32]).unwrap(),
         tags: ClassTags::TIER_1.with(ClassTags::PERSONAL),
     };
-    RegisterSource { source: source_id(number), facts, contract: promise(2, 2, &["de"]) }
+    RegisterSource { source: source_id(number), facts, contract: policy_document(2, 2, &["de"]) }
 }
 
 pub(super) fn plan(source: u8, period: u64, attempt: u32) -> RunPlan {
@@ -384,7 +384,7 @@ pub(super) fn commit(source: u8, upload: u8, epoch: u64, sequence: u64, packs: P
     }
 }
 
-/// The same head, as a depot brings it.
+/// The same head as [`commit`] builds, recovered from a depot.
 pub(super) fn regain(source: u8, sequence: u64, packs: PackDifference) -> RegainSnapshot {
     let CommitSnapshot { source, snapshot, facts, packs, cut_age_ms, .. } = commit(source, 0, 0, sequence, packs);
     RegainSnapshot { source, snapshot, facts, packs, cut_age_ms, started: WallTime(1) }

@@ -13,7 +13,7 @@ use prometheus_client::registry::Registry;
 /// One series.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Metric {
-    /// Without the suffix `_total`, which the encoder adds to counters.
+    /// The name without the suffix `_total`, which the encoder adds to counters.
     name: &'static str,
     help: &'static str,
     labels: Vec<(&'static str, String)>,
@@ -35,14 +35,14 @@ pub struct Page {
 }
 
 /// The metrics that more than one role exports.
-const OF_SEVERAL_ROLES: [&str; 3] =
+const SHARED_METRICS: [&str; 3] =
     ["strongroom_certificate_expires_seconds", "strongroom_clock_offset_seconds", "strongroom_clock_error_seconds"];
 
 impl Page {
     /// Adds the metrics of one of a host's roles. Those that other roles have too get the label `role`.
     pub fn add_role(&mut self, role: &str, page: Self) {
         for mut metric in page.metrics {
-            metric.labels.extend(OF_SEVERAL_ROLES.contains(&metric.name).then(|| ("role", role.to_owned())));
+            metric.labels.extend(SHARED_METRICS.contains(&metric.name).then(|| ("role", role.to_owned())));
             self.metrics.push(metric);
         }
         // The series of a metric must be adjacent.
@@ -122,7 +122,7 @@ impl Value {
     }
 }
 
-/// The encoder takes the count of each bucket alone, and accumulates them itself.
+/// Converts cumulative counts to per-bucket counts, because the encoder accumulates them itself.
 fn buckets(cumulative: &[(&str, u64)]) -> Result<Vec<(f64, u64)>, fmt::Error> {
     let below = [0].into_iter().chain(cumulative.iter().map(|(_, count)| *count));
     let bucket = |(&(bound, count), below): (&(&str, u64), u64)| {
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_is_that_of_the_format() {
+    fn page_uses_the_prometheus_text_format() {
         let mut page = Page::default();
         page.put_of("strongroom_runs", "Runs.", &[("state", "queued")], 2);
         page.put_of("strongroom_runs", "Runs.", &[("state", "running")], 1);

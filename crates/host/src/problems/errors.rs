@@ -19,7 +19,7 @@ use tracing_subscriber::layer::{Context, Layer};
 
 use super::{Kind, Problem};
 
-/// How long after its last occurrence a line is a problem. Whatever fails is retried sooner.
+/// How long a line counts as a problem after its last occurrence. Every failing operation is retried sooner.
 const LIFETIME: Duration = Duration::from_mins(15);
 /// The crates of the roles, which may share a process. A line of any other crate is reported by all of them.
 const CRATES: [(Role, &str); 3] = [
@@ -28,7 +28,7 @@ const CRATES: [(Role, &str); 3] = [
     (Role::Agent, "strongroom_agent"),
 ];
 
-/// The latest occurrence of each line, by its place in the code.
+/// The latest occurrence of each line, keyed by its location in the code.
 static LINES: Mutex<BTreeMap<&str, Line>> = Mutex::new(BTreeMap::new());
 
 struct Line {

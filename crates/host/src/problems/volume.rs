@@ -11,7 +11,7 @@ use super::{Kind, Problem};
 
 /// With less free space, a volume counts as full whatever a daemon reserves.
 pub const FULL_BELOW_BYTES: u64 = 1 << 20;
-/// A volume is low with less usable space than both of these.
+/// A volume is low if its usable space is below both of these limits.
 const LOW_PERCENT: u64 = 15;
 const LOW_BYTES: u64 = 5 << 30;
 /// It is also low if it will be full within this time.
@@ -58,7 +58,7 @@ impl VolumeWatch {
         }
     }
 
-    /// Takes a sample if one is due. Returns the median of the recent days, so that one large file is no trend.
+    /// Takes a sample if one is due. Returns the median growth of recent days, so that one large file is not a trend.
     fn daily_growth(&self, free: u64, now: MonotonicTime) -> u64 {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         if samples.back().is_none_or(|(taken, _)| now.since(*taken) >= DAY) {

@@ -19,7 +19,7 @@ const CAUSES: [&str; 2] = ["error", "refusal"];
 /// Drops a line after it has been written five times in a minute. Debug and trace lines are never dropped.
 pub(super) struct RepeatLimit {
     clock: Arc<dyn Clock>,
-    /// The start of the current window, and the number of each line in it.
+    /// The start of the current window, and how often each line has occurred in it.
     window: Mutex<(MonotonicTime, HashMap<u64, u32>)>,
 }
 

@@ -71,7 +71,7 @@ impl SegmentUpload {
         Ok(upload)
     }
 
-    /// The segments that the depot signs for, from a base's first one at least up to `last`.
+    /// Lists the segments that the depot signs for, from the first one of `from_base` at least up to `last`.
     pub async fn list(&mut self, from_base: u64, last: SegmentName) -> Result<Vec<StoredSegment>, UploadError> {
         let (mut stored, mut after) = (Vec::new(), SegmentName::before(from_base));
         loop {

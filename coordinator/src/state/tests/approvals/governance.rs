@@ -7,7 +7,7 @@ use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::DepotId;
 use strongroom_failover::placement::Settings;
 
-use super::{ADA, BOB, CY, allow, approve, by, requested, settings, staffed};
+use super::{ADA, BOB, CY, allow, approve, by, requested, settings, with_operators};
 use crate::state::access::{ChangeAccess, query};
 use crate::state::cluster::failover::SetFailover;
 use crate::state::cluster::features::EnableFeatures;
@@ -21,7 +21,7 @@ use crate::state::tests::world::{World, name, receipt, source_id, subject};
 use crate::state::{Actor, Command, Refusal, Thing};
 
 fn at_level(level: FeatureLevel, has_guards: bool) -> World {
-    let mut world = staffed(settings(true));
+    let mut world = with_operators(settings(true));
     world.done(EnableFeatures { level });
     world.done(SetGuards { is_on: has_guards, is_initial: false });
     world
@@ -130,7 +130,7 @@ fn one_person_is_refused_under_each_name_and_counts_once() {
 
 #[test]
 fn an_upgrade_does_not_lock_out_the_only_approver() {
-    let mut world = staffed(settings(true));
+    let mut world = with_operators(settings(true));
     add(&mut world, "web-ada", 4);
     for other in ["bob", "cy"] {
         by(&mut world, ADA, RemoveOperator { name: name(other) }).unwrap();
