@@ -1,12 +1,12 @@
-//! A member as a process: its thread, its peers, its API.
+//! Runs a member as a process: the engine thread, the peer connections and the API.
 //!
-//! Owns the shell around [`crate::member`]: one thread that has the member, queues that are bounded, connections whose
-//! ends have proven who they are. It decides nothing that outlives it; whatever it drops, the protocol bears.
+//! Wraps [`crate::member`] in one thread that owns the member, bounded queues and mutually authenticated connections.
+//! This layer makes no persistent decisions, and the protocol tolerates any message that it drops.
 //!
 //! ```text
-//!  clients ── gRPC, mTLS ──► api ──┐                       ┌──► workers: flush, copy, count │ pack
-//!                                  ├──► queue ──► engine ──┼──► peers: streams out
-//!  peers ──── gRPC, mTLS ──► peers ┘             (member)  └──► whoever waits
+//! clients ── gRPC, mTLS ──► api ──┐                       ┌──► workers: flush, copy, count │ pack
+//!                                 ├──► queue ──► engine ──┼──► peers: outgoing streams
+//! peers ──── gRPC, mTLS ──► peers ┘             (member)  └──► waiting callers
 //! ```
 
 mod absence;

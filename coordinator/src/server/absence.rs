@@ -1,5 +1,5 @@
-//! Lets members meet after a long absence, without admitting a member's earlier keys, and enables the feature level that
-//! absent hosts need.
+//! Lets members reconnect after a long absence without accepting a member's superseded keys, and enables the feature
+//! level that absent hosts need.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ const CLOCK_MARGIN_US: i64 = 60 * 60 * 1_000_000;
 
 /// The certificates with which members may connect after the grace period.
 pub(super) struct MemberCertificates {
-    /// By SPIFFE id.
+    /// The accepted serial numbers, by SPIFFE id.
     serials: BTreeMap<String, Vec<CertificateSerial>>,
     /// The time of this member's newest log entry.
     known_until: WallTime,
@@ -47,7 +47,7 @@ impl MemberCertificates {
         Ok(Self { serials, known_until: machine.stamp().wall })
     }
 
-    /// Whether a certificate is its member's most recent one, or was issued after this member's state ends.
+    /// Whether a certificate is its member's most recent one, or was issued after this member's newest log entry.
     pub(super) fn accepts(&self, peer: &PeerIdentity) -> bool {
         let listed = self.serials.get(&peer.id.to_string()).zip(serial_of(&peer.serial));
         listed.is_some_and(|(serials, serial)| serials.contains(&serial))
@@ -55,7 +55,7 @@ impl MemberCertificates {
     }
 }
 
-/// Keeps the connections' list of member certificates current, until the member ends.
+/// Keeps the connections' list of member certificates current, until the member stops.
 pub(super) async fn follow_member_certificates(engine: Engine, open: Arc<OpenConnections>) {
     loop {
         let wall = open.clock().wall();
@@ -68,8 +68,8 @@ pub(super) async fn follow_member_certificates(engine: Engine, open: Arc<OpenCon
     }
 }
 
-/// Enables the feature level while this member leads, once it is needed and all members support it. The level for
-/// damaged copies comes with it, because a member may be down by the time that one is needed.
+/// While this member is the leader, enables the feature level for long absences once it is needed and all members
+/// support it. Also enables the level for damaged copies, because a member may be down when that level is needed.
 pub(super) async fn enable_feature_level(engine: Engine, links: Arc<Links>) {
     let mut interval = Duration::from_secs(1);
     loop {

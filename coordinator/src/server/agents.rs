@@ -1,8 +1,8 @@
-//! What agents ask of this member.
+//! The gRPC service for agents.
 //!
-//! Owns the checks of who asks: the certificate names the agent, the registry must know it under that name and in that
-//! region, and it speaks for its own sources alone. A commit's facts are those of the head that the source's key signed;
-//! nothing beside it is believed.
+//! Authorises each caller: the certificate identifies the agent, the registry must list the agent under that name and
+//! in that region, and an agent may only act on its own sources. A commit's metadata is taken only from the manifest
+//! head that the source's key signed.
 
 mod commit;
 mod follow;
@@ -23,7 +23,7 @@ use strongroom_core::id::{AgentId, ClientSession, RunId, SourceId, UploadId};
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::{PeerIdentity, Role};
 use strongroom_proto::agents::v1::agents_server::Agents;
-use strongroom_proto::agents::v1::from_agent::Message as Said;
+use strongroom_proto::agents::v1::from_agent::Message as AgentMessage;
 use strongroom_proto::agents::v1::to_agent::Message;
 use strongroom_proto::agents::v1::{
     BaseState as WireBase, ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Depot, DepotList, Done, FromAgent,
@@ -38,10 +38,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, once};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::asking::{InSession, ask, fixed, in_session, look, no_session, peer_of, plain, session};
+use super::asking::{InSession, ask, fixed, in_session, look, no_session, peer_of, sessionless, session};
 use super::engine::Engine;
 use super::failure::rejected;
-use super::incidents::{Noticed, answer};
+use super::incidents::{DetectedIncident, answer};
 use super::liveness::{HostLiveness, conditions};
 use super::peers::Links;
 use super::residency::{policy_for, report_of};
@@ -57,14 +57,14 @@ use crate::state::registry::sources::SourceRow;
 use crate::state::schedule::open_upload::OpenUpload;
 use crate::state::{Answer, Command, Rows, Unreadable, query, residency};
 
-/// How long an agent may take to say who it is.
+/// Timeout for an agent's `Hello` message.
 const HELLO_TIME_MAX: Duration = Duration::from_secs(10);
-/// Sources on one page: their contracts make it large.
+/// Maximum sources per page. Their backup policies make a page large.
 const PAGE_SOURCES_MAX: usize = 64;
-/// Sources that one call looks at, to find those of its agent.
+/// Maximum sources that one call scans to find those of the calling agent.
 const SEARCHED_MAX: usize = 256;
 
-/// The service of agents.
+/// The gRPC service for agents.
 pub struct AgentService {
     engine: Engine,
     links: Arc<AgentLinks>,
@@ -77,24 +77,24 @@ pub struct AgentService {
 }
 
 impl AgentService {
-    /// The service of a member.
+    /// Creates the service for a member.
     pub fn new(engine: Engine, links: Arc<AgentLinks>, clock: Arc<dyn Clock>) -> Self {
         Self { engine, links, clock, liveness: None, sets: None, members: None }
     }
 
-    /// The same service, which avoids depots that are down or full.
+    /// Makes the service avoid depots that are down or full.
     #[must_use]
     pub fn with_liveness(self, liveness: Arc<HostLiveness>) -> Self {
         Self { liveness: Some(liveness), ..self }
     }
 
-    /// Synchronises the members of recovery sets, which it knows from the scheduler.
+    /// Makes the service synchronise the members of recovery sets, which it reads from the scheduler's forecast.
     #[must_use]
     pub fn with_sets(self, forecast: tokio::sync::watch::Receiver<Arc<crate::scheduler::Forecast>>) -> Self {
         Self { sets: Some(sets::SetBarriers::new(forecast, Arc::clone(&self.clock))), ..self }
     }
 
-    /// The same service, which can ask the other members for their feature levels.
+    /// Lets the service query the other members' feature levels.
     #[must_use]
     pub fn with_members(self, members: Arc<Links>) -> Self {
         Self { members: Some(members), ..self }
@@ -116,7 +116,7 @@ impl AgentService {
         progress.ok_or_else(|| rejected("missing", "the run is not part of a capture of a recovery set"))
     }
 
-    /// Asks for a command about a source of the caller's.
+    /// Submits a command about one of the caller's sources.
     async fn change(
         &self,
         peer: &PeerIdentity,
@@ -137,7 +137,7 @@ impl AgentService {
         let caller = peer.clone();
         look(&self.engine, move |rows| Ok(registered(rows, &caller)?.map(|_| ()))).await?;
         let open = OpenSession { session: ClientSession(fixed(id, "a session's id")?) };
-        Ok(done(ask(&self.engine, plain(open.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(open.into(), peer)?).await?))
     }
 
     async fn open_upload(&self, peer: &PeerIdentity, asked: OpenUploadRequest) -> Result<Done, Failure> {
@@ -163,13 +163,13 @@ impl AgentService {
         &self,
         peer: &PeerIdentity,
         mut asked: CommitSnapshotRequest,
-    ) -> Result<(Done, Option<Noticed>), Failure> {
+    ) -> Result<(Done, Option<DetectedIncident>), Failure> {
         let within = within(asked.session.clone())?;
         let source = claimed_source(&asked.signed_head)?;
         let caller = peer.clone();
         let (row, before, is_imported) = look(&self.engine, move |rows| {
             let before = query::snapshots(rows, source, None, 1)?.rows.pop();
-            // Of a cut that is older than the group's own time, it is not known by how much.
+            // The exact time of a snapshot that predates the start of cluster time is unknown.
             let before = before.filter(|(_, row)| row.cut_ms > 0).map(|(_, row)| row.cut_wall());
             let is_imported = query::contract(rows, &source)?.is_some_and(|it| it.contract().is_imported());
             Ok(own_source(rows, &caller, source)?.map(|row| (row, before, is_imported)))
@@ -178,7 +178,7 @@ impl AgentService {
         let signed = verify(&asked.signed_head, source, &row)?;
         commit::refuse_pruned(&self.engine, signed.head()).await?;
         if is_imported {
-            // A dump's date does not come from the agent's clock, and says nothing about it.
+            // A dump's date does not come from the agent's clock, so it is no evidence of clock skew.
             asked.cut_age_ms = strongroom_retention::elapsed_ms(signed.head().started, self.clock.wall());
         }
         let command = commit::command(&asked, &signed)?;
@@ -238,7 +238,7 @@ impl AgentService {
     async fn record_check(&self, peer: &PeerIdentity, request: &SourceReport) -> Result<Done, Failure> {
         let (source, report) = report_of(&self.engine, request).await?;
         let host = Suspect::Agent(self.own_source(peer, source).await?.facts.agent);
-        Ok(done(ask(&self.engine, plain(ReportPolicy { source, host, report }.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(ReportPolicy { source, host, report }.into(), peer)?).await?))
     }
 
     async fn record_comparison(&self, peer: &PeerIdentity, request: &SourceReport) -> Result<Done, Failure> {
@@ -248,7 +248,7 @@ impl AgentService {
         self.own_source(peer, source).await?;
         let command = Command::from(ReportComparison { source, report });
         super::features::ensure_implicitly(&self.engine, self.members.as_deref(), command.feature_level()).await?;
-        Ok(done(ask(&self.engine, plain(command, peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(command, peer)?).await?))
     }
 
     async fn comparison_context(&self, peer: &PeerIdentity, source: &[u8]) -> Result<Vec<u8>, Failure> {
@@ -264,25 +264,25 @@ impl AgentService {
     async fn follow(
         &self,
         peer: PeerIdentity,
-        mut said: Streaming<FromAgent>,
+        mut incoming: Streaming<FromAgent>,
     ) -> Result<ReceiverStream<Result<ToAgent, Status>>, Failure> {
-        let hello = hello(&mut said).await?;
+        let hello = hello(&mut incoming).await?;
         let (engine, links, clock) = (self.engine.clone(), Arc::clone(&self.links), Arc::clone(&self.clock));
         let (follower, orders) = follow::welcome(engine, links, clock, peer, hello).await?;
-        tokio::spawn(follower.serve(said));
+        tokio::spawn(follower.serve(incoming));
         Ok(ReceiverStream::new(orders))
     }
 }
 
-/// The first message of a stream.
-async fn hello(said: &mut Streaming<FromAgent>) -> Result<Hello, Failure> {
-    match tokio::time::timeout(HELLO_TIME_MAX, said.message()).await {
-        Ok(Ok(Some(FromAgent { message: Some(Said::Hello(hello)) }))) => Ok(hello),
+/// Waits for the `Hello` that must start a stream.
+async fn hello(incoming: &mut Streaming<FromAgent>) -> Result<Hello, Failure> {
+    match tokio::time::timeout(HELLO_TIME_MAX, incoming.message()).await {
+        Ok(Ok(Some(FromAgent { message: Some(AgentMessage::Hello(hello)) }))) => Ok(hello),
         _ => Err(rejected("malformed", "a stream must begin with a hello")),
     }
 }
 
-/// The caller as the registry knows it, under the name and in the region of its certificate.
+/// The caller's registry row. It must be active, and match the name and region in the caller's certificate.
 fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<AgentRow, Failure>, Unreadable> {
     let row = query::agent(rows, &AgentId(peer.id.subject.0))?;
     let row = row.filter(|row| row.state == AgentState::Active && row.subject.as_str() == peer.id.to_string());
@@ -304,7 +304,7 @@ pub(super) fn own_source(
     Ok(row.ok_or_else(|| rejected("not-yours", "the source is not assigned to this agent")))
 }
 
-/// A page of the caller's sources. It looks at a bounded number, so that a page may be empty and yet not the last.
+/// A page of the caller's sources. The scan is bounded, so an empty page is not necessarily the last.
 fn own_sources(
     rows: &Rows,
     peer: &PeerIdentity,

@@ -1,12 +1,12 @@
-//! What operators ask of this member.
+//! The gRPC service for operators.
 //!
 //! ```text
-//!   message ──► commands · members ──► access: decided, asked for ──► outcome ──► reply
-//!   message ──► access: decided ──► listings · outlook · audit ──► reply
-//!   message ──► watch ──► what is, then what changes
+//! message ──► commands · members ──► access: authorise, submit ──► outcome ──► reply
+//! message ──► access: authorise ──► listings · outlook · audit ──► reply
+//! message ──► watch ──► current state, then changes
 //! ```
 //!
-//! Owns the way from a message to a request and back from an answer, and nothing that decides.
+//! Converts messages into requests, and outcomes into replies. It makes no decisions itself.
 
 pub(super) mod access;
 mod approvals;
@@ -69,13 +69,13 @@ use watch::Watches;
 use super::asking::fixed;
 use super::checkpoints;
 use super::engine::Engine;
-use super::failure::{not_asked, not_leader, rejected, unreadable};
+use super::failure::{engine_failure, not_leader, rejected, unreadable};
 use crate::raft::Role;
 use crate::state::cluster::membership::HandOver;
 use crate::state::registry::places::Jurisdictions;
 use crate::state::{Command, Decision, Verdict};
 
-/// The service of operators.
+/// The gRPC service for operators.
 pub struct OperatorService {
     engine: Engine,
     watches: Watches,
@@ -84,13 +84,13 @@ pub struct OperatorService {
     agents: Arc<AgentLinks>,
     /// Connections to the other members.
     members: Option<Arc<Links>>,
-    /// The member is to stay the only one of its group.
+    /// Whether this member must remain the only one in its cluster.
     is_alone: bool,
     /// The clock of a room that is not `up`.
     stopped_room: Option<Arc<dyn Clock>>,
-    /// The clock by which snapshots age while cluster time stands still.
+    /// The clock by which snapshots age while cluster time is stopped.
     clock: Option<Arc<dyn Clock>>,
-    /// The problems that this member has noticed itself.
+    /// The problems that this member has detected locally.
     problems: Option<Arc<dyn Problems>>,
     leases: leases::Leases,
     notifications: notifications::Exchange,
@@ -98,7 +98,7 @@ pub struct OperatorService {
 }
 
 impl OperatorService {
-    /// The service of a member.
+    /// Creates the service for a member.
     pub fn new(engine: Engine) -> Self {
         let (watches, foresight) = (Watches::default(), Foresight::default());
         let (agents, leases) = (Arc::default(), leases::Leases::default());
@@ -119,42 +119,42 @@ impl OperatorService {
         }
     }
 
-    /// The same service with what the member's scheduler sees coming.
+    /// Gives the service the forecast of the member's scheduler.
     #[must_use]
     pub fn with_foresight(self, foresight: Foresight) -> Self {
         Self { foresight, ..self }
     }
 
-    /// The service of a member that has its own process for itself, and takes no other in.
+    /// Creates the service for a single-member cluster, which no other member may join.
     pub fn alone(engine: Engine) -> Self {
         Self { is_alone: true, ..Self::new(engine) }
     }
 
-    /// The same service in a room that is not `up`, where the trash expires by the wall clock.
+    /// Configures the service for a room that is not `up`, where the trash expires by the wall clock.
     #[must_use]
     pub fn in_stopped_room(self, clock: Arc<dyn Clock>) -> Self {
         Self { stopped_room: Some(clock), ..self }
     }
 
-    /// The same service, whose ages include the time in which the cluster was off or could not commit.
+    /// Makes reported ages include the time during which the cluster was stopped or could not commit.
     #[must_use]
     pub fn with_clock(self, clock: Arc<dyn Clock>) -> Self {
         Self { clock: Some(clock), ..self }
     }
 
-    /// The same service, whose status includes the member's own problems.
+    /// Makes the status include the member's own problems.
     #[must_use]
     pub fn with_problems(self, problems: Arc<dyn Problems>) -> Self {
         Self { problems: Some(problems), ..self }
     }
 
-    /// The same, which gives copies of the state, too.
+    /// Lets the service serve backups of the coordinator state.
     #[must_use]
     pub fn with_backups(self, backups: Backups) -> Self {
         Self { backups: Some(backups), ..self }
     }
 
-    /// The same service, with the connections to agents and to the other members.
+    /// Gives the service the connections to agents and to the other members.
     #[must_use]
     pub fn with_links(self, agents: Arc<AgentLinks>, members: Arc<Links>) -> Self {
         Self { agents, members: Some(members), ..self }
@@ -174,7 +174,7 @@ impl OperatorService {
         let lacks_longer_trash = features::lacks_longer_trash(&self.engine, &request.command).await?;
         if level > FeatureLevel::BASE || overwrites_evidence || lacks_longer_trash {
             if self.decide(peer.clone(), request.command.clone()).await?.verdict == Verdict::Denied {
-                // Only a permitted request may raise the level. Without that, the denial can't be logged either.
+                // Only a permitted request may raise the feature level. Below that level, the denial can't be logged.
                 let denied = access::submit(&self.engine, request, peer.id).await;
                 return denied.map_err(|_| access::forbidden());
             }
@@ -222,23 +222,23 @@ impl OperatorService {
     }
 
     async fn change(&self, request: ChangeMembersRequest, peer: PeerIdentity) -> Result<u64, Failure> {
-        self.require_several()?;
+        self.require_multi_member()?;
         let (change, request) = members::change(request, &peer).map_err(|what| rejected("malformed", what))?;
         let decision = self.decide(peer.clone(), request.command.clone()).await?;
         if decision.verdict == Verdict::Denied {
-            // The attempt stands in the audit log.
+            // Submit the request anyway, so that the audit log records the attempt.
             return access::submit(&self.engine, request, peer.id).await;
         }
         let request = crate::state::Request { decision, ..request };
-        // If the members have changed and the registry refuses what was to be noted, that is what is told.
+        // If the membership changed but the registry rejects the accompanying command, report that rejection.
         match self.engine.change(change, Some(request)).await {
             Ok(answer) => access::outcome(&self.engine, answer).await,
-            Err(error) => Err(not_asked(error)),
+            Err(error) => Err(engine_failure(error)),
         }
     }
 
-    /// Refuses what makes no sense for a member that is alone.
-    fn require_several(&self) -> Result<(), Failure> {
+    /// Rejects membership operations in a single-member room.
+    fn require_multi_member(&self) -> Result<(), Failure> {
         if self.is_alone {
             return Err(rejected("alone", "a room has a single member, and no others can join it"));
         }
@@ -246,17 +246,17 @@ impl OperatorService {
     }
 
     async fn transfer(&self, to: &str, peer: PeerIdentity) -> Result<u64, Failure> {
-        self.require_several()?;
+        self.require_multi_member()?;
         let to = commands::member(to).map_err(|what| rejected("malformed", what))?;
-        let from = self.engine.inspect(|member| member.identity().member).await.map_err(not_asked)?;
-        let noted = commands::own_retry(HandOver { from, to }.into(), &peer);
+        let from = self.engine.inspect(|member| member.identity().member).await.map_err(engine_failure)?;
+        let noted = commands::idempotent_request(HandOver { from, to }.into(), &peer);
         let noted = noted.map_err(|what| rejected("malformed", what))?;
-        // Who asked stands in the audit log before anything happens; a member that does not lead is told who does.
+        // Record the caller in the audit log before the transfer starts. A non-leader responds with a redirect.
         access::submit(&self.engine, noted, peer.id).await?;
         handover::transfer(&self.engine, to).await
     }
 
-    /// The decision of this member, if it leads.
+    /// Evaluates the access policy for a command. Fails if this member is not the leader.
     async fn decide(&self, peer: PeerIdentity, command: Command) -> Result<Decision, Failure> {
         let standing = self.engine.standing();
         if standing.role != Role::Leader {
@@ -269,11 +269,11 @@ impl OperatorService {
             }
             Ok(decision)
         });
-        decided.await.map_err(not_asked)?
+        decided.await.map_err(engine_failure)?
     }
 
     async fn now_ms(&self) -> Result<u64, Failure> {
-        self.engine.inspect(|member| member.machine().stamp().accrued_ms).await.map_err(not_asked)
+        self.engine.inspect(|member| member.machine().stamp().accrued_ms).await.map_err(engine_failure)
     }
 
     async fn moment(&self) -> Result<rows::Moment, Failure> {
@@ -333,7 +333,7 @@ impl OperatorService {
         peer: PeerIdentity,
     ) -> Result<get_outlook_reply::Result, Failure> {
         let now_ms = self.now_ms().await?;
-        // Whoever does not lead is told so here; what comes after it is the leader's own memory.
+        // This read fails on a non-leader, so the forecast used below comes from the leader's memory.
         let (source, look) = (request.source.clone(), move |rows: &_, _: &_| outlook::asked(rows, &request));
         let after = scopes::read(&self.engine, peer.clone(), "outlook.show", source, look).await?;
         let mut page = self.foresight.page(&after, now_ms);
@@ -341,11 +341,11 @@ impl OperatorService {
             page.outdated_hosts = features::outdated_hosts(&self.engine, liveness).await?;
         }
         let visible = self.engine.inspect(move |member| scopes::outlook(member.machine().rows(), &peer, page));
-        visible.await.map_err(not_asked)?.map(get_outlook_reply::Result::Outlook)
+        visible.await.map_err(engine_failure)?.map(get_outlook_reply::Result::Outlook)
     }
 
     async fn checkpoint(&self, peer: PeerIdentity) -> Result<get_checkpoint_reply::Result, Failure> {
-        let cluster = self.engine.inspect(|member| member.identity().cluster).await.map_err(not_asked)?;
+        let cluster = self.engine.inspect(|member| member.identity().cluster).await.map_err(engine_failure)?;
         let look = move |rows: &_| audit::standing(rows, checkpoints::origin_text(cluster));
         access::read(&self.engine, peer, "audit.checkpoint", look).await.map(get_checkpoint_reply::Result::Standing)
     }

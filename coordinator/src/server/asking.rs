@@ -1,7 +1,7 @@
-//! Requests of agents and depots, on their way to the member and back.
+//! Helpers that pass requests from agents and depots to the member.
 //!
-//! Owns two steps that all of their calls share: what the caller's certificate says is turned into an actor, and an
-//! answer into a reply or a failure.
+//! They cover two steps that all such calls share: deriving the actor from the caller's certificate, and converting the
+//! member's answer into a reply or a failure.
 
 use strongroom_core::id::ClientSession;
 use strongroom_platform::tls::{PeerIdentity, Role, SpiffeId};
@@ -9,33 +9,33 @@ use strongroom_proto::common::v1::Failure;
 use tonic::Status;
 
 use super::engine::Engine;
-use super::failure::{not_applied, not_asked, rejected, unreadable};
+use super::failure::{not_applied, engine_failure, rejected, unreadable};
 use crate::id::Position;
 use crate::member::Answer;
 use crate::state::base::text::Subject;
 use crate::state::{Actor, Answer as Done, Command, Decision, Outcome, Request, Rows, Sequence, Stamp, Unreadable};
 
-/// A client's session, number, and what it acknowledged.
+/// A client's session, the request's sequence number, and the number below which all replies are acknowledged.
 pub(super) type InSession = (ClientSession, Sequence, Sequence);
 
-/// Who is at the other end, if that is somebody of this role.
+/// The caller's identity. Fails unless the caller has this role.
 pub(super) fn peer_of<T>(request: &tonic::Request<T>, role: Role) -> Result<PeerIdentity, Status> {
     let peer = request.extensions().get::<PeerIdentity>().filter(|peer| peer.id.role == role);
     peer.cloned().ok_or_else(|| Status::permission_denied(format!("this request requires the role {role}")))
 }
 
-/// The request of a command that needs no session.
-pub(super) fn plain(command: Command, peer: &PeerIdentity) -> Result<Request, Failure> {
-    plain_of(command, &peer.id)
+/// Builds the request for a command that needs no session.
+pub(super) fn sessionless(command: Command, peer: &PeerIdentity) -> Result<Request, Failure> {
+    sessionless_as(command, &peer.id)
 }
 
-/// The same, of whoever has proven to another host to bear a name.
-pub(super) fn plain_of(command: Command, id: &SpiffeId) -> Result<Request, Failure> {
+/// Builds a request without a session on behalf of an identity, which another host may have authenticated.
+pub(super) fn sessionless_as(command: Command, id: &SpiffeId) -> Result<Request, Failure> {
     let subject = Subject::new(&id.to_string()).map_err(|error| rejected("malformed", &error.to_string()))?;
     Ok(Request { actor: Actor::Identity(subject), ..of_the_group(command) })
 }
 
-/// The request of a command that the group asks for itself.
+/// Builds the request for a command that the cluster itself issues.
 pub(crate) fn of_the_group(command: Command) -> Request {
     Request {
         session: None,
@@ -47,16 +47,16 @@ pub(crate) fn of_the_group(command: Command) -> Request {
     }
 }
 
-/// The request of a command within a session.
+/// Builds the request for a command within a session.
 pub(super) fn in_session(
     command: Command,
     peer: &PeerIdentity,
     (session, sequence, acknowledged_below): InSession,
 ) -> Result<Request, Failure> {
-    Ok(Request { session: Some((session, sequence)), acknowledged_below, ..plain(command, peer)? })
+    Ok(Request { session: Some((session, sequence)), acknowledged_below, ..sessionless(command, peer)? })
 }
 
-/// Asks for a command, and gives where it took effect and its answer.
+/// Submits a request, and returns its log position and result.
 pub(super) async fn ask(engine: &Engine, request: Request) -> Result<(Position, Done), Failure> {
     match engine.submit(request).await {
         Ok(Answer::Applied { at, outcome: Outcome::Done(answer) }) => Ok((at, answer)),
@@ -64,11 +64,11 @@ pub(super) async fn ask(engine: &Engine, request: Request) -> Result<(Position, 
             Err(crate::server::failure::refused(&refusal))
         }
         Ok(answer) => Err(not_applied(engine, &answer).await),
-        Err(error) => Err(not_asked(error)),
+        Err(error) => Err(engine_failure(error)),
     }
 }
 
-/// Reads what the state is after all that was acknowledged before.
+/// Performs a linearisable read of the state.
 pub(super) async fn look<T: Send + 'static>(
     engine: &Engine,
     look: impl FnOnce(&Rows) -> Result<Result<T, Failure>, Unreadable> + Send + 'static,
@@ -77,21 +77,21 @@ pub(super) async fn look<T: Send + 'static>(
         Ok(Ok(Ok(found))) => found,
         Ok(Ok(Err(error))) => Err(unreadable(&error)),
         Ok(Err(answer)) => Err(not_applied(engine, &answer).await),
-        Err(error) => Err(not_asked(error)),
+        Err(error) => Err(engine_failure(error)),
     }
 }
 
-/// Bytes that should be as many as an id has.
+/// Parses a fixed-length id.
 pub(super) fn fixed<const N: usize>(bytes: &[u8], what: &'static str) -> Result<[u8; N], Failure> {
     bytes.try_into().map_err(|_| rejected("malformed", &format!("{what} must be {N} bytes")))
 }
 
-/// A session as messages name it.
+/// Parses the session fields of a message.
 pub(super) fn session(id: &[u8], sequence: u64, acknowledged_below: u64) -> Result<InSession, Failure> {
     Ok((ClientSession(fixed(id, "a session's id")?), Sequence(sequence), Sequence(acknowledged_below)))
 }
 
-/// A command that needs a session came without one.
+/// The failure for a command that requires a session but has none.
 pub(super) fn no_session() -> Failure {
     rejected("session-needed", "the command needs a client session")
 }

@@ -1,7 +1,7 @@
-//! Certificates of this member's issuer: signed, agreed on, and only then handed out.
+//! Issues certificates with this member's issuer: signs each, commits it to the state, and only then returns it.
 //!
-//! Owns the order of those steps, which may have others between them. A certificate that the group has not noted leaves
-//! nobody's hands, so that what is not in the state was never used, and a denial that was agreed on before the note wins.
+//! Enforces that order, although other steps may come in between. An uncommitted certificate is never released, so a
+//! certificate that is not in the state was never used, and a denial that commits first takes precedence.
 
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -22,37 +22,37 @@ use crate::state::identity::absence::latest_certificate;
 use crate::state::identity::denials::Denial;
 use crate::state::{Outcome, Refusal, query};
 
-/// How long the group may take to agree on a certificate.
+/// Timeout for committing a certificate.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long an issuer has to be good yet for somebody new: as long as it takes to find another member for the next
-/// certificate. Whoever is known already takes what is left.
+/// Minimum remaining validity of the issuer for an enrolment: enough for the new host to find another member for its
+/// next certificate. A renewal accepts any remaining validity.
 pub const LEFT_FOR_NEWCOMERS_MIN: Duration = Duration::from_hours(1);
 
-/// Why there is no certificate.
+/// Why a certificate was not issued.
 #[derive(Debug, thiserror::Error)]
 pub enum CertifyError {
-    /// The issuer does not sign.
+    /// The issuer failed to sign.
     #[error("this member's issuer failed to sign")]
     Issuer(#[source] AuthorityError),
-    /// The issuer would sign, and not for long enough.
+    /// The issuer's certificate expires too soon.
     #[error("this member's issuer certificate expires too soon")]
     EndsSoon,
-    /// The issuer is on the deny-list: nobody would take what it signs.
+    /// The issuer is on the deny-list, so no peer would accept its certificates.
     #[error("this member's issuer is on the deny-list")]
     Denied,
-    /// The certificate can't be named in the state.
+    /// The certificate's name or serial number can't be stored in the state.
     #[error("the certificate's name or serial number is not valid for the cluster state")]
     Unnameable,
-    /// The group decided against it.
+    /// The cluster rejected the certificate.
     #[error("the cluster rejected the certificate: {0}")]
     Refused(Refusal),
-    /// The group did not answer.
+    /// The cluster did not respond.
     #[error("the cluster did not commit the certificate")]
     Forward(#[source] ForwardError),
 }
 
-/// Signs with the issuer of this member.
+/// Signs certificates with this member's issuer.
 pub struct Certifier {
     issuer: RwLock<Arc<Issuer>>,
     trust_domain: TrustDomain,
@@ -62,13 +62,13 @@ pub struct Certifier {
 }
 
 impl Certifier {
-    /// A certifier over an issuer.
+    /// Creates a certifier for an issuer.
     pub fn new(issuer: Issuer, forwarder: Arc<Forwarder>, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
         let trust_domain = issuer.id().trust_domain.clone();
         Self { issuer: RwLock::new(Arc::new(issuer)), trust_domain, forwarder, clock, entropy }
     }
 
-    /// Signs with another issuer certificate from now on.
+    /// Replaces the issuer that signs subsequent certificates.
     pub(crate) fn replace_issuer(&self, issuer: Issuer) {
         *self.issuer.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(issuer);
     }
@@ -77,7 +77,7 @@ impl Certifier {
         Arc::clone(&self.issuer.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The time by which it signs.
+    /// The current time by the clock used for signing.
     pub(super) fn now(&self) -> WallTime {
         self.clock.wall()
     }
@@ -91,35 +91,35 @@ impl Certifier {
         found.await.ok().and_then(Result::ok).ok_or(CertifyError::Forward(ForwardError::NotDone))
     }
 
-    /// The way to the group.
+    /// The forwarder that sends commands to the leader.
     pub const fn forwarder(&self) -> &Arc<Forwarder> {
         &self.forwarder
     }
 
-    /// In which trust domain it signs.
+    /// The issuer's trust domain.
     pub const fn trust_domain(&self) -> &TrustDomain {
         &self.trust_domain
     }
 
-    /// When its issuer's certificate is good.
+    /// The validity period of the issuer's certificate.
     pub fn validity(&self) -> Validity {
         self.issuer().validity()
     }
 
-    /// Whether a certificate that it signs at `now` is good for all of `ttl`.
+    /// Whether the issuer's certificate is valid from `now` for the whole of `ttl`.
     pub fn covers(&self, ttl: Duration, now: WallTime) -> bool {
         let ttl_us = i64::try_from(ttl.as_micros()).unwrap_or(i64::MAX);
         let end = WallTime(now.0.saturating_add(ttl_us));
         self.validity().holds_at(now) && self.validity().holds_at(end)
     }
 
-    /// Whether it is too early to renew a certificate: whoever asks goes by a clock that is wrong, and would ask on and on.
+    /// Whether it is too early to renew a certificate. Such a caller has a wrong clock, and would renew endlessly.
     pub fn is_early(&self, validity: Validity) -> bool {
         let now = self.clock.wall();
         validity.holds_at(now) && now < renewals_begin(validity)
     }
 
-    /// Signs, has it noted, and gives it out. `renews` is the certificate that it follows.
+    /// Signs a certificate, commits it, and returns it. `renews` is the certificate that it replaces.
     pub async fn certify(
         &self,
         request: &CheckedRequest,
@@ -128,8 +128,8 @@ impl Certifier {
         self.give(self.sign(request)?, Ground::Certificate(renews)).await
     }
 
-    /// Signs for somebody new, and gives nothing out yet. What this member can't sign for is known before anything is
-    /// agreed on.
+    /// Signs a certificate for an enrolment without releasing it, so that a problem with this member's issuer is
+    /// detected before anything is committed.
     pub async fn sign_for_newcomer(&self, request: &CheckedRequest) -> Result<Signed, CertifyError> {
         let signed = self.sign(request)?;
         if !self.covers(LEFT_FOR_NEWCOMERS_MIN, self.clock.wall()) {
@@ -138,7 +138,7 @@ impl Certifier {
         if self.is_denied(&signed).await? { Err(CertifyError::Denied) } else { Ok(signed) }
     }
 
-    /// Has a certificate noted that was signed, and gives it out.
+    /// Commits a signed certificate to the state, and returns it.
     pub async fn give(&self, Signed(chain): Signed, ground: Ground) -> Result<CertificateChain, CertifyError> {
         let note = note_of(&chain, ground).ok_or(CertifyError::Unnameable)?;
         match self.forwarder.ask(note.into(), PATIENCE).await.map_err(CertifyError::Forward)? {
@@ -166,16 +166,16 @@ impl Certifier {
         });
         match found.await {
             Ok(Ok(is_denied)) => Ok(is_denied),
-            // A member that can't look gives nothing out, and nothing was proposed.
+            // A member that can't check the deny-list issues nothing. Nothing has been proposed yet.
             Ok(Err(_)) | Err(_) => Err(CertifyError::Forward(ForwardError::NotDone)),
         }
     }
 }
 
-/// A certificate that is signed, and that the group knows nothing of yet: it can't be had before the group has noted it.
+/// A signed certificate that is not committed yet. Its chain is only accessible once it has been committed.
 pub struct Signed(CertificateChain);
 
-/// What the state keeps of a certificate.
+/// The command that records a certificate in the state.
 pub fn note_of(chain: &CertificateChain, ground: Ground) -> Option<IssueCertificate> {
     let facts = NamedCertificate::read(chain.leaf()).ok()?;
     let subject = Subject::new(&facts.id.to_string()).ok()?;
@@ -183,7 +183,7 @@ pub fn note_of(chain: &CertificateChain, ground: Ground) -> Option<IssueCertific
     Some(IssueCertificate { serial, subject, not_after, ground })
 }
 
-/// A certificate's number as the state keeps it; ours all have 16 bytes.
+/// A certificate's serial number as the state stores it. Strongroom's serial numbers all have 16 bytes.
 pub fn serial_of(serial: &Serial) -> Option<CertificateSerial> {
     serial.as_bytes().try_into().ok().map(CertificateSerial)
 }

@@ -1,15 +1,16 @@
-//! The leader's signature under the audit log.
+//! Signs checkpoints of the audit log while this member is the leader.
 //!
 //! ```text
-//!   file audit.key ──► LogSigner ──┬─ unknown to the group ─► RegisterAuditKey
-//!                                  └─ applied events without a promise ─► sign ─► KeepCheckpoint ─► shown
+//! file audit.key ──► LogSigner ──┬─ key unknown to the cluster ─► RegisterAuditKey
+//!                                └─ applied events without a checkpoint ─► sign ─► KeepCheckpoint ─► published
 //! ```
 //!
-//! Owns a member's key and the moments at which it signs: every ten seconds if something happened, or after a thousand
-//! events. The key is drawn in the member's folder and never leaves it, so that each member has its own; all of them bear
-//! the log's name. What is signed is a linearizable read of applied events, so any two checkpoints, of one leader or of
-//! two, are of one history. A checkpoint is part of the state before anybody sees it. The key file survives a crash; a
-//! signature that was not kept was shown to nobody.
+//! The leader signs every ten seconds if there are new events, or after a thousand events. Each member generates its
+//! own key in its directory, and the key never leaves it. All keys carry the audit log's name.
+//!
+//! A checkpoint signs a linearisable read of applied events, so any two checkpoints describe the same history, even if
+//! different leaders signed them. A checkpoint is committed to the state before it is published. The key file survives
+//! a crash; a signature that was not committed was never published.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,35 +29,35 @@ use crate::raft::Role;
 use crate::state::audit::signing::{AuditKeyRow, KeepCheckpoint, RegisterAuditKey, audit_keys, newest_checkpoint};
 use crate::state::{Actor, Command, Decision, Outcome, Request, Rows, Sequence, Stamp, Unreadable, audit};
 
-/// The key's file in the member's folder: 32 random bytes.
+/// The key file in the member's directory: 32 random bytes.
 const KEY_PATH: &str = "audit.key";
 const SEED_LEN: u64 = 32;
-/// How often it is looked whether something is to be signed.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Longest time for which events lack a promise while somebody leads.
-const SIGN_EVERY: Duration = Duration::from_secs(10);
-/// Most events that lack a promise for longer than a look.
+/// Interval between checks for unsigned events.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum time for which events stay unsigned while there is a leader.
+const SIGN_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of unsigned events that triggers a checkpoint at the next check.
 const UNSIGNED_MAX: u64 = 1_000;
 
-/// A key that can't be had.
+/// Why the signing key can't be loaded or created.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyUnusable {
-    /// The disk refuses.
+    /// The key file can't be read or written.
     #[error("the file {KEY_PATH} can't be read or written")]
     Disk(#[source] DiskError),
-    /// The file is not as long as a key.
+    /// The key file has the wrong length.
     #[error("the file {KEY_PATH} has {bytes} bytes and is not a valid key")]
     Length {
-        /// Its length.
+        /// The file's length.
         bytes: usize,
     },
-    /// No chance to be had.
+    /// The entropy source failed.
     #[error("failed to generate a key")]
     Entropy(#[source] EntropyError),
-    /// The bytes make no key.
+    /// The bytes are not a valid key.
     #[error("the key can't be used")]
     Key(#[source] SealError),
-    /// The log's name is none.
+    /// The audit log's name is invalid.
     #[error("the audit log's name is invalid")]
     Name(#[source] KeyFault),
 }
@@ -85,13 +86,13 @@ impl From<KeyFault> for KeyUnusable {
     }
 }
 
-/// Why nothing was signed.
+/// Why no checkpoint was signed.
 #[derive(Debug, thiserror::Error)]
 pub enum NotSigned {
-    /// The member's thread does not answer.
+    /// The member's thread is overloaded or has stopped.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// This member does not lead, or leads no more.
+    /// This member is not the leader, or has lost leadership.
     #[error("this member is not the leader")]
     NotLeader,
     /// The rows can't be read.
@@ -100,7 +101,7 @@ pub enum NotSigned {
     /// The checkpoint can't be signed.
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
-    /// The group refuses it.
+    /// The cluster rejected the checkpoint or the key.
     #[error("the cluster rejected the signed checkpoint: {code}")]
     Refused {
         /// The refusal's code.
@@ -108,38 +109,38 @@ pub enum NotSigned {
     },
 }
 
-/// The name of a group's audit log.
+/// The name of a cluster's audit log.
 pub(super) fn origin_text(cluster: ClusterId) -> String {
     format!("strongroom/{cluster}/audit")
 }
 
-/// A member's key.
+/// Signs audit checkpoints with a member's key.
 pub struct CheckpointSigner {
     member: MemberId,
     key: LogSigner,
 }
 
-/// What the rows say about signatures.
-struct Signed {
+/// The audit log's head, newest checkpoint and keys, as read from the state.
+struct SigningState {
     head: TreeHead,
     newest: Option<SignedCheckpoint>,
     keys: Vec<AuditKeyRow>,
 }
 
-impl Signed {
+impl SigningState {
     fn of(rows: &Rows) -> Result<Self, Unreadable> {
         Ok(Self { head: audit::head(rows)?, newest: newest_checkpoint(rows)?, keys: audit_keys(rows)? })
     }
 
-    /// Events that no checkpoint promises.
+    /// The number of events that no checkpoint covers.
     fn unsigned(&self) -> u64 {
-        let promised = self.newest.as_ref().map_or(0, |newest| newest.unverified().head().size.0);
-        self.head.size.0.saturating_sub(promised)
+        let covered = self.newest.as_ref().map_or(0, |newest| newest.unverified().head().size.0);
+        self.head.size.0.saturating_sub(covered)
     }
 }
 
 impl CheckpointSigner {
-    /// The key in a member's folder, drawn if there is none yet.
+    /// Loads the key from a member's directory, and generates it if it does not exist.
     pub fn open(
         disk: &Arc<dyn Disk>,
         cluster: ClusterId,
@@ -161,20 +162,20 @@ impl CheckpointSigner {
         Ok(Self { member, key })
     }
 
-    /// Signs what is applied, if this member leads and there is something that no checkpoint promises. Says whether there
-    /// was.
+    /// Signs a checkpoint of the applied events, if this member is the leader and some are unsigned. Returns whether it
+    /// signed one.
     pub async fn sign(&self, engine: &Engine) -> Result<bool, NotSigned> {
-        let signed = look(engine).await?;
+        let signed = read_state(engine).await?;
         if signed.unsigned() == 0 {
             return Ok(false);
         }
         self.sign_seen(engine, signed).await.map(|()| true)
     }
 
-    /// What a member that is alone has to ask for, so that what is in these rows is signed: its key first, if nobody
-    /// knows it, or a checkpoint of what no other promises.
+    /// The commands that a single member must submit next to sign these rows: the key's registration if the key is
+    /// unknown, or else a checkpoint if any events are unsigned.
     pub(super) fn due(&self, rows: &Rows) -> Result<Vec<Command>, NotSigned> {
-        let signed = Signed::of(rows)?;
+        let signed = SigningState::of(rows)?;
         let key = self.key.verifier_key();
         if !signed.keys.iter().any(|row| row.key == *key) {
             return Ok(vec![RegisterAuditKey { member: self.member, key: key.clone() }.into()]);
@@ -186,20 +187,20 @@ impl CheckpointSigner {
         Ok(vec![KeepCheckpoint { checkpoint }.into()])
     }
 
-    async fn sign_seen(&self, engine: &Engine, mut signed: Signed) -> Result<(), NotSigned> {
+    async fn sign_seen(&self, engine: &Engine, mut signed: SigningState) -> Result<(), NotSigned> {
         let key = self.key.verifier_key();
         if !signed.keys.iter().any(|row| row.key == *key) {
             ask(engine, RegisterAuditKey { member: self.member, key: key.clone() }.into()).await?;
-            // The registration is an event itself, and is to be promised with the others.
-            signed = look(engine).await?;
+            // The registration is itself an event, which the checkpoint must cover.
+            signed = read_state(engine).await?;
         }
         let checkpoint = Checkpoint::new(key.name().clone(), signed.head).sign(&self.key)?;
         ask(engine, KeepCheckpoint { checkpoint }.into()).await
     }
 }
 
-async fn look(engine: &Engine) -> Result<Signed, NotSigned> {
-    let looked = engine.read(Signed::of).await?;
+async fn read_state(engine: &Engine) -> Result<SigningState, NotSigned> {
+    let looked = engine.read(SigningState::of).await?;
     Ok(looked.map_err(|_| NotSigned::NotLeader)??)
 }
 
@@ -219,8 +220,8 @@ async fn ask(engine: &Engine, command: Command) -> Result<(), NotSigned> {
     }
 }
 
-/// Signs for as long as the member runs, whenever it leads.
-pub(super) async fn keep(engine: Engine, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>) {
+/// Signs checkpoints whenever this member is the leader, until the member stops.
+pub(super) async fn keep_signing(engine: Engine, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>) {
     let identity = engine.inspect(|member| *member.identity()).await;
     let Ok(identity) = identity else { return };
     let signer = match CheckpointSigner::open(&disk, identity.cluster, identity.member, &SystemEntropy) {
@@ -231,7 +232,7 @@ pub(super) async fn keep(engine: Engine, disk: Arc<dyn Disk>, clock: Arc<dyn Clo
         }
     };
     let mut signed_at: Option<MonotonicTime> = None;
-    let mut interval = tokio::time::interval(LOOK_EVERY);
+    let mut interval = tokio::time::interval(CHECK_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         interval.tick().await;
@@ -239,7 +240,7 @@ pub(super) async fn keep(engine: Engine, disk: Arc<dyn Disk>, clock: Arc<dyn Clo
             continue;
         }
         let now = clock.monotonic();
-        let is_time = signed_at.is_none_or(|at| now.since(at) >= SIGN_EVERY);
+        let is_time = signed_at.is_none_or(|at| now.since(at) >= SIGN_INTERVAL);
         match sign_if_due(&signer, &engine, is_time).await {
             Ok(true) => signed_at = Some(now),
             Err(NotSigned::Engine(EngineError::Ended)) => return,
@@ -250,7 +251,7 @@ pub(super) async fn keep(engine: Engine, disk: Arc<dyn Disk>, clock: Arc<dyn Clo
 }
 
 async fn sign_if_due(signer: &CheckpointSigner, engine: &Engine, is_time: bool) -> Result<bool, NotSigned> {
-    let seen = look(engine).await?;
+    let seen = read_state(engine).await?;
     let unsigned = seen.unsigned();
     if unsigned == 0 || (!is_time && unsigned < UNSIGNED_MAX) {
         return Ok(false);

@@ -1,7 +1,7 @@
-//! What time it is, for hosts and operators.
+//! Serves the current time to hosts and operators.
 //!
-//! Owns the answer, which touches neither the log nor the state. It is the time that the member goes by, so that a member
-//! whose machine's clock is wrong leads nobody astray; and it says how little that is worth then.
+//! A request touches neither the log nor the state. The reply holds the member's corrected time, so a wrong system
+//! clock on this machine does not mislead clients. If the time is corrected, the reply also states its uncertainty.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,19 +12,19 @@ use strongroom_proto::clocks::v1::clocks_server::Clocks;
 use strongroom_proto::clocks::v1::{ReadTimeReply, ReadTimeRequest};
 use tonic::{Request, Response, Status};
 
-/// A member whose time is further from its machine's goes by others.
-const OWN_WITHIN: Duration = Duration::from_secs(1);
-/// How well a member knows the time that goes by others: their clocks lie within a minute of each other.
-const ERROR_OF_OTHERS: Duration = Duration::from_mins(1);
+/// If the member's time differs from its system clock by more than this, the member is using other members' time.
+const OWN_CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
+/// The uncertainty of a time taken from other members, whose clocks agree to within a minute.
+const PEER_TIME_ERROR: Duration = Duration::from_mins(1);
 
-/// The service that tells the time.
+/// The gRPC time service.
 pub(super) struct ClockService {
     machine: Arc<dyn Clock>,
     member: Arc<dyn Clock>,
 }
 
 impl ClockService {
-    /// Of a member: its machine's clock, and the one that it goes by.
+    /// Creates the service from the system clock and the member's corrected clock.
     pub(super) fn new(machine: Arc<dyn Clock>, member: Arc<dyn Clock>) -> Self {
         Self { machine, member }
     }
@@ -39,7 +39,7 @@ impl Clocks for ClockService {
             return Err(Status::permission_denied("this request requires a client certificate"));
         }
         let apart = Duration::from_micros(received.0.abs_diff(self.machine.wall().0));
-        let error = (apart > OWN_WITHIN).then_some(ERROR_OF_OTHERS);
+        let error = (apart > OWN_CLOCK_TOLERANCE).then_some(PEER_TIME_ERROR);
         Ok(Response::new(ReadTimeReply {
             received_us: received.0,
             error_us: error.map(|error| u64::try_from(error.as_micros()).unwrap_or(u64::MAX)),

@@ -1,19 +1,20 @@
-//! Whether this member still hears what the group agrees on.
+//! Detects whether this member is still up to date with the committed log.
 //!
 //! ```text
-//!   each second:  leader ──► how far is it agreed on? ──► applied here? ──► deny-list followed? ──► in contact as of then
-//!   no contact for half a minute ──► nobody but members may stay, and nobody but members is let in
+//! each second: fetch the leader's commit index ──► applied here? ──► deny-list refreshed? ──► in contact
+//! no contact for half a minute ──► only members may stay connected or connect
 //! ```
 //!
-//! Owns the age of the last contact, by the monotonic clock alone. A member that is cut off may stand still for days, and
-//! what it knows of who is denied with it; that it knows so is what this is for. The leader says how far the log is agreed
-//! on. Only when all of that is applied here, and the deny-list was read after it, is the contact as old as the question.
-//! A leader asks itself: one that hears no majority leads no more within two elections, and what a leader that waits for a
-//! lost region can't agree on, nobody was told to be agreed on. So from a denial to the last connection it takes half a
-//! minute, two elections, and the seconds of a look: less than the minute that is promised.
+//! Tracks the age of the last contact, using only the monotonic clock. A partitioned member's state, including its
+//! deny-list, may be stale for days, and the member must know that. Contact counts once the leader's commit index is
+//! applied here and the deny-list has been read afterwards. It dates from the time of the request.
 //!
-//! Members are spared: their standing is for the log to judge, which hears no removed member, and a group whose members
-//! shut each other out would never find together again.
+//! A leader uses its own commit index. That is safe because a leader without a quorum steps down within two election
+//! timeouts, and entries that can't commit while it waits for a lost region were never acknowledged. So a denial closes
+//! the last connection within half a minute, two election timeouts and one refresh, which is less than the guaranteed
+//! minute.
+//!
+//! Members are exempt. Raft ignores removed members anyway, and members that shut each other out could never reconnect.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,56 +30,56 @@ use super::peers::Links;
 use crate::id::{LogIndex, MemberId};
 use crate::raft::{Role, Standing};
 
-/// For how long a member may go on with what it knows: an election, a restart or a slow disk takes less.
+/// How long a member may keep serving without contact. An election, a restart or a slow disk takes less.
 pub(super) const CUT_OFF_AFTER: Duration = Duration::from_secs(30);
-/// How long the leader may take to say how far the log is agreed on.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+/// Timeout for the leader to report its commit index.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// When this member was last known to have all that was agreed on.
+/// Tracks when this member was last known to have applied all committed entries.
 pub(super) struct Contact {
-    /// What the leader said, and when it was asked; the oldest that was not reached yet.
-    told: Option<(MonotonicTime, LogIndex)>,
+    /// The time of a request and the leader's commit index: the oldest such pair that is not yet applied here.
+    pending: Option<(MonotonicTime, LogIndex)>,
     as_of: Option<MonotonicTime>,
     lost_after: Duration,
 }
 
 impl Contact {
-    /// None yet: what was agreed on while the process was away is not known.
+    /// Starts without contact, because entries may have been committed while the process was down.
     pub(super) const fn new(lost_after: Duration) -> Self {
-        Self { told: None, as_of: None, lost_after }
+        Self { pending: None, as_of: None, lost_after }
     }
 
-    /// The leader was asked at a time, and said how far the log was agreed on.
-    pub(super) const fn told(&mut self, asked: MonotonicTime, agreed: LogIndex) {
-        if self.told.is_none() {
-            self.told = Some((asked, agreed));
+    /// Records the commit index with which the leader answered a request sent at `asked`.
+    pub(super) const fn record_commit_index(&mut self, asked: MonotonicTime, commit_index: LogIndex) {
+        if self.pending.is_none() {
+            self.pending = Some((asked, commit_index));
         }
     }
 
-    /// The deny-list was followed in a look that began with so much applied.
-    pub(super) fn followed(&mut self, applied: LogIndex) {
-        if let Some((asked, agreed)) = self.told
-            && agreed <= applied
+    /// Records a refresh of the deny-list that began when `applied` had been applied.
+    pub(super) fn record_refresh(&mut self, applied: LogIndex) {
+        if let Some((asked, commit_index)) = self.pending
+            && commit_index <= applied
         {
-            (self.as_of, self.told) = (Some(asked), None);
+            (self.as_of, self.pending) = (Some(asked), None);
         }
     }
 
-    /// Whether it can't be told any more who may stay.
+    /// Whether the last contact is too old to decide who may stay connected.
     pub(super) fn is_lost(&self, now: MonotonicTime) -> bool {
         self.as_of.is_none_or(|as_of| now.since(as_of) >= self.lost_after)
     }
 }
 
-/// What one look found, before the deny-list is read.
-pub(super) struct Heard {
-    /// Entries that are applied here.
+/// The log indexes from one poll, taken before the deny-list is read.
+pub(super) struct LogProgress {
+    /// The index applied on this member.
     pub(super) applied: LogIndex,
-    /// How far the log is agreed on, if that was said.
-    pub(super) agreed: Option<LogIndex>,
+    /// The leader's commit index, if it responded.
+    pub(super) commit_index: Option<LogIndex>,
 }
 
-/// Where the leader is asked.
+/// A client that asks the current leader for its commit index.
 pub(super) struct Leader {
     engine: Engine,
     links: Arc<Links>,
@@ -90,26 +91,26 @@ impl Leader {
         Self { engine, links, open: None }
     }
 
-    /// Asks how far the log is agreed on, and looks how far it is applied here.
-    pub(super) async fn hear(&mut self) -> Result<Heard, EngineError> {
-        let (standing, _) = self.here().await?;
-        let agreed = self.agreed(standing).await;
-        let (_, applied) = self.here().await?;
-        Ok(Heard { applied, agreed })
+    /// Fetches the leader's commit index, then this member's applied index.
+    pub(super) async fn poll(&mut self) -> Result<LogProgress, EngineError> {
+        let (standing, _) = self.local_status().await?;
+        let commit_index = self.commit_index(standing).await;
+        let (_, applied) = self.local_status().await?;
+        Ok(LogProgress { applied, commit_index })
     }
 
-    /// What this member is, and how far it has applied the log.
-    async fn here(&self) -> Result<(Standing, LogIndex), EngineError> {
+    /// This member's Raft status and applied index.
+    async fn local_status(&self) -> Result<(Standing, LogIndex), EngineError> {
         self.engine.inspect(|member| (member.standing(), member.machine().position().index)).await
     }
 
-    /// How far the log is agreed on, if somebody leads and says so.
-    async fn agreed(&mut self, here: Standing) -> Option<LogIndex> {
-        if here.role == Role::Leader {
-            return Some(here.committed);
+    /// The leader's commit index, if there is a leader and it responds.
+    async fn commit_index(&mut self, local_status: Standing) -> Option<LogIndex> {
+        if local_status.role == Role::Leader {
+            return Some(local_status.committed);
         }
-        let leader = here.leader?;
-        let answer = tokio::time::timeout(ANSWER_TIME_MAX, self.ask(leader)).await.ok().flatten();
+        let leader = local_status.leader?;
+        let answer = tokio::time::timeout(RESPONSE_TIMEOUT, self.ask(leader)).await.ok().flatten();
         if answer.is_none() {
             self.open = None;
         }
@@ -141,35 +142,35 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_was_told_nothing_since_it_started_knows_nothing() {
+    fn a_member_has_no_contact_until_the_leader_responds() {
         let mut contact = Contact::new(CUT_OFF_AFTER);
         assert!(contact.is_lost(at(0)));
-        contact.followed(LogIndex(9));
+        contact.record_refresh(LogIndex(9));
         assert!(contact.is_lost(at(0)), "what it has may be old");
     }
 
     #[test]
-    fn contact_is_as_old_as_the_question_and_counts_once_all_of_the_answer_is_here() {
+    fn contact_dates_from_the_request_and_counts_once_the_commit_index_is_applied() {
         let mut contact = Contact::new(CUT_OFF_AFTER);
-        contact.told(at(1), LogIndex(10));
-        contact.followed(LogIndex(9));
+        contact.record_commit_index(at(1), LogIndex(10));
+        contact.record_refresh(LogIndex(9));
         assert!(contact.is_lost(at(2)), "an entry is missing, and may deny somebody");
-        contact.followed(LogIndex(10));
+        contact.record_refresh(LogIndex(10));
         assert!(!contact.is_lost(at(30)));
         assert!(contact.is_lost(at(31)));
     }
 
     #[test]
-    fn a_member_that_is_always_a_little_behind_is_in_contact_and_one_that_stands_still_is_not() {
+    fn a_lagging_member_keeps_contact_and_a_stalled_member_loses_it() {
         let mut contact = Contact::new(CUT_OFF_AFTER);
         for second in 0..100 {
-            contact.told(at(second), LogIndex(10 * second));
-            contact.followed(LogIndex((10 * second).saturating_sub(15)));
+            contact.record_commit_index(at(second), LogIndex(10 * second));
+            contact.record_refresh(LogIndex((10 * second).saturating_sub(15)));
             assert!(second < 2 || !contact.is_lost(at(second)), "{second}");
         }
         for second in 100..140 {
-            contact.told(at(second), LogIndex(10 * second));
-            contact.followed(LogIndex(975));
+            contact.record_commit_index(at(second), LogIndex(10 * second));
+            contact.record_refresh(LogIndex(975));
         }
         assert!(contact.is_lost(at(140)), "it hears the leader, and takes nothing in");
     }

@@ -1,21 +1,21 @@
-//! The deny-list of the state, as handshakes and open connections consult it.
+//! Keeps an in-memory copy of the state's deny-list, which handshakes and open connections consult.
 //!
 //! ```text
-//!   rows ──(each second: what is new)───────► entries in memory ──► DenyWatch ──► handshakes
-//!     │                                            ▲                    └───────► connections that are open: closed
-//!     └──(entries have left: a few pages a look)───┘ what has left is dropped
-//!   not followed for half a minute ──► the watch is closed: nobody comes in, nobody stays
+//! rows ──(each second: new entries)───────► entries in memory ──► DenyWatch ──► handshakes
+//!   │                                            ▲                    └───────► open connections: closed if denied
+//!   └──(after removals: a few pages a refresh)───┘ removed entries are dropped
+//! no refresh for half a minute ──► the watch is closed: all connections are refused and closed
 //! ```
 //!
-//! Owns the way from the rows of this member to its [`DenyWatch`]. A member follows its own state; whether that is as new
-//! as the group's is for `contact` to tell, and one that is cut off lets nobody in but members. Nothing is kept besides the
-//! rows, so that a member which starts fetches the whole list before it listens. A member that can't follow the list
-//! closes: who would be let in by mistake is not known.
+//! Copies this member's own rows into its [`DenyWatch`]. `contact` determines whether those rows are up to date; a
+//! member without contact admits only other members. The rows are the only persistent copy, so a starting member loads
+//! the full list before it listens. A member that can't refresh the list fails closed, because it can't know whom it
+//! would wrongly admit.
 //!
-//! What is new comes first and is handed out at once. What has left the list shuts out nobody who could come in, so it
-//! is looked for afterwards, a few pages at a time. Whatever was read stays read: a sweep that takes entries off between
-//! two pages costs another round later, and delays nothing. A look that stands still is given up, and goes on from where
-//! it was.
+//! New entries are read first and published at once. A stale removed entry blocks no peer that could otherwise connect,
+//! so removals are found afterwards, a few pages at a time. Progress is never discarded: if entries are removed between
+//! two pages, that costs another pass later and delays nothing. A stalled refresh times out, and the next one resumes
+//! where it stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -26,7 +26,7 @@ use strongroom_platform::clock::{MonotonicTime, pause};
 use strongroom_platform::tls::denylist::DENIED_MAX;
 use strongroom_platform::tls::{DenyList, DenyVersion, DenyWatch, Serial, SpiffeId};
 
-use super::contact::{Contact, Heard, Leader};
+use super::contact::{Contact, LogProgress, Leader};
 use super::engine::{Engine, EngineError};
 use super::open::{OpenConnections, SWEEP};
 use crate::state::base::counters::{Counter, count};
@@ -34,33 +34,33 @@ use crate::state::identity::denials::Denial;
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::{Rows, Unreadable, query};
 
-/// For how long a member may fail to follow the list because it has too much to do; then the list is as good as lost.
-/// With the rest of the way that leaves nearly half of the minute within which a revocation is to hold.
+/// How long refreshes may fail through overload before the list counts as lost. Together with the other delays, this
+/// leaves nearly half of the minute within which a revocation must take effect.
 const STALE_MAX: Duration = Duration::from_secs(30);
-/// How often all is looked at while nobody is let in: whoever starts or is found again waits no longer than that.
+/// The refresh interval while the member has no contact. It bounds the delay after a start or a reconnection.
 const SWEEP_UNTIL_CONTACT: Duration = Duration::from_millis(100);
-/// How long one look may take.
-const LOOK_TIME_MAX: Duration = Duration::from_secs(5);
-/// Pages that one look reads at most: the whole list, and what is denied meanwhile.
+/// Timeout for one refresh.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum pages per refresh: the full list, plus entries added in the meantime.
 const PAGES_MAX: usize = DENIED_MAX / PAGE_ROWS_MAX + 8;
-/// Pages that one look is held against for what has left the list: a round takes some ten seconds, and nobody waits.
-const PAGES_AGAIN: usize = 8;
+/// Pages checked for removed entries per refresh. A full pass takes about ten seconds, and nothing waits for it.
+const REMOVAL_CHECK_PAGES: usize = 8;
 
-/// Why the list can't be followed.
+/// Why the deny-list can't be refreshed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NotFollowed {
-    /// The member has too much to do.
+pub(super) enum RefreshError {
+    /// The member is overloaded.
     #[error("the member is overloaded")]
     Busy,
-    /// The rows can't be read, or are no list.
+    /// The rows can't be read, or are not a valid list.
     #[error("the deny-list can't be read")]
     Unreadable,
-    /// The member has ended.
+    /// The member has stopped.
     #[error("the member has stopped")]
     Ended,
 }
 
-impl From<EngineError> for NotFollowed {
+impl From<EngineError> for RefreshError {
     fn from(error: EngineError) -> Self {
         match error {
             EngineError::Overloaded => Self::Busy,
@@ -69,29 +69,29 @@ impl From<EngineError> for NotFollowed {
     }
 }
 
-impl From<Unreadable> for NotFollowed {
+impl From<Unreadable> for RefreshError {
     fn from(_: Unreadable) -> Self {
         Self::Unreadable
     }
 }
 
-/// Where the list is read, a page at a time.
+/// A paginated source of deny-list entries.
 pub(super) trait Listing {
-    /// What the list has behind a version, at most [`PAGE_ROWS_MAX`] entries in their order.
-    async fn page(&self, after: u64) -> Result<Page, NotFollowed>;
+    /// Up to [`PAGE_ROWS_MAX`] entries after a version, in version order.
+    async fn page(&self, after: u64) -> Result<Page, RefreshError>;
 }
 
 impl Listing for Engine {
-    async fn page(&self, after: u64) -> Result<Page, NotFollowed> {
+    async fn page(&self, after: u64) -> Result<Page, RefreshError> {
         Ok(self.inspect(move |member| page(member.machine().rows(), after)).await??)
     }
 }
 
-/// A page of the list, and what is known of the whole.
+/// A page of the deny-list, with the counters of the full list.
 pub(super) struct Page {
     entries: Vec<(u64, Denial)>,
     version: u64,
-    /// Entries that have ever left the list.
+    /// The number of entries ever removed from the list.
     ended: u64,
 }
 
@@ -106,43 +106,43 @@ fn page(rows: &Rows, after: u64) -> Result<Page, Unreadable> {
     Ok(Page { entries, version: count(rows, Counter::DenyVersion)?, ended: count(rows, Counter::DenialsEnded)? })
 }
 
-/// An entry as handshakes look for it.
-enum Held {
+/// A deny-list entry, parsed into the form that handshakes check.
+enum DeniedPeer {
     Id(SpiffeId),
     Serial(Serial),
 }
 
-impl Held {
-    fn of(denial: &Denial) -> Result<Self, NotFollowed> {
+impl DeniedPeer {
+    fn of(denial: &Denial) -> Result<Self, RefreshError> {
         let held = match denial {
             Denial::Serial(serial) => Serial::from_bytes(serial.as_bytes()).map(Self::Serial),
             Denial::Identity(subject) => subject.as_str().parse().ok().map(Self::Id),
         };
-        held.ok_or(NotFollowed::Unreadable)
+        held.ok_or(RefreshError::Unreadable)
     }
 }
 
-/// A round through the list, for what has left it.
+/// One pass over the list to find removed entries.
 #[derive(Clone, Copy)]
-struct Round {
-    /// Entries that had left the list when it began.
+struct RemovalPass {
+    /// The number of removed entries when the pass began.
     ended: u64,
-    /// The version up to which it has come.
+    /// The version that the pass has reached.
     after: u64,
 }
 
-/// What was denied up to some version.
+/// The in-memory copy of the deny-list, up to some version.
 pub(super) struct Denials {
     watch: Arc<DenyWatch>,
-    /// What is held, by version.
-    held: BTreeMap<u64, Held>,
-    /// The last entry that was taken over.
+    /// The loaded entries, by version.
+    held: BTreeMap<u64, DeniedPeer>,
+    /// The version of the last entry loaded.
     after: u64,
     version: u64,
-    /// Entries that had left the list and are not held; none before the first page.
+    /// The number of removals that this copy reflects; `None` before the first page.
     ended: Option<u64>,
-    round: Option<Round>,
-    is_told: bool,
+    round: Option<RemovalPass>,
+    is_published: bool,
     is_closed: bool,
 }
 
@@ -155,31 +155,31 @@ impl Denials {
             version: 0,
             ended: None,
             round: None,
-            is_told: false,
+            is_published: false,
             is_closed: false,
         }
     }
 
-    /// Takes over what the state denies by now. What was read until an error is kept.
-    pub(super) async fn follow(&mut self, listing: &impl Listing) -> Result<(), NotFollowed> {
+    /// Brings the copy up to date with the state. Entries read before an error are kept.
+    pub(super) async fn refresh(&mut self, listing: &impl Listing) -> Result<(), RefreshError> {
         let ended = self.catch_up(listing).await?;
         if self.held.len() <= DENIED_MAX {
-            self.tell()?;
+            self.publish()?;
         }
-        match self.drop_ended(listing, ended).await {
-            // What has left the list may wait, if it takes no room that is needed.
-            Err(NotFollowed::Busy) if self.held.len() <= DENIED_MAX => Ok(()),
+        match self.drop_removed(listing, ended).await {
+            // Dropping removed entries can wait, as long as the copy is within its size limit.
+            Err(RefreshError::Busy) if self.held.len() <= DENIED_MAX => Ok(()),
             dropped => dropped,
         }?;
-        // With more than a process holds, some of it is stale: the next look goes on.
-        if self.held.len() > DENIED_MAX { Err(NotFollowed::Busy) } else { self.tell() }
+        // A copy above the size limit still holds removed entries. The next refresh continues to drop them.
+        if self.held.len() > DENIED_MAX { Err(RefreshError::Busy) } else { self.publish() }
     }
 
-    /// Reads to the end of the list; gives how many entries have left it.
-    async fn catch_up(&mut self, listing: &impl Listing) -> Result<u64, NotFollowed> {
+    /// Reads to the end of the list. Returns the number of entries ever removed from it.
+    async fn catch_up(&mut self, listing: &impl Listing) -> Result<u64, RefreshError> {
         for _ in 0..PAGES_MAX {
             let page = listing.page(self.after).await?;
-            // What is read from here on lacks what had left by now.
+            // Entries removed before the first page is read are never loaded.
             self.ended.get_or_insert(page.ended);
             self.note(&page.entries)?;
             if page.is_last() {
@@ -187,34 +187,34 @@ impl Denials {
                 return Ok(page.ended);
             }
         }
-        Err(NotFollowed::Busy)
+        Err(RefreshError::Busy)
     }
 
-    fn note(&mut self, entries: &[(u64, Denial)]) -> Result<(), NotFollowed> {
+    fn note(&mut self, entries: &[(u64, Denial)]) -> Result<(), RefreshError> {
         for (version, denial) in entries {
-            self.held.insert(*version, Held::of(denial)?);
+            self.held.insert(*version, DeniedPeer::of(denial)?);
             self.after = *version;
-            self.is_told = false;
+            self.is_published = false;
         }
         Ok(())
     }
 
-    /// Goes on with the round through the list for what has left it, if anything has.
-    async fn drop_ended(&mut self, listing: &impl Listing, ended: u64) -> Result<(), NotFollowed> {
-        let pages = if self.held.len() > DENIED_MAX { PAGES_MAX } else { PAGES_AGAIN };
+    /// Continues the pass that finds removed entries, if any have been removed.
+    async fn drop_removed(&mut self, listing: &impl Listing, ended: u64) -> Result<(), RefreshError> {
+        let pages = if self.held.len() > DENIED_MAX { PAGES_MAX } else { REMOVAL_CHECK_PAGES };
         for _ in 0..pages {
             if self.round.is_none() && self.ended == Some(ended) {
                 return Ok(());
             }
-            let round = *self.round.get_or_insert(Round { ended, after: 0 });
+            let round = *self.round.get_or_insert(RemovalPass { ended, after: 0 });
             let page = listing.page(round.after).await?;
             self.compare(round, &page);
         }
         Ok(())
     }
 
-    /// Drops what is held and not on a page of the list.
-    fn compare(&mut self, round: Round, page: &Page) {
+    /// Drops the loaded entries that are in the range of a page but missing from it.
+    fn compare(&mut self, round: RemovalPass, page: &Page) {
         let listed: BTreeSet<u64> = page.entries.iter().map(|(version, _)| *version).collect();
         let end = listed.last().copied().filter(|_| !page.is_last()).unwrap_or(u64::MAX).min(self.after);
         let range = (Bound::Excluded(round.after), Bound::Included(end.max(round.after)));
@@ -222,40 +222,40 @@ impl Denials {
         let gone: Vec<u64> = held.filter(|version| !listed.contains(version)).collect();
         for version in gone {
             self.held.remove(&version);
-            self.is_told = false;
+            self.is_published = false;
         }
         if end >= self.after {
             (self.round, self.ended) = (None, Some(round.ended));
         } else {
-            self.round = Some(Round { after: end, ..round });
+            self.round = Some(RemovalPass { after: end, ..round });
         }
     }
 
-    /// Hands the list out, if it is another one than before.
-    fn tell(&mut self) -> Result<(), NotFollowed> {
-        if self.is_told {
+    /// Publishes the list to the watch, if it has changed.
+    fn publish(&mut self) -> Result<(), RefreshError> {
+        if self.is_published {
             return Ok(());
         }
         let (mut ids, mut serials) = (BTreeSet::new(), BTreeSet::new());
         for held in self.held.values() {
             match held {
-                Held::Id(id) => drop(ids.insert(id.clone())),
-                Held::Serial(serial) => drop(serials.insert(serial.clone())),
+                DeniedPeer::Id(id) => drop(ids.insert(id.clone())),
+                DeniedPeer::Serial(serial) => drop(serials.insert(serial.clone())),
             }
         }
         let list = DenyList::new(DenyVersion(self.version), ids, serials);
         let taken = list.and_then(|list| self.watch.replace(list));
         taken.map_err(|error| {
             tracing::error!(%error, "failed to apply the deny-list");
-            NotFollowed::Unreadable
+            RefreshError::Unreadable
         })?;
         tracing::info!(version = self.version, entries = self.held.len(), "deny list loaded");
-        (self.is_told, self.is_closed) = (true, false);
+        (self.is_published, self.is_closed) = (true, false);
         Ok(())
     }
 
-    /// Shuts everybody out until the list can be followed again.
-    fn close(&mut self, why: NotFollowed) {
+    /// Denies all peers until the list can be refreshed again.
+    fn close(&mut self, why: RefreshError) {
         if !std::mem::replace(&mut self.is_closed, true) {
             tracing::error!(
                 %why,
@@ -263,48 +263,49 @@ impl Denials {
                 "the deny-list is no longer available: closing all connections and rejecting new ones"
             );
             self.watch.close();
-            self.is_told = false;
+            self.is_published = false;
         }
     }
 
-    /// Takes a look that is given up when it takes too long.
-    async fn look(&mut self, listing: &impl Listing, time_max: Duration) -> Result<(), NotFollowed> {
-        let looked = tokio::time::timeout(time_max, self.follow(listing)).await;
-        looked.unwrap_or(Err(NotFollowed::Busy))
+    /// Refreshes the list, with a timeout.
+    async fn refresh_with_timeout(&mut self, listing: &impl Listing, time_max: Duration) -> Result<(), RefreshError> {
+        let looked = tokio::time::timeout(time_max, self.refresh(listing)).await;
+        looked.unwrap_or(Err(RefreshError::Busy))
     }
 
-    /// Judges a look that ended now: gives when the list was last followed, unless the member has ended.
-    fn judge(
+    /// Handles the result of a refresh, and closes the list if it is stale or unreadable. Returns the time of the last
+    /// successful refresh, or `None` if the member has stopped.
+    fn handle_refresh(
         &mut self,
-        looked: Result<(), NotFollowed>,
+        looked: Result<(), RefreshError>,
         begun: MonotonicTime,
         last: MonotonicTime,
         now: MonotonicTime,
     ) -> Option<MonotonicTime> {
         match looked {
             Ok(()) => return Some(begun),
-            Err(NotFollowed::Ended) => return None,
-            Err(NotFollowed::Busy) if now.since(last) < STALE_MAX => {}
+            Err(RefreshError::Ended) => return None,
+            Err(RefreshError::Busy) if now.since(last) < STALE_MAX => {}
             Err(why) => self.close(why),
         }
         Some(last)
     }
 }
 
-/// Takes the list over for the first time, before anybody is let in. Says whether the member is still there.
-pub(super) async fn begin(engine: &Engine, denials: &mut Denials) -> bool {
-    let mut is_told = false;
+/// Loads the list for the first time, before any peer is admitted. Returns false if the member has stopped.
+pub(super) async fn load_initial(engine: &Engine, denials: &mut Denials) -> bool {
+    let mut is_logged = false;
     loop {
-        match denials.look(engine, LOOK_TIME_MAX).await {
+        match denials.refresh_with_timeout(engine, REFRESH_TIMEOUT).await {
             Ok(()) => return true,
-            Err(NotFollowed::Ended) => return false,
-            Err(why) if !is_told => {
+            Err(RefreshError::Ended) => return false,
+            Err(why) if !is_logged => {
                 tracing::error!(
                     %why,
                     finding = "member_down",
                     "this member is not listening yet: the deny-list is unavailable"
                 );
-                is_told = true;
+                is_logged = true;
             }
             Err(_) => {}
         }
@@ -312,8 +313,9 @@ pub(super) async fn begin(engine: &Engine, denials: &mut Denials) -> bool {
     }
 }
 
-/// Follows the deny-list and the leader, and closes the connections of those who may not stay, until the member ends.
-pub(super) async fn keep(
+/// Refreshes the deny-list, tracks contact with the leader, and closes connections that are no longer allowed, until
+/// the member stops.
+pub(super) async fn keep_refreshing(
     engine: Engine,
     mut denials: Denials,
     (mut contact, mut leader): (Contact, Leader),
@@ -323,27 +325,27 @@ pub(super) async fn keep(
     let mut last = clock.monotonic();
     loop {
         let asked = clock.monotonic();
-        // A member whose thread stands still hears nothing, and its list is to be closed all the same.
-        let heard = match tokio::time::timeout(LOOK_TIME_MAX, leader.hear()).await {
+        // Use a timeout, so that the list is closed even if the member's thread is stuck.
+        let heard = match tokio::time::timeout(REFRESH_TIMEOUT, leader.poll()).await {
             Ok(Ok(heard)) => Some(heard),
             Ok(Err(EngineError::Overloaded)) | Err(_) => None,
             Ok(Err(EngineError::Ended)) => return,
         };
         let begun = clock.monotonic();
-        let looked = denials.look(&engine, LOOK_TIME_MAX).await;
-        if let Some(Heard { applied, agreed }) = heard {
-            if let Some(agreed) = agreed {
-                contact.told(asked, agreed);
+        let looked = denials.refresh_with_timeout(&engine, REFRESH_TIMEOUT).await;
+        if let Some(LogProgress { applied, commit_index }) = heard {
+            if let Some(commit_index) = commit_index {
+                contact.record_commit_index(asked, commit_index);
             }
             if looked.is_ok() {
-                contact.followed(applied);
+                contact.record_refresh(applied);
             }
         }
-        match denials.judge(looked, begun, last, clock.monotonic()) {
+        match denials.handle_refresh(looked, begun, last, clock.monotonic()) {
             Some(followed) => last = followed,
             None => return,
         }
-        // By the time at which the leader was asked: a slow look is no loss of contact.
+        // Evaluate at the time of the request to the leader, so that a slow refresh is not a loss of contact.
         open.cut_off(contact.is_lost(asked));
         let closed = open.sweep();
         if closed > 0 {

@@ -1,7 +1,7 @@
-//! What depots ask of this member.
+//! The gRPC service for depots.
 //!
-//! Owns the checks of who asks, and of what a depot signed: a receipt is proposed only if the key that was registered when
-//! the depot joined signed it. A depot speaks for itself alone, and can't change that key.
+//! Authorises each caller and verifies its signatures: a receipt is proposed only if it is signed with the key that was
+//! registered at the depot's enrolment. A depot may only act for itself, and can't change that key.
 
 mod charges;
 mod damage;
@@ -43,7 +43,7 @@ use tonic::{Request, Response, Status};
 
 use super::agents::key_of;
 use super::api::{Backups, Follow};
-use super::asking::{ask, fixed, in_session, look, no_session, peer_of, plain, session};
+use super::asking::{ask, fixed, in_session, look, no_session, peer_of, sessionless, session};
 use super::certifier::serial_of;
 use super::engine::Engine;
 use super::failure::rejected;
@@ -62,12 +62,12 @@ use crate::state::registry::depots::{ChangeDepot, DepotFacts, DepotRow, DepotSta
 use crate::state::registry::sources::SourceFacts;
 use crate::state::{Answer, Rows, Unreadable, query, residency, retention};
 
-/// How often what the group holds of a depot is looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Changes that may wait for a depot to read them.
+/// Interval between checks for changes in a depot's status.
+const STATUS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum status updates queued for a depot.
 const CHANGES_MAX: usize = 4;
 
-/// The service of depots.
+/// The gRPC service for depots.
 #[derive(Clone)]
 pub struct DepotService {
     engine: Engine,
@@ -80,12 +80,12 @@ pub struct DepotService {
 }
 
 impl DepotService {
-    /// The service of a member.
+    /// Creates the service for a member.
     pub fn new(engine: Engine, backups: Backups, clock: Arc<dyn Clock>) -> Self {
         Self { engine, backups, clock, members: None, liveness: None }
     }
 
-    /// The same service, with the connections to the other members.
+    /// Gives the service the connections to the other members.
     #[must_use]
     pub fn with_members(self, members: Arc<super::peers::Links>) -> Self {
         Self { members: Some(members), ..self }
@@ -96,13 +96,13 @@ impl DepotService {
         look(&self.engine, move |rows| registered(rows, &caller)).await
     }
 
-    /// The same service, reporting to a failure detector.
+    /// Makes the service report to a failure detector.
     #[must_use]
     pub fn with_liveness(self, liveness: Arc<HostLiveness>) -> Self {
         Self { liveness: Some(liveness), ..self }
     }
 
-    /// Records a signal of a depot whose request the leader has answered.
+    /// Records a liveness signal from a depot whose request the leader has answered.
     fn heard(&self, peer: &PeerIdentity, signal: Signal) {
         if let Some(liveness) = &self.liveness {
             liveness.record(DepotId(peer.id.subject.0), signal);
@@ -112,7 +112,7 @@ impl DepotService {
     async fn open_session(&self, peer: &PeerIdentity, id: &[u8]) -> Result<Done, Failure> {
         self.registered(peer).await?;
         let open = OpenSession { session: ClientSession(fixed(id, "a session's id")?) };
-        Ok(done(ask(&self.engine, plain(open.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(open.into(), peer)?).await?))
     }
 
     async fn announce(&self, peer: &PeerIdentity, asked: AnnounceRequest) -> Result<Done, Failure> {
@@ -135,7 +135,7 @@ impl DepotService {
         }
         let row = self.registered(peer).await?;
         let command = receipt(DepotId(peer.id.subject.0), &row, &asked)?;
-        Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(command.into(), peer)?).await?))
     }
 
     async fn judge_upload(&self, peer: &PeerIdentity, asked: JudgeUploadRequest) -> Result<Welcome, Failure> {
@@ -160,7 +160,7 @@ impl DepotService {
         let (source, sequence) = (SourceId(fixed(&asked.source, "a source's id")?), asked.sequence);
         self.registered(peer).await?;
         look(&self.engine, move |rows| {
-            // The listing begins with the newest: the next one below the place behind it.
+            // The listing is newest first, so read the first row below `sequence + 1`.
             let found = query::snapshots(rows, source, sequence.checked_add(1), 1)?.rows;
             let head = found.into_iter().map(|(_, row)| row.facts).find(|facts| facts.sequence == sequence);
             let missing = || rejected("missing", "the cluster has committed no snapshot with this sequence number");
@@ -179,8 +179,8 @@ impl DepotService {
         Ok(Copies { depots: signers.iter().map(|depot| depot.0.to_vec()).collect() })
     }
 
-    /// Refuses a copy of the state to a depot that is not to keep any.
-    async fn require_keeper(&self, peer: &PeerIdentity) -> Result<(), Failure> {
+    /// Refuses a state backup to a depot that is not assigned to store state backups.
+    async fn require_state_backup_depot(&self, peer: &PeerIdentity) -> Result<(), Failure> {
         self.registered(peer).await?;
         let depot = DepotId(peer.id.subject.0);
         let is_keeper = look(&self.engine, move |rows| Ok(Ok(keepers(rows)?.contains(&depot)))).await?;
@@ -199,16 +199,16 @@ impl DepotService {
         .await
     }
 
-    /// Says how things stand whenever that changes, until it can't be said.
+    /// Sends the depot's status whenever it changes, until a read fails or the stream closes.
     async fn follow(self, peer: PeerIdentity, changes: mpsc::Sender<Result<FollowReply, Status>>) {
-        let mut interval = tokio::time::interval(LOOK_EVERY);
-        let mut said = None;
+        let mut interval = tokio::time::interval(STATUS_CHECK_INTERVAL);
+        let mut last_sent = None;
         while !changes.is_closed() {
             interval.tick().await;
             let (result, is_over) = match self.standing(&peer).await {
-                Ok(standing) if said.as_ref() == Some(&standing) => continue,
+                Ok(standing) if last_sent.as_ref() == Some(&standing) => continue,
                 Ok(standing) => {
-                    said = Some(standing.clone());
+                    last_sent = Some(standing.clone());
                     (follow_reply::Result::Standing(standing), false)
                 }
                 Err(failure) => (follow_reply::Result::Failure(failure), true),
@@ -220,7 +220,7 @@ impl DepotService {
     }
 }
 
-/// The caller as the registry knows it, under the name and in the region of its certificate.
+/// The caller's registry row. It must match the name and region in the caller's certificate.
 pub(super) fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<DepotRow, Failure>, Unreadable> {
     let row = query::depot(rows, &DepotId(peer.id.subject.0))?;
     let Some(row) = row.filter(|row| row.subject.as_str() == peer.id.to_string()) else {
@@ -231,7 +231,7 @@ pub(super) fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<Depo
     Ok(if is_there { Ok(row) } else { Err(rejected("other-region", "the depot's site is in another region")) })
 }
 
-/// Whether anything that somebody has shown to a depot stands on the deny-list. What can't be read is denied.
+/// Whether any name or serial number presented to a depot is on the deny-list. An invalid one counts as denied.
 fn is_denied(rows: &Rows, names: &[String], serials: &[Vec<u8>]) -> Result<bool, Unreadable> {
     let names = names.iter().map(|name| Subject::new(name).ok().map(Denial::Identity));
     let serial = |bytes: &Vec<u8>| Serial::from_bytes(bytes).and_then(|serial| serial_of(&serial)).map(Denial::Serial);
@@ -244,7 +244,8 @@ fn is_denied(rows: &Rows, names: &[String], serials: &[Vec<u8>]) -> Result<bool,
     Ok(false)
 }
 
-/// Whether packs may come: from the source's agent, under its live upload, into a depot that its contract allows.
+/// Authorises an upload. It must come from the source's agent, be the source's current upload, and go to a depot that
+/// the backup policy allows.
 fn judge_upload(
     rows: &Rows,
     id: DepotId,
@@ -261,8 +262,8 @@ fn judge_upload(
     }
     let live = query::epoch(rows, &source)?.unwrap_or_default();
     let is_current = if (upload, epoch) == (UploadId([0; 16]), 0) {
-        // The source's assignment is the journal's grant, so a move fences it and a snapshot does not. It does not depend on
-        // the policy, so that the spool drains after the option is turned off.
+        // A journal upload is authorised by the source's assignment, so a move fences it and a snapshot does not. The
+        // policy is not consulted, so that the spool drains after the option is turned off.
         query::source_moves(rows, &source)?.and_then(|it| it.current).is_none_or(|it| it.is_adopted)
     } else {
         (live.live, live.epoch) == (Some(upload), epoch)
@@ -280,7 +281,7 @@ fn judge_upload(
     Ok(Ok(Welcome { run, quota_bytes, stored_bytes, keys, ..welcome(rows, source, &row.facts)? }))
 }
 
-/// What a depot must know of a source.
+/// The signing keys and home domain of a source, which a depot needs.
 fn welcome(rows: &Rows, source: SourceId, facts: &SourceFacts) -> Result<Welcome, Unreadable> {
     let former = query::source_moves(rows, &source)?.unwrap_or_default().former_signers;
     Ok(Welcome {
@@ -291,7 +292,7 @@ fn welcome(rows: &Rows, source: SourceId, facts: &SourceFacts) -> Result<Welcome
     })
 }
 
-/// The command that a receipt comes to, if the depot signed it.
+/// Converts a receipt into a command, after verifying the depot's signature.
 fn receipt(depot: DepotId, row: &DepotRow, asked: &RegisterReceiptRequest) -> Result<RegisterReceipt, Failure> {
     let source = SourceId(fixed(&asked.source, "a source's id")?);
     let pack = |pack: &strongroom_proto::depots::v1::HeldPack| {
@@ -329,12 +330,12 @@ fn orders_reply(result: Result<Orders, Failure>) -> Response<GetOrdersReply> {
     })
 }
 
-type Standings = Pin<Box<dyn Stream<Item = Result<FollowReply, Status>> + Send>>;
+type StatusStream = Pin<Box<dyn Stream<Item = Result<FollowReply, Status>> + Send>>;
 
 #[deny(clippy::missing_trait_methods)]
 #[tonic::async_trait]
 impl Depots for DepotService {
-    type FollowStream = Standings;
+    type FollowStream = StatusStream;
     type BackupStream = Follow<BackupPart>;
 
     async fn regain_snapshot(&self, request: Request<RegainSnapshotRequest>) -> Result<Response<ChangeReply>, Status> {
@@ -344,7 +345,7 @@ impl Depots for DepotService {
 
     async fn backup(&self, request: Request<BackupRequest>) -> Result<Response<Follow<BackupPart>>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
-        Ok(Response::new(match self.require_keeper(&peer).await {
+        Ok(Response::new(match self.require_state_backup_depot(&peer).await {
             Ok(()) => self.backups.clone().follow(self.engine.clone(), peer),
             Err(failure) => Backups::refused(failure),
         }))
@@ -490,7 +491,7 @@ impl Depots for DepotService {
         }))
     }
 
-    async fn follow(&self, request: Request<FollowRequest>) -> Result<Response<Standings>, Status> {
+    async fn follow(&self, request: Request<FollowRequest>) -> Result<Response<StatusStream>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
         let (changes, waiting) = mpsc::channel(CHANGES_MAX);
         tokio::spawn(self.clone().follow(peer, changes));

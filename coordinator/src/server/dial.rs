@@ -1,4 +1,4 @@
-//! Connections to other members, known by their ids.
+//! Connects to other members, identified by their ids.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use super::engine::subject_of;
 use super::open::{Lasts, OpenConnections};
 use crate::id::MemberId;
 
-/// Connects to one member at `host:port`, and to nobody else who answers there.
+/// Connects to a member at `host:port`. Fails if the server there has another identity.
 pub async fn dial_member(member: MemberId, address: &str, tls: Arc<ClientConfig>) -> Result<Channel, DialError> {
     dial::dial_member(SubjectId(subject_of(member)), address, tls).await
 }
 
-/// Connects to one member, and closes the connection when that one may not stay any more.
+/// Connects to a member, and closes the connection once that member is no longer authorised.
 pub async fn dial_member_watched(
     member: MemberId,
     address: &str,

@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 use super::engine::Engine;
 use super::enrolment::known_members;
 
-/// The service of one member.
+/// The gRPC discovery service of a member.
 pub(super) struct DiscoveryService(pub(super) Engine);
 
 #[deny(clippy::missing_trait_methods)]

@@ -1,9 +1,8 @@
-//! A stream that is ended from outside, whatever its other end does.
+//! A stream wrapper that can be cancelled from outside, whatever the peer does.
 //!
-//! Owns the ending, and not the reason: the deadline of those who have proven nothing ([`Timed`]), or a peer that may not
-//! stay ([`super::open`]). It is one of the connection and not of what is done with it: looked at with each step, reading,
-//! writing, flushing and closing alike, and whichever of them waits is woken by it. So whoever sends nothing, or reads
-//! nothing, is cut off like everybody else.
+//! The caller supplies the reason: the deadline for unauthenticated peers ([`Timed`]), or a peer that is no longer
+//! authorised ([`super::open`]). Cancellation applies to the whole connection. Every read, write, flush and shutdown
+//! checks for it, and a pending one is woken. So a peer that stops sending or reading is disconnected too.
 
 use std::io;
 use std::pin::Pin;
@@ -13,16 +12,16 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
 
-/// Why a stream ends, and what is held as long as it lasts.
+/// The reason for which a stream is cancelled. The value is held for the stream's lifetime.
 pub trait Reason: Unpin {
-    /// What whoever uses the stream is told.
+    /// The error that operations return after cancellation.
     const ERROR: io::ErrorKind;
 
-    /// The stream has just ended.
+    /// Called once, when the stream notices its cancellation.
     fn tell(&self) {}
 }
 
-/// A stream that lasts until the other end of a channel goes.
+/// A stream that is cancelled when the sender of a channel is dropped.
 pub struct Ending<S, R> {
     stream: S,
     end: oneshot::Receiver<()>,
@@ -31,31 +30,31 @@ pub struct Ending<S, R> {
 }
 
 /// A stream with a deadline.
-pub(super) type Timed<S> = Ending<S, Late>;
+pub(super) type Timed<S> = Ending<S, DeadlinePassed>;
 
-/// Its time is over.
-pub(super) struct Late;
+/// The reason for a stream whose deadline has passed.
+pub(super) struct DeadlinePassed;
 
-impl Reason for Late {
+impl Reason for DeadlinePassed {
     const ERROR: io::ErrorKind = io::ErrorKind::TimedOut;
 }
 
 impl<S> Timed<S> {
-    /// The stream, for so long from now on.
+    /// Wraps a stream with a deadline `time_max` from now.
     pub(super) fn new(stream: S, time_max: Duration) -> Self {
         let (mut at_the_end, end) = oneshot::channel();
         tokio::spawn(async move { drop(tokio::time::timeout(time_max, at_the_end.closed()).await) });
-        Self::until(end, stream, Late)
+        Self::until(end, stream, DeadlinePassed)
     }
 }
 
 impl<S, R: Reason> Ending<S, R> {
-    /// The stream, until the other end of the channel goes.
+    /// Wraps a stream, which is cancelled when the sender of `end` is dropped.
     pub(super) const fn until(end: oneshot::Receiver<()>, stream: S, reason: R) -> Self {
         Self { stream, end, has_ended: false, reason }
     }
 
-    /// Fails once the stream has ended, and wakes the task then.
+    /// Fails if the stream is cancelled. Otherwise registers the task to be woken on cancellation.
     fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if !self.has_ended && Pin::new(&mut self.end).poll(cx).is_ready() {
             self.reason.tell();
@@ -108,14 +107,14 @@ mod tests {
 
     use super::*;
 
-    /// Longer than any step takes that does not wait for the other end.
+    /// Longer than any operation that does not wait for the peer.
     const LIMIT: Duration = Duration::from_secs(20);
 
-    /// Runs a step that waits for the other end, until the stream's time is over.
+    /// Starts an operation that waits for the peer, expires the deadline, and returns the operation's error.
     async fn cut_off(step: impl AsyncFnOnce(Timed<tokio::io::DuplexStream>) -> io::Result<()>) -> io::ErrorKind {
         let (near, _far) = tokio::io::duplex(1);
         let (time, is_over) = oneshot::channel::<()>();
-        let mut step = Box::pin(step(Timed::until(is_over, near, Late)));
+        let mut step = Box::pin(step(Timed::until(is_over, near, DeadlinePassed)));
         let is_waiting = std::future::poll_fn(|cx| Poll::Ready(step.as_mut().poll(cx).is_pending()));
         assert!(is_waiting.await, "the step does not wait for the other end");
         drop(time);
@@ -123,17 +122,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_reads_nothing_is_cut_off_like_whoever_sends_nothing() {
+    async fn the_deadline_interrupts_blocked_reads_and_writes() {
         let read = cut_off(async |mut stream| stream.read_u8().await.map(drop)).await;
         let write = cut_off(async |mut stream| stream.write_all(&[0; 64]).await).await;
         assert_eq!((read, write), (io::ErrorKind::TimedOut, io::ErrorKind::TimedOut));
     }
 
     #[tokio::test]
-    async fn nothing_is_done_after_the_time() {
+    async fn every_operation_fails_after_the_deadline() {
         let (near, _far) = tokio::io::duplex(64);
         let (time, is_over) = oneshot::channel::<()>();
-        let mut stream = Timed::until(is_over, near, Late);
+        let mut stream = Timed::until(is_over, near, DeadlinePassed);
         stream.write_all(&[0]).await.unwrap();
         drop(time);
         for _ in 0..2 {

@@ -1,10 +1,12 @@
-//! The thread that has the member.
+//! The thread that owns the member.
 //!
-//! Owns the queue in front of it and the people who wait behind tickets. Orders that came while a turn was under way are
-//! taken together, so that they share a write. When the member ends, everybody who waits is told that nothing is known.
+//! Manages the member's input queue and the callers that wait for replies, identified by tickets. Inputs that arrive
+//! during one iteration of the event loop are handled as a batch, so that they share a write. When the member stops,
+//! every waiting caller learns that its outcome is unknown.
 //!
-//! **A panic ends the member**, on this thread or on the worker's, with an error that whoever waits for the thread sees:
-//! what it holds in memory may be half of something, and what it has on its disk is whole. Nothing goes on without it.
+//! **A panic stops the member**, whether it occurs on this thread or on a worker, and joining the thread returns an
+//! error. The member's memory may be inconsistent, but its data on disk is intact. Nothing continues without the
+//! member.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -25,37 +27,37 @@ use crate::raft::{Change, Standing};
 use crate::state::{Outcome, Request, Rows, Stamp};
 use backups::Backup;
 pub use backups::BackupCounts;
-use beat::Beat;
+use beat::Ticker;
 pub use histogram::Histogram;
 #[cfg(feature = "mutants")]
 pub use stepped::Stepped;
 pub use tally::Tally;
 use tally::family;
 
-/// Orders that may wait; more are refused at the door.
-const ORDERS_MAX: usize = 16 * 1024;
-/// Bytes of other members' envelopes that may wait; their streams stand still meanwhile.
+/// Maximum queued inputs. Further ones are rejected as overload.
+const INPUTS_MAX: usize = 16 * 1024;
+/// Maximum queued bytes of envelopes from other members. At the limit, their streams are blocked.
 const ENVELOPE_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Orders that one turn takes together.
+/// Maximum inputs per iteration of the event loop.
 const BATCH_MAX: usize = 1_024;
-/// Jobs that may wait for a worker: there is one of each kind at a time.
+/// Maximum jobs queued for a worker. Only one job of each kind exists at a time.
 const JOBS_MAX: usize = 4;
 
-/// Looks at the rows on the member's thread; it must be quick.
+/// Reads the rows on the member's thread. It must be quick.
 type Look = Box<dyn FnOnce(Result<&Rows, Answer>) + Send>;
-/// Looks at the member on its thread; it must be quick.
+/// Inspects the member on its thread. It must be quick.
 type Inspect = Box<dyn FnOnce(&Member) + Send>;
 
-/// Makes a request out of what the member knows at the moment, or none; it must be quick.
+/// Builds a request, or none, from the member's current state. It must be quick.
 type Prepare = Box<dyn FnOnce(&Member) -> Option<Request> + Send>;
 
-enum Order {
+enum Input {
     Event(Event),
     Prepared {
         prepare: Prepare,
         reply: oneshot::Sender<Answer>,
     },
-    /// What another member says, and the room that it takes in the queue.
+    /// A message from another member, with the permit for its bytes in the queue.
     Envelope(Envelope, OwnedSemaphorePermit),
     Submit {
         request: Request,
@@ -69,21 +71,21 @@ enum Order {
     Look(Look),
     Copy(oneshot::Sender<Result<PassingFile, Answer>>),
     Inspect(Inspect),
-    /// The worker did not come to the end of a job.
+    /// A job panicked on its worker.
     JobLost,
-    /// A look at the clock, for a thread that would otherwise sleep through its ticks.
+    /// Wakes the thread to check its clock, so that it does not sleep through ticks.
     Wake,
-    /// The thread is to end.
+    /// Stops the thread.
     Stop,
 }
 
-/// Why the engine does not answer.
+/// Why the engine did not answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
-    /// Too many orders wait. None of this one was done.
+    /// The queue is full. The call had no effect.
     #[error("the member is overloaded")]
     Overloaded,
-    /// The member has ended; what became of the order is not known.
+    /// The member has stopped. The outcome of the call is unknown.
     #[error("the member has stopped")]
     Ended,
 }
@@ -110,7 +112,7 @@ impl Network for Links {
 /// A handle to the member's thread.
 #[derive(Clone)]
 pub struct Engine {
-    orders: mpsc::Sender<Order>,
+    inputs: mpsc::Sender<Input>,
     envelope_bytes: Arc<Semaphore>,
     standing: watch::Receiver<Standing>,
     applied: watch::Receiver<LogIndex>,
@@ -118,124 +120,124 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Starts the thread.
+    /// Starts the member's thread and its workers.
     pub fn start(
         member: Member,
         links: Arc<Links>,
         clock: Arc<dyn Clock>,
         tick: Duration,
     ) -> (Self, JoinHandle<Result<(), MemberError>>) {
-        let (orders, queue) = mpsc::channel(ORDERS_MAX);
-        let ((jobs, worker), (aside, packer)) = (worker(&orders), worker(&orders));
-        let (engine, desk) = Self::with_desk(&member, orders, [jobs, aside], links, (clock, tick));
+        let (inputs, queue) = mpsc::channel(INPUTS_MAX);
+        let ((jobs, worker), (long_jobs, packer)) = (worker(&inputs), worker(&inputs));
+        let (engine, event_loop) = Self::with_event_loop(&member, inputs, [jobs, long_jobs], links, (clock, tick));
         let thread = std::thread::spawn(move || {
-            let ended = unless_it_panics(|| desk.serve(member, queue));
-            // The folder may be opened again only when nobody writes into it any more.
+            let ended = catch_panic(|| event_loop.serve(member, queue));
+            // Wait for the workers: the directory may only be reopened once all writes have stopped.
             drop((worker.join(), packer.join()));
             ended
         });
         (engine, thread)
     }
 
-    fn with_desk(
+    fn with_event_loop(
         member: &Member,
-        orders: mpsc::Sender<Order>,
-        [jobs, aside]: [crossbeam_channel::Sender<Job>; 2],
+        inputs: mpsc::Sender<Input>,
+        [jobs, long_jobs]: [crossbeam_channel::Sender<Job>; 2],
         links: Arc<dyn Network>,
         (clock, tick): (Arc<dyn Clock>, Duration),
-    ) -> (Self, Desk) {
+    ) -> (Self, EventLoop) {
         let (announce, standing) = watch::channel(member.standing());
         let (changed, applied) = watch::channel(member.machine().position().index);
         let now = clock.monotonic();
         let tally = Arc::new(Tally::new(now));
-        let desk = Desk {
+        let event_loop = EventLoop {
             clock,
             links,
             announce,
             changed,
             jobs,
-            aside,
+            long_jobs,
             waiting: BTreeMap::new(),
             next: 0,
-            beat: Beat::new(tick, now),
-            is_alone: false,
+            beat: Ticker::new(tick, now),
+            is_worker_gone: false,
             tally: Arc::clone(&tally),
         };
         let envelope_bytes = Arc::new(Semaphore::new(ENVELOPE_BYTES_MAX));
-        (Self { orders, envelope_bytes, standing, applied, tally }, desk)
+        (Self { inputs, envelope_bytes, standing, applied, tally }, event_loop)
     }
 
-    /// What the member is, as of its last word.
+    /// The member's most recently published Raft status.
     pub fn standing(&self) -> Standing {
         *self.standing.borrow()
     }
 
-    /// Follows what the member is.
+    /// Subscribes to the member's Raft status.
     pub fn watch(&self) -> watch::Receiver<Standing> {
         self.standing.clone()
     }
 
-    /// Follows how far the log is applied.
+    /// Subscribes to the applied index.
     pub fn applied(&self) -> watch::Receiver<LogIndex> {
         self.applied.clone()
     }
 
-    /// Orders that wait for the thread.
+    /// The number of inputs queued for the thread.
     pub fn queued(&self) -> usize {
-        self.orders.max_capacity() - self.orders.capacity()
+        self.inputs.max_capacity() - self.inputs.capacity()
     }
 
-    /// What was counted since this process opened the member.
+    /// The counters since this process opened the member.
     pub fn tally(&self) -> &Tally {
         &self.tally
     }
 
-    /// Lets the member take an event. Under overload it is dropped, which the protocol bears.
+    /// Queues an event for the member. Under overload the event is dropped, which the protocol tolerates.
     pub fn event(&self, event: Event) -> Result<(), EngineError> {
-        self.order(Order::Event(event))
+        self.enqueue(Input::Event(event))
     }
 
-    /// Lets the member take an event that must not be lost.
+    /// Queues an event that must not be lost, and waits for space if necessary.
     pub async fn tell(&self, event: Event) -> Result<(), EngineError> {
-        self.orders.send(Order::Event(event)).await.map_err(|_| EngineError::Ended)
+        self.inputs.send(Input::Event(event)).await.map_err(|_| EngineError::Ended)
     }
 
-    /// Lets the thread look at its clock. A thread with too much to do does so anyway.
+    /// Wakes the thread to check its clock. An overloaded thread checks it anyway.
     pub fn wake(&self) -> Result<(), EngineError> {
-        match self.order(Order::Wake) {
+        match self.enqueue(Input::Wake) {
             Err(EngineError::Overloaded) | Ok(()) => Ok(()),
             ended => ended,
         }
     }
 
-    /// Ends the thread. Whoever waits is not answered any more.
+    /// Stops the thread. Pending calls are not answered.
     pub async fn stop(&self) {
-        drop(self.orders.send(Order::Stop).await);
+        drop(self.inputs.send(Input::Stop).await);
     }
 
-    /// Waits until the thread has ended.
+    /// Waits until the thread has stopped.
     pub(super) async fn ended(&self) {
-        self.orders.closed().await;
+        self.inputs.closed().await;
     }
 
-    /// Waits until the member can take an envelope: what comes over a connection waits there.
+    /// Queues an envelope, and waits for space if necessary. This applies backpressure to the sender's connection.
     pub async fn envelope(&self, envelope: Envelope) -> Result<(), EngineError> {
         let bytes = envelope.encoded_len().min(ENVELOPE_BYTES_MAX);
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let room = Arc::clone(&self.envelope_bytes).acquire_many_owned(bytes).await;
         let room = room.map_err(|_| EngineError::Ended)?;
-        self.orders.send(Order::Envelope(envelope, room)).await.map_err(|_| EngineError::Ended)
+        self.inputs.send(Input::Envelope(envelope, room)).await.map_err(|_| EngineError::Ended)
     }
 
-    /// Asks for a command.
+    /// Proposes a command, and waits for its outcome.
     pub async fn submit(&self, request: Request) -> Result<Answer, EngineError> {
         let (reply, answer) = oneshot::channel();
-        self.order(Order::Submit { request, reply })?;
+        self.enqueue(Input::Submit { request, reply })?;
         answer.await.map_err(|_| EngineError::Ended)
     }
 
-    /// Asks for a command that is made from what the member knows when its turn comes, with nothing between; or the
-    /// reason for which none is made.
+    /// Proposes a command that `prepare` builds from the member's state, with no other input handled in between.
+    /// Returns the error of `prepare` if it builds none.
     pub async fn submit_prepared<E: Send + 'static>(
         &self,
         prepare: impl FnOnce(&Member) -> Result<Request, E> + Send + 'static,
@@ -243,143 +245,144 @@ impl Engine {
         let (reply, answer) = oneshot::channel();
         let (refuse, refused) = oneshot::channel();
         let prepare = move |member: &Member| prepare(member).map_err(|reason| drop(refuse.send(reason))).ok();
-        self.order(Order::Prepared { prepare: Box::new(prepare), reply })?;
+        self.enqueue(Input::Prepared { prepare: Box::new(prepare), reply })?;
         match answer.await {
             Ok(answer) => Ok(Ok(answer)),
             Err(_) => refused.await.map(Err).map_err(|_| EngineError::Ended),
         }
     }
 
-    /// Asks for a change of the members.
+    /// Proposes a membership change, and waits for its outcome.
     pub async fn change(&self, change: Change, request: Option<Request>) -> Result<Answer, EngineError> {
         let (reply, answer) = oneshot::channel();
-        self.order(Order::Change { change, request, reply })?;
+        self.enqueue(Input::Change { change, request, reply })?;
         answer.await.map_err(|_| EngineError::Ended)
     }
 
-    /// Reads what the state is after all that was acknowledged before.
+    /// Performs a linearisable read of the state.
     pub async fn read<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Rows) -> T + Send + 'static,
     ) -> Result<Result<T, Answer>, EngineError> {
         let (reply, answer) = oneshot::channel();
-        self.order(Order::Look(Box::new(move |rows| drop(reply.send(rows.map(look))))))?;
+        self.enqueue(Input::Look(Box::new(move |rows| drop(reply.send(rows.map(look))))))?;
         answer.await.map_err(|_| EngineError::Ended)
     }
 
-    /// Copies the state as of its last flush. If nobody waits any more when the copy is there, it is removed at once.
+    /// Copies the state as of its last flush. If the caller has gone when the copy is ready, the copy is removed at
+    /// once.
     pub async fn copy(&self) -> Result<Result<PassingFile, Answer>, EngineError> {
         let (reply, copied) = oneshot::channel();
-        self.order(Order::Copy(reply))?;
+        self.enqueue(Input::Copy(reply))?;
         copied.await.map_err(|_| EngineError::Ended)
     }
 
-    /// Looks at this member, whatever the others know.
+    /// Inspects this member's local state, which may be stale.
     pub async fn inspect<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Member) -> T + Send + 'static,
     ) -> Result<T, EngineError> {
         let (reply, answer) = oneshot::channel();
-        self.order(Order::Inspect(Box::new(move |member| drop(reply.send(look(member))))))?;
+        self.enqueue(Input::Inspect(Box::new(move |member| drop(reply.send(look(member))))))?;
         answer.await.map_err(|_| EngineError::Ended)
     }
 
-    fn order(&self, order: Order) -> Result<(), EngineError> {
-        self.orders.try_send(order).map_err(|refused| match refused {
+    fn enqueue(&self, input: Input) -> Result<(), EngineError> {
+        self.inputs.try_send(input).map_err(|refused| match refused {
             mpsc::error::TrySendError::Full(_) => EngineError::Overloaded,
             mpsc::error::TrySendError::Closed(_) => EngineError::Ended,
         })
     }
 }
 
-/// A thread that does one job after the other.
-fn worker(orders: &mpsc::Sender<Order>) -> (crossbeam_channel::Sender<Job>, JoinHandle<()>) {
+/// Starts a worker thread that runs jobs sequentially.
+fn worker(inputs: &mpsc::Sender<Input>) -> (crossbeam_channel::Sender<Job>, JoinHandle<()>) {
     let (jobs, work) = crossbeam_channel::bounded::<Job>(JOBS_MAX);
-    let back = orders.downgrade();
+    let back = inputs.downgrade();
     let thread = std::thread::spawn(move || {
         for job in work {
-            let order = unless_it_panics(|| Ok(Order::Event(job.run()))).unwrap_or(Order::JobLost);
-            // If the engine is gone, nobody needs what came of the job.
+            let input = catch_panic(|| Ok(Input::Event(job.run()))).unwrap_or(Input::JobLost);
+            // If the engine is gone, the job's result is not needed.
             let Some(back) = back.upgrade() else { return };
-            drop(back.blocking_send(order));
+            drop(back.blocking_send(input));
         }
     });
     (jobs, thread)
 }
 
-/// What the thread has besides the member.
-struct Desk {
+/// The state of the member's thread, apart from the member itself.
+struct EventLoop {
     clock: Arc<dyn Clock>,
     links: Arc<dyn Network>,
     announce: watch::Sender<Standing>,
     changed: watch::Sender<LogIndex>,
     jobs: crossbeam_channel::Sender<Job>,
-    /// For what takes so long that flushes may not wait for it.
-    aside: crossbeam_channel::Sender<Job>,
+    /// A second worker for long jobs, which must not delay flushes.
+    long_jobs: crossbeam_channel::Sender<Job>,
     waiting: BTreeMap<Ticket, Waiting>,
     next: u64,
-    beat: Beat,
-    /// A job was not taken: the worker is gone.
-    is_alone: bool,
+    beat: Ticker,
+    /// Set when a job could not be queued because its worker has exited.
+    is_worker_gone: bool,
     tally: Arc<Tally>,
 }
 
-/// Does something, and makes an error of a panic. What was touched must not be used any more.
-fn unless_it_panics<T>(act: impl FnOnce() -> Result<T, MemberError>) -> Result<T, MemberError> {
+/// Runs `act`, and converts a panic into an error. After a panic, the state that `act` touched must not be used.
+fn catch_panic<T>(act: impl FnOnce() -> Result<T, MemberError>) -> Result<T, MemberError> {
     std::panic::catch_unwind(AssertUnwindSafe(act)).unwrap_or(Err(MemberError::Panicked))
 }
 
-/// What is known of a command that somebody waits for.
+/// The details of a pending proposal that the counters need.
 #[derive(Clone, Copy)]
-struct Asked {
+struct Proposal {
     family: &'static str,
     backup: Option<Backup>,
     since: MonotonicTime,
 }
 
-/// Somebody who waits.
+/// A caller that waits for a reply.
 enum Waiting {
-    /// For what became of a command.
-    Answer(oneshot::Sender<Answer>, Asked),
+    /// Waits for the outcome of a command.
+    Answer(oneshot::Sender<Answer>, Proposal),
     Rows(Look),
     Copy(oneshot::Sender<Result<PassingFile, Answer>>),
 }
 
-impl Desk {
-    fn serve(mut self, mut member: Member, mut queue: mpsc::Receiver<Order>) -> Result<(), MemberError> {
+impl EventLoop {
+    fn serve(mut self, mut member: Member, mut queue: mpsc::Receiver<Input>) -> Result<(), MemberError> {
         let mut batch = Vec::with_capacity(BATCH_MAX);
         loop {
             let taken = queue.blocking_recv_many(&mut batch, BATCH_MAX);
             if taken == 0 {
                 return Ok(());
             }
-            for order in batch.drain(..) {
-                if matches!(order, Order::Stop) {
+            for input in batch.drain(..) {
+                if matches!(input, Input::Stop) {
                     return Ok(());
                 }
-                self.take(order, &mut member)?;
+                self.take(input, &mut member)?;
             }
             self.turn(&mut member)?;
         }
     }
 
-    /// Has the member act on the orders that it has taken.
+    /// Runs one iteration, in which the member acts on the inputs that it has received.
     fn turn(&mut self, member: &mut Member) -> Result<(), MemberError> {
-        self.pass_time(member)?;
+        self.tick_if_due(member)?;
         member.turn(self)?;
         let applied = member.machine().position().index;
         self.changed.send_if_modified(|last| std::mem::replace(last, applied) != applied);
-        if self.is_alone { Err(MemberError::WorkerGone) } else { Ok(()) }
+        if self.is_worker_gone { Err(MemberError::WorkerGone) } else { Ok(()) }
     }
 
-    /// Lets a tick pass when one is due.
-    fn pass_time(&mut self, member: &mut Member) -> Result<(), MemberError> {
-        if self.beat.passes(self.clock.monotonic()) { member.take(Event::Tick, self) } else { Ok(()) }
+    /// Delivers a tick if one is due.
+    fn tick_if_due(&mut self, member: &mut Member) -> Result<(), MemberError> {
+        if self.beat.take_due_tick(self.clock.monotonic()) { member.take(Event::Tick, self) } else { Ok(()) }
     }
 
-    fn take(&mut self, order: Order, member: &mut Member) -> Result<(), MemberError> {
-        match order {
-            Order::Event(event) => {
+    fn take(&mut self, input: Input, member: &mut Member) -> Result<(), MemberError> {
+        match input {
+            Input::Event(event) => {
                 match &event {
                     Event::Flushed { result: Ok(()), .. } => self.tally.flushed(self.clock.monotonic()),
                     Event::SnapshotSent { to, is_done } => self.tally.sent(*to, *is_done),
@@ -387,45 +390,45 @@ impl Desk {
                 }
                 member.take(event, self)
             }
-            Order::Prepared { prepare, reply } => match prepare(member) {
-                Some(request) => self.take(Order::Submit { request, reply }, member),
+            Input::Prepared { prepare, reply } => match prepare(member) {
+                Some(request) => self.take(Input::Submit { request, reply }, member),
                 None => Ok(()),
             },
-            Order::Envelope(envelope, _room) => member.take(Event::Envelope(envelope), self),
-            Order::Submit { mut request, reply } => {
+            Input::Envelope(envelope, _room) => member.take(Event::Envelope(envelope), self),
+            Input::Submit { mut request, reply } => {
                 request.stamp = self.stamp();
                 let backup = Backup::of(&request.command, member.machine().rows());
-                let asked = Asked { family: family(request.command.action()), backup, since: self.clock.monotonic() };
+                let asked = Proposal { family: family(request.command.action()), backup, since: self.clock.monotonic() };
                 let ticket = self.wait(Waiting::Answer(reply, asked));
                 member.take(Event::Submit { ticket, request }, self)
             }
-            Order::Change { change, mut request, reply } => {
+            Input::Change { change, mut request, reply } => {
                 if let Some(request) = &mut request {
                     request.stamp = self.stamp();
                 }
-                let asked = Asked { family: "member", backup: None, since: self.clock.monotonic() };
+                let asked = Proposal { family: "member", backup: None, since: self.clock.monotonic() };
                 let ticket = self.wait(Waiting::Answer(reply, asked));
                 member.take(Event::Change { ticket, change, request }, self)
             }
-            Order::Look(look) => {
+            Input::Look(look) => {
                 let ticket = self.wait(Waiting::Rows(look));
                 member.take(Event::Read { ticket }, self)
             }
-            Order::Copy(reply) => {
+            Input::Copy(reply) => {
                 let ticket = self.wait(Waiting::Copy(reply));
                 member.take(Event::Copy { ticket }, self)
             }
-            Order::Inspect(look) => {
+            Input::Inspect(look) => {
                 look(member);
                 Ok(())
             }
-            Order::JobLost => Err(MemberError::Panicked),
-            Order::Wake | Order::Stop => Ok(()),
+            Input::JobLost => Err(MemberError::Panicked),
+            Input::Wake | Input::Stop => Ok(()),
         }
     }
 
-    /// Counts what became of a command.
-    fn note(&self, asked: Asked, answer: &Answer) {
+    /// Counts the outcome of a command.
+    fn note(&self, asked: Proposal, answer: &Answer) {
         self.tally.answered(asked.family, answer);
         let Answer::Applied { outcome, .. } = answer else { return };
         self.tally.committed(self.clock.monotonic().since(asked.since));
@@ -441,14 +444,14 @@ impl Desk {
         ticket
     }
 
-    /// The readings of this machine's clocks.
+    /// The current readings of this machine's clocks.
     fn stamp(&self) -> Stamp {
         let WallTime(micros) = self.clock.wall();
         Stamp { accrued_ms: self.clock.monotonic().nanos() / 1_000_000, wall: WallTime(micros) }
     }
 }
 
-impl Outbox for Desk {
+impl Outbox for EventLoop {
     fn send(&mut self, envelope: Envelope) {
         self.links.send(envelope);
     }
@@ -472,8 +475,8 @@ impl Outbox for Desk {
     }
 
     fn work(&mut self, job: Job) {
-        let jobs = if job.is_aside() { &self.aside } else { &self.jobs };
-        self.is_alone |= jobs.send(job).is_err();
+        let jobs = if job.is_aside() { &self.long_jobs } else { &self.jobs };
+        self.is_worker_gone |= jobs.send(job).is_err();
     }
 
     fn copy_ready(&mut self, ticket: Ticket, copy: PassingFile) {
@@ -489,14 +492,14 @@ impl Outbox for Desk {
     fn standing(&mut self, standing: Standing) {
         let leader = standing.leader.map(|it| it.to_string());
         tracing::info!(role = ?standing.role, term = standing.term.0, leader, "Raft status changed");
-        self.tally.led_by(standing.leader);
+        self.tally.record_leader(standing.leader);
         self.announce.send(standing).ok();
     }
 
     fn applied(&mut self, _at: Position, _outcome: &Outcome) {}
 }
 
-/// Says how a member is named in the certificates of its connections.
+/// The subject id that identifies a member in its certificates.
 pub fn subject_of(member: MemberId) -> [u8; 16] {
     let mut subject = [0; 16];
     let (_, number) = subject.split_at_mut(8);

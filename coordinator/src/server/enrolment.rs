@@ -1,14 +1,17 @@
-//! The service that lets in those who have a join token.
+//! The enrolment service, which admits hosts and operators that hold a join token.
 //!
-//! Owns the order: the secret is compared with what the group knows of the token, and a token that is over is refused,
-//! before anything is proposed; so strangers can't fill the log, nor take up sessions. The request is checked against the
-//! name that follows from the token. Then the certificate is signed, since a member whose issuer can't sign must not spend
-//! what another could be asked for; the token is spent by one entry, of which exactly one enrolment wins; and the
-//! certificate is noted, which names the token, and given out.
+//! The order of the steps matters:
 //!
-//! A host that heard no answer asks again with the same key, here or at another member: the token knows who spent it, and
-//! is not spent again where that is known. A stranger is told no more than that it was refused, and is heard only so often
-//! from one place.
+//! 1. The secret is checked, and a token that is no longer valid is refused, before anything is proposed. So
+//!    unauthenticated peers can't fill the log or use up sessions.
+//! 2. The certificate request is checked against the identity that follows from the token.
+//! 3. The certificate is signed. A member whose issuer can't sign must not spend a token that another member could use.
+//! 4. One log entry spends the token, so exactly one enrolment wins.
+//! 5. The certificate is committed with a reference to the token, and returned.
+//!
+//! A host that got no response retries with the same key, on any member. The token records who spent it, and a member
+//! that knows this does not spend it again. An unauthenticated peer only learns that it was refused, and its attempts
+//! are rate-limited by address.
 
 mod joining;
 mod tries;
@@ -28,7 +31,7 @@ use strongroom_proto::enrolment::v1::{
     Bearer, CertificateReply, DescribeReply, DescribeRequest, Description, EnrolRequest, KnownMember, describe_reply,
 };
 use tonic::{Request, Response, Status};
-use tries::Tries;
+use tries::RateLimiter;
 
 use super::certifier::{Certifier, PATIENCE};
 use super::engine::EngineError;
@@ -44,54 +47,53 @@ use crate::state::enrolment::tokens::{
 };
 use crate::state::{Outcome, Refusal, Rows, Unreadable, query};
 
-/// The service of enrolment.
+/// The gRPC enrolment service.
 pub struct EnrolmentService {
     certifier: Arc<Certifier>,
     clock: Arc<dyn Clock>,
-    tries: Tries,
+    tries: RateLimiter,
 }
 
-/// A token whose secret was right, and that is not over.
-struct Borne {
+/// A token that was presented with the correct secret and is still valid.
+struct VerifiedToken {
     token: TokenId,
     hash: SecretHash,
     terms: TokenTerms,
     state: TokenState,
-    /// As whom its bearer will be known, if that is known before.
+    /// The identity that the token's bearer will get, if it is already determined.
     identity: Option<Subject>,
 }
 
-/// What is known of a token.
-struct Known {
+/// A token's state, as read from the rows.
+struct TokenLookup {
     row: TokenRow,
     identity: Option<Subject>,
-    /// Why it is worth nothing.
+    /// Why the token is no longer valid.
     worthless: Option<Refusal>,
 }
 
 impl EnrolmentService {
-    /// The service over this member's issuer.
+    /// Creates the service, which signs with this member's issuer.
     pub fn new(certifier: Arc<Certifier>, clock: Arc<dyn Clock>) -> Self {
-        Self { certifier, clock, tries: Tries::default() }
+        Self { certifier, clock, tries: RateLimiter::default() }
     }
 
-    /// The token of a bearer, if the secret is its and it is not over. A place whose bearers were refused too often is
-    /// not listened to for a while.
-    async fn bearer(&self, bearer: Option<&Bearer>, from: Origin) -> Result<Borne, Failure> {
+    /// Verifies a bearer's token. An address with too many refusals is blocked for a while.
+    async fn bearer(&self, bearer: Option<&Bearer>, from: Origin) -> Result<VerifiedToken, Failure> {
         let now = self.clock.monotonic();
         if !self.tries.may_try(from, now) {
             let what = "too many rejected enrolment attempts from this address";
             return Err(failure(Class::Retry, "tries", what, "Wait a minute, then retry."));
         }
-        let borne = self.look_at(bearer).await;
-        // Whoever comes at a bad moment did nothing wrong.
-        if borne.as_ref().is_err_and(|failure| failure.class() == Class::Rejected || failure.code == "token") {
+        let verified = self.verify_bearer(bearer).await;
+        // A transient failure is not the caller's fault, and does not count.
+        if verified.as_ref().is_err_and(|failure| failure.class() == Class::Rejected || failure.code == "token") {
             self.tries.count(from, now);
         }
-        borne
+        verified
     }
 
-    async fn look_at(&self, bearer: Option<&Bearer>) -> Result<Borne, Failure> {
+    async fn verify_bearer(&self, bearer: Option<&Bearer>) -> Result<VerifiedToken, Failure> {
         let bearer = bearer.ok_or_else(|| refused("malformed", "the join token is missing"))?;
         let token = bearer.token.as_slice().try_into().map(TokenId);
         let token = token.map_err(|_| refused("malformed", "a token id must be 8 bytes"))?;
@@ -100,27 +102,27 @@ impl EnrolmentService {
             .as_slice()
             .try_into()
             .map_err(|_| refused("malformed", "a token's secret must be 32 bytes"))?;
-        let Known { row, identity, worthless } = self.known(token).await?;
+        let TokenLookup { row, identity, worthless } = self.known(token).await?;
         let hash = SecretHash(secret_hash(&secret));
-        // The comparison of BLAKE3 hashes takes the same time wherever they differ.
+        // BLAKE3 hashes are compared in constant time.
         if blake3::hash(&hash.0) != blake3::hash(&row.secret_hash.0) {
             return Err(refused("token", "unknown join token"));
         }
         match worthless {
             Some(refusal) => Err(refused(refusal.code(), &refusal.to_string())),
-            None => Ok(Borne { token, hash, terms: row.terms, state: row.state, identity }),
+            None => Ok(VerifiedToken { token, hash, terms: row.terms, state: row.state, identity }),
         }
     }
 
-    /// What the group knows of a token. Where this member leads, that is read after all that was acknowledged before; any
-    /// other goes by its own rows, and may not have heard of it yet.
-    async fn known(&self, token: TokenId) -> Result<Known, Failure> {
+    /// Looks up a token. The leader uses a linearisable read. Any other member reads its local rows, which may not have
+    /// the token yet.
+    async fn known(&self, token: TokenId) -> Result<TokenLookup, Failure> {
         let engine = self.certifier.forwarder().engine();
         let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Retry the request.");
         let now_ms = engine.inspect(|member| member.machine().stamp().accrued_ms).await.map_err(again)?;
         let is_leader = engine.standing().role == Standing::Leader;
         let found = if is_leader {
-            match engine.read(move |rows| row_of(rows, token, now_ms)).await.map_err(again)? {
+            match engine.read(move |rows| look_up_token(rows, token, now_ms)).await.map_err(again)? {
                 Ok(found) => found,
                 Err(_) => {
                     return Err(failure(
@@ -132,7 +134,7 @@ impl EnrolmentService {
                 }
             }
         } else {
-            engine.inspect(move |member| row_of(member.machine().rows(), token, now_ms)).await.map_err(again)?
+            engine.inspect(move |member| look_up_token(member.machine().rows(), token, now_ms)).await.map_err(again)?
         };
         match found {
             Ok(Some(known)) => Ok(known),
@@ -145,7 +147,7 @@ impl EnrolmentService {
     }
 
     async fn describe_to(&self, request: &DescribeRequest, from: Origin) -> Result<Description, Failure> {
-        let borne = self.bearer(request.bearer.as_ref(), from).await?;
+        let verified = self.bearer(request.bearer.as_ref(), from).await?;
         let engine = self.certifier.forwarder().engine();
         let known = engine.inspect(|member| (*member.identity(), known_members(member), member.is_wan())).await;
         let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Retry the request.");
@@ -156,23 +158,23 @@ impl EnrolmentService {
             epoch: identity.epoch.0,
             founder: identity.founder.to_string(),
             trust_domain: self.certifier.trust_domain().to_string(),
-            region: borne.terms.region.to_string(),
+            region: verified.terms.region.to_string(),
             members,
             is_wan,
-            role: joining::role_word(borne.terms.role).to_owned(),
-            name: text(borne.terms.name_hint.map(|name| name.to_string())),
-            identity: text(borne.identity.map(|subject| subject.to_string())),
+            role: joining::role_word(verified.terms.role).to_owned(),
+            name: text(verified.terms.name_hint.map(|name| name.to_string())),
+            identity: text(verified.identity.map(|subject| subject.to_string())),
         })
     }
 
-    /// Notes that somebody was refused.
-    fn turned_away(&self, refusal: Refusal, from: Origin) -> Failure {
+    /// Counts a refusal against the address, and returns its failure.
+    fn count_refusal(&self, refusal: Refusal, from: Origin) -> Failure {
         self.tries.count(from, self.clock.monotonic());
         refused(refusal.code(), &refusal.to_string())
     }
 
     async fn enrol_bearer(&self, request: EnrolRequest, from: Origin) -> Result<CertificateChain, Failure> {
-        let borne = self.bearer(request.bearer.as_ref(), from).await?;
+        let verified = self.bearer(request.bearer.as_ref(), from).await?;
         let joins =
             request.joins.ok_or_else(|| refused("malformed", "the request does not specify what is joining"))?;
         if let Joins::Member(member) = &joins {
@@ -182,20 +184,20 @@ impl EnrolmentService {
             super::features::admit_depot(self.certifier.forwarder().engine(), FeatureLevel(depot.feature_level))
                 .await?;
         }
-        let name = joining::name_of(&joins, &borne, self.certifier.trust_domain())?;
-        let enrolment = joining::enrolment_of(joins, &borne, &name)?;
+        let name = joining::name_of(&joins, &verified, self.certifier.trust_domain())?;
+        let enrolment = joining::enrolment_of(joins, &verified, &name)?;
         let checked = CertificateRequest::from_der(&request.request).check(&name);
         let checked = checked.map_err(|error| refused("malformed", &error.to_string()))?;
         let key = KeyDigest(checked.key_digest());
-        let spend = SpendToken { token: borne.token, secret_hash: borne.hash, key, enrolment };
-        // What would be refused is not proposed: it would stand in the log, and in the audit log, for ever.
-        if let TokenState::Spent(spent) = borne.state
+        let spend = SpendToken { token: verified.token, secret_hash: verified.hash, key, enrolment };
+        // Don't propose a command that would be refused: it would stay in the log and the audit log forever.
+        if let TokenState::Spent(spent) = verified.state
             && let Some(refusal) = self.unanswerable(spent, &spend, &name).await?
         {
-            return Err(self.turned_away(refusal, from));
+            return Err(self.count_refusal(refusal, from));
         }
         let signed = self.certifier.sign_for_newcomer(&checked).await.map_err(|error| failure_of(&error))?;
-        if borne.state == TokenState::Open {
+        if verified.state == TokenState::Open {
             let outcome = self.certifier.forwarder().ask_plain(spend.into(), PATIENCE).await;
             match outcome.map_err(forward_failure)? {
                 Outcome::Done(_) => {}
@@ -208,14 +210,14 @@ impl EnrolmentService {
                         "Try another member.",
                     ));
                 }
-                Outcome::Rejected(refusal) => return Err(self.turned_away(refusal, from)),
+                Outcome::Rejected(refusal) => return Err(self.count_refusal(refusal, from)),
             }
         }
-        let ground = Ground::Token { token: borne.token, key };
+        let ground = Ground::Token { token: verified.token, key };
         self.certifier.give(signed, ground).await.map_err(|error| failure_of(&error))
     }
 
-    /// Why whoever spent a token gets no other certificate by it, as far as this member knows.
+    /// Why a spent token can't yield another certificate for this caller, according to this member's local state.
     async fn unanswerable(
         &self,
         spent: Spent,
@@ -231,7 +233,7 @@ impl EnrolmentService {
     }
 }
 
-/// Where a request comes from; the listener has noted it.
+/// The source address of a request, as recorded by the listener.
 fn origin<T>(request: &Request<T>) -> Result<Origin, Status> {
     let origin = request.extensions().get::<Origin>().copied();
     origin.ok_or_else(|| Status::internal("the request's source address is unknown"))
@@ -255,18 +257,18 @@ impl Enrolment for EnrolmentService {
     }
 }
 
-/// A token at an accrued time, and as whom its bearer will be known.
-fn row_of(rows: &Rows, token: TokenId, now_ms: u64) -> Result<Option<Known>, Unreadable> {
+/// Reads a token's validity at a cluster time, and the identity that its bearer will get.
+fn look_up_token(rows: &Rows, token: TokenId, now_ms: u64) -> Result<Option<TokenLookup>, Unreadable> {
     let Some(row) = rows.get::<Tokens>(&token)? else { return Ok(None) };
     let identity = match (&row.terms.role, &row.terms.name_hint) {
         (JoinRole::Operator, Some(name)) => query::operator(rows, name)?.map(|operator| operator.subject),
         _ => row.terms.renews.clone(),
     };
     let worthless = worthless(rows, &row, now_ms)?;
-    Ok(Some(Known { row, identity, worthless }))
+    Ok(Some(TokenLookup { row, identity, worthless }))
 }
 
-/// Where the members of the group are, as far as the registry says.
+/// The addresses of the cluster's members, according to the registry.
 pub(super) fn known_members(member: &Member) -> Vec<KnownMember> {
     let machine = member.machine();
     let details = |id: &MemberId| query::member(machine.rows(), id).ok().flatten().and_then(|row| row.details);

@@ -1,7 +1,7 @@
-//! Why something was not done, as all services say it.
+//! Builds the failures that all services return.
 //!
-//! Owns the forms of failures and the words of those that any request may meet. A failure says whether asking again may
-//! do: a write whose fate is not known is never called failed.
+//! Defines the messages for failures that any request can meet. A failure's class says whether a retry may succeed. A
+//! write whose outcome is unknown is never reported as failed.
 
 use strongroom_proto::common::v1::{Class, Failure};
 
@@ -13,7 +13,7 @@ use crate::raft::Unchanged;
 use crate::state::registry::members::MemberRow;
 use crate::state::{Rows, Unreadable, query};
 
-/// A failure of some class.
+/// Builds a failure of the given class.
 pub(super) fn failure(class: Class, code: &str, message: &str, remedy: &str) -> Failure {
     Failure {
         code: code.to_owned(),
@@ -24,13 +24,13 @@ pub(super) fn failure(class: Class, code: &str, message: &str, remedy: &str) -> 
     }
 }
 
-/// It was decided against.
+/// The failure for a rejected request, with the remedy for its code.
 pub(super) fn rejected(code: &str, message: &str) -> Failure {
     failure(Class::Rejected, code, message, remedy(code))
 }
 
-/// The member's thread did not take it.
-pub(super) fn not_asked(error: EngineError) -> Failure {
+/// The failure when the member's thread is overloaded or has stopped.
+pub(super) fn engine_failure(error: EngineError) -> Failure {
     match error {
         EngineError::Overloaded => failure(Class::Retry, "overloaded", &error.to_string(), "Retry in a moment."),
         EngineError::Ended => {
@@ -39,12 +39,12 @@ pub(super) fn not_asked(error: EngineError) -> Failure {
     }
 }
 
-/// The state can't be read here.
+/// The failure when this member can't read its state.
 pub(super) fn unreadable(error: &Unreadable) -> Failure {
     failure(Class::Fatal, "unreadable", &error.to_string(), "Retry on another member.")
 }
 
-/// Why an answer is none, and where to ask instead.
+/// The failure for a request that was not applied, with advice on where to retry.
 pub(super) async fn not_applied(engine: &Engine, answer: &Answer) -> Failure {
     match answer {
         Answer::NotLeader { leader } => not_leader(engine, *leader).await,
@@ -72,7 +72,7 @@ pub(super) async fn not_applied(engine: &Engine, answer: &Answer) -> Failure {
     }
 }
 
-/// Another member leads, or none.
+/// The failure when this member is not the leader. It names the leader, if one is known.
 pub(super) async fn not_leader(engine: &Engine, leader: Option<MemberId>) -> Failure {
     let again = "Retry on the leader, or on any member in a moment.";
     let mut failure = failure(Class::Retry, "not-leader", "this member is not the leader", again);
@@ -87,7 +87,7 @@ async fn address_of(engine: &Engine, leader: Option<MemberId>) -> Option<String>
     row.details.map(|details| details.api_address.to_string())
 }
 
-/// What the registry says of a member; a row that can't be read says nothing, and ends the member elsewhere.
+/// A member's registry row. An unreadable row gives `None` here; other code stops the member for it.
 pub(super) fn member_row(rows: &Rows, id: MemberId) -> Option<MemberRow> {
     query::member(rows, &id).ok().flatten()
 }

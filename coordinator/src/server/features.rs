@@ -13,7 +13,7 @@ use strongroom_proto::peers::v1::neighbours_client::NeighboursClient;
 
 use super::asking::{ask, look, of_the_group};
 use super::engine::Engine;
-use super::failure::{member_row, not_asked, rejected};
+use super::failure::{member_row, engine_failure, rejected};
 use super::liveness::HostLiveness;
 use super::peers::Links;
 use crate::id::MemberId;
@@ -54,7 +54,7 @@ pub(super) async fn ensure(engine: &Engine, links: Option<&Links>, level: Featur
     Ok(())
 }
 
-/// The same for a request that is no operator's decision to raise the level.
+/// Like [`ensure`], when no operator chose to raise the level. Fails if raising it would delete copies.
 pub(super) async fn ensure_implicitly(
     engine: &Engine,
     links: Option<&Links>,
@@ -67,7 +67,7 @@ pub(super) async fn ensure_implicitly(
     ensure(engine, links, level).await
 }
 
-/// The same for an operator's request. A stopped room has no `liveness`.
+/// Like [`ensure`], for an operator's request. A stopped room has no `liveness`.
 pub(super) async fn ensure_for_operator(
     engine: &Engine,
     links: Option<&Links>,
@@ -96,7 +96,8 @@ pub(super) async fn try_governance(
     Ok(())
 }
 
-/// Whether a command changes a retention in a cluster that does not yet give dropped snapshots more time in the trash.
+/// Whether a command changes a retention policy in a cluster that does not yet keep the snapshots it drops in the trash
+/// for longer.
 pub(super) async fn lacks_longer_trash(engine: &Engine, command: &Command) -> Result<bool, Failure> {
     let Command::SetContract(change) = command else { return Ok(false) };
     let (source, after) = (change.source, change.contract.contract().clone());
@@ -116,7 +117,8 @@ pub(super) async fn try_longer_trash(engine: &Engine, links: Option<Arc<Links>>)
     Ok(())
 }
 
-/// Whether a command overwrites what reports need, in a cluster that has reports but does not yet archive it.
+/// Whether a command overwrites evidence that reports need, in a cluster that has reports but does not yet archive that
+/// evidence.
 pub(super) async fn would_lose_evidence(engine: &Engine, command: &Command) -> Result<bool, Failure> {
     Ok(matches!(command, Command::SetContract(_) | Command::RemoveOperator(_))
         && (FeatureLevel::DRILLS..FeatureLevel::GOVERNANCE).contains(&local_level(engine).await?))
@@ -166,13 +168,13 @@ async fn require_current_hosts(
     }
 }
 
-/// The agents and depots that hold back a feature level.
+/// The agents and depots that prevent a feature level from being enabled.
 pub(super) async fn outdated_hosts(engine: &Engine, liveness: &HostLiveness) -> Result<Vec<String>, Failure> {
     let assumed =
         if liveness.term_age() > UNREPORTED_AFTER { local_level(engine).await? } else { FeatureLevel::SUPPORTED };
     let levels = liveness.levels();
     let hosts = engine.inspect(move |member| levels.outdated_hosts(member.machine().rows(), assumed));
-    hosts.await.map_err(not_asked)?.map_err(|error| super::failure::unreadable(&error))
+    hosts.await.map_err(engine_failure)?.map_err(|error| super::failure::unreadable(&error))
 }
 
 /// Whether a backup may write a delta manifest. Enables the newest level once all hosts support it.
@@ -203,7 +205,7 @@ pub(super) async fn admit_depot(engine: &Engine, supported: FeatureLevel) -> Res
 
 /// The enabled level, as far as this member has applied the log.
 async fn local_level(engine: &Engine) -> Result<FeatureLevel, Failure> {
-    let level = engine.inspect(|member| enabled(member.machine().rows())).await.map_err(not_asked)?;
+    let level = engine.inspect(|member| enabled(member.machine().rows())).await.map_err(engine_failure)?;
     level.map_err(|error| super::failure::unreadable(&error))
 }
 
@@ -224,7 +226,7 @@ async fn other_members(engine: &Engine) -> Result<Vec<(MemberId, String)>, Failu
         let others = machine.configuration().members().into_iter().filter(|id| *id != me);
         others.map(|id| (id, name(id).unwrap_or_else(|| id.to_string()))).collect()
     });
-    listed.await.map_err(not_asked)
+    listed.await.map_err(engine_failure)
 }
 
 /// The level that a member reports; `None` if it does not answer.

@@ -1,16 +1,18 @@
-//! Commands of this member's own, brought to whoever leads.
+//! Forwards this member's own commands to the leader.
 //!
 //! ```text
-//!   Housekeeping ─► number of the session ─► this member, if it leads ───────────► decided, proposed ─► outcome
-//!                        ▲                     └─ Propose ─► the leader: proven ─► decided, proposed ─► outcome
-//!                        └────────────── tried again until it is known ◄─────────────────┘
+//! Housekeeping ─► sequence number ─► this member, if it is the leader ─► authorise, propose ─► outcome
+//!                    ▲            └─ Propose ─► leader: authenticate ──► authorise, propose ─► outcome
+//!                    └─────────── retry until the outcome is known ◄──────────┘
 //! ```
 //!
-//! Owns one session of this process, in which its commands are asked for until their outcome is known, many at once. A
-//! member that does not lead hands the request to the leader over the connection between members; the leader takes the
-//! name from that connection and decides for itself. What was not known when patience ended is *unknown*, and the number
-//! that it had is never used for anything else. So is what is refused after an answer was lost, unless the refusal tells
-//! what became of the earlier attempt (`after_a_loss`).
+//! The process has one session, in which many commands can be in flight. Each is retried until its outcome is known. A
+//! non-leader sends the request over its peer connection; the leader takes the identity from that connection and
+//! authorises the request itself.
+//!
+//! An outcome that is not known by the timeout is reported as *unknown*, and its sequence number is never reused. A
+//! refusal after a lost response is also unknown, unless it reveals the outcome of the earlier attempt
+//! (`after_lost_response`).
 
 mod deciding;
 mod housekeeping;
@@ -19,7 +21,7 @@ mod numbers;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use deciding::decided;
+pub(super) use deciding::authorise;
 pub use housekeeping::Housekeeping;
 use numbers::Numbers;
 use strongroom_core::entropy::{Entropy, random_array};
@@ -38,71 +40,73 @@ use crate::member::Answer;
 use crate::state::cluster::session::{OUTCOMES_MAX, OpenSession};
 use crate::state::{Actor, Command, Decision, Outcome, Refusal, Request, Sequence, Stamp};
 
-/// How long to wait before a command is asked for again.
-const RETRY: Duration = Duration::from_millis(50);
-/// How long the leader may take for one answer.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
-/// Commands that may be under way in the session: far below what a session remembers, so that none is ever refused
-/// because of one that takes long.
+/// Delay before a command is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Timeout for one response from the leader.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum commands in flight in the session. This is far below the number of outcomes that a session remembers, so a
+/// slow command never causes another to be refused.
 pub(super) const UNDER_WAY_MAX: usize = 256;
 
 const _: () = assert!((UNDER_WAY_MAX as u64) < OUTCOMES_MAX);
 
-/// Why there is no outcome.
+/// Why a command has no outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForwardError {
-    /// It was never proposed: no leader took it in time.
+    /// The command was never proposed: no leader accepted it in time.
     #[error("no leader accepted the command in time")]
     NotDone,
-    /// It may have been proposed, and may take effect yet.
+    /// The command may have been proposed, and may still take effect.
     #[error("the outcome of the command is not known")]
     Unknown,
-    /// No random bytes are to be had for a session.
+    /// The entropy source failed to provide a session id.
     #[error("failed to generate a random session id")]
     Entropy,
 }
 
-/// Brings commands to the leader.
+/// Forwards commands to the leader.
 pub struct Forwarder {
     engine: Engine,
     links: Arc<Links>,
     actor: Actor,
     entropy: Arc<dyn Entropy>,
     numbers: Numbers,
-    places: Semaphore,
+    in_flight: Semaphore,
 }
 
-/// How far a command may go.
+/// Where a command may be proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reach {
-    /// To the leader, whichever member that is.
+    /// On the leader, whichever member that is.
     Leader,
-    /// No further than this member, while it leads.
+    /// Only on this member, while it is the leader.
     Here,
 }
 
-/// What one attempt came to.
+/// The result of one attempt.
 enum Attempt {
     Outcome(Outcome),
     NotProposed,
     Unknown,
-    /// This member does not lead, and the command is for nobody else.
+    /// This member is not the leader, and the command must not be forwarded.
     NotHere,
 }
 
-/// There is no outcome.
+/// The result when retries end without an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Ended {
+struct NoOutcome {
     error: ForwardError,
-    /// What an attempt was refused for that told nothing of the one before.
+    /// The refusal of the last attempt, if it revealed nothing about an earlier attempt.
     refusal: Option<Refusal>,
 }
 
-/// What an outcome tells that was heard after the answer to an earlier attempt was lost. Success is success. In a session,
-/// a refusal by the command's own rules is that of the command: it is remembered there, and so is the earlier attempt's.
-/// All other refusals are of this attempt alone: by policy, which may have changed since; by a session that no longer
-/// knows; or of a command that has none, which may be refused because it took effect before.
-fn after_a_loss(request: &Request, outcome: Outcome) -> Result<Outcome, Ended> {
+/// Interprets an outcome that arrived after the response to an earlier attempt was lost.
+///
+/// Success is final. In a session, so is a refusal by the command's own rules, because the session would have
+/// remembered the earlier attempt's outcome. Any other refusal concerns only this attempt: the access policy may have
+/// changed, the session may have forgotten the outcome, or a command without a session may be refused because it
+/// already took effect.
+fn after_lost_response(request: &Request, outcome: Outcome) -> Result<Outcome, NoOutcome> {
     let refusal = match outcome {
         Outcome::Done(_) => return Ok(outcome),
         Outcome::Rejected(refusal) => refusal,
@@ -118,54 +122,55 @@ fn after_a_loss(request: &Request, outcome: Outcome) -> Result<Outcome, Ended> {
             | Refusal::Malformed
     );
     if request.session.is_none() || is_of_this_attempt {
-        return Err(Ended { error: ForwardError::Unknown, refusal: Some(refusal) });
+        return Err(NoOutcome { error: ForwardError::Unknown, refusal: Some(refusal) });
     }
     Ok(outcome)
 }
 
 impl Forwarder {
-    /// Brings commands in the name of `actor`: the member's own, by which it is decided.
+    /// Creates a forwarder that submits commands as `actor`, the member's own identity, which is used to authorise
+    /// them.
     pub fn new(engine: Engine, links: Arc<Links>, actor: Actor, entropy: Arc<dyn Entropy>) -> Self {
-        let places = Semaphore::new(UNDER_WAY_MAX);
-        Self { engine, links, actor, entropy, numbers: Numbers::default(), places }
+        let in_flight = Semaphore::new(UNDER_WAY_MAX);
+        Self { engine, links, actor, entropy, numbers: Numbers::default(), in_flight }
     }
 
-    /// The member that this one is.
+    /// This member's engine.
     pub const fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// Asks for a command in the session of this process.
-    pub async fn ask(&self, command: Housekeeping, patience: Duration) -> Result<Outcome, ForwardError> {
-        self.in_own_session(&self.actor, command.into(), Reach::Leader, patience).await
+    /// Submits a command in the session of this process.
+    pub async fn ask(&self, command: Housekeeping, time_max: Duration) -> Result<Outcome, ForwardError> {
+        self.in_own_session(&self.actor, command.into(), Reach::Leader, time_max).await
     }
 
-    /// Asks for a command of the group's own, as its leader. A member that does not lead asks for nothing.
-    pub async fn ask_leading(&self, command: Command, patience: Duration) -> Result<Outcome, ForwardError> {
-        self.in_own_session(&Actor::System, command, Reach::Here, patience).await
+    /// Submits a command as the system actor. Nothing is submitted unless this member is the leader.
+    pub async fn ask_leading(&self, command: Command, time_max: Duration) -> Result<Outcome, ForwardError> {
+        self.in_own_session(&Actor::System, command, Reach::Here, time_max).await
     }
 
-    /// Asks for a command that may be asked for twice, outside of any session.
-    pub async fn ask_plain(&self, command: Housekeeping, patience: Duration) -> Result<Outcome, ForwardError> {
-        let known = self.until_known(&self.request(None, command.into()), Reach::Leader, patience).await;
+    /// Submits a command that is safe to repeat, outside any session.
+    pub async fn ask_plain(&self, command: Housekeeping, time_max: Duration) -> Result<Outcome, ForwardError> {
+        let known = self.until_known(&self.request(None, command.into()), Reach::Leader, time_max).await;
         known.map_err(|ended| ended.error)
     }
 
-    /// Opens a session, or finds it open.
-    pub async fn open(&self, session: ClientSession, patience: Duration) -> Result<Outcome, ForwardError> {
-        self.ask_plain(OpenSession { session }.into(), patience).await
+    /// Opens a session. Succeeds if the session is already open.
+    pub async fn open(&self, session: ClientSession, time_max: Duration) -> Result<Outcome, ForwardError> {
+        self.ask_plain(OpenSession { session }.into(), time_max).await
     }
 
-    /// Asks for a command under a number of a session that is open, and in which no other is under way.
+    /// Submits a command with a given sequence number, in an open session that has no other command in flight.
     pub async fn ask_in(
         &self,
         session: ClientSession,
         sequence: Sequence,
         command: Housekeeping,
-        patience: Duration,
+        time_max: Duration,
     ) -> Result<Outcome, ForwardError> {
         let request = self.request(Some((session, sequence)), command.into());
-        self.until_known(&request, Reach::Leader, patience).await.map_err(|ended| ended.error)
+        self.until_known(&request, Reach::Leader, time_max).await.map_err(|ended| ended.error)
     }
 
     async fn in_own_session(
@@ -173,23 +178,23 @@ impl Forwarder {
         actor: &Actor,
         command: Command,
         reach: Reach,
-        patience: Duration,
+        time_max: Duration,
     ) -> Result<Outcome, ForwardError> {
-        // The semaphore is never closed; if it were, nothing would have been asked for either.
-        let place = timeout(patience, self.places.acquire()).await;
+        // The semaphore is never closed. If it were, nothing would have been submitted either.
+        let place = timeout(time_max, self.in_flight.acquire()).await;
         let Ok(Ok(_place)) = place else { return Err(ForwardError::NotDone) };
-        // Twice at most: a session that the group has forgotten is opened anew, and nothing was done in the old one.
+        // At most two passes: if the cluster has forgotten the session, nothing was applied, so open a new one.
         for is_last in [false, true] {
-            let session = self.own_session(patience).await?;
+            let session = self.own_session(time_max).await?;
             let Some(number) = self.numbers.next(session) else { continue };
             let request = Request {
                 acknowledged_below: number.acknowledged_below(),
                 actor: actor.clone(),
                 ..self.request(Some(number.of_session()), command.clone())
             };
-            match self.until_known(&request, reach, patience).await {
+            match self.until_known(&request, reach, time_max).await {
                 Ok(Outcome::Rejected(Refusal::NoSession)) if !is_last => self.numbers.forget(session),
-                Err(Ended { refusal: Some(Refusal::NoSession), error }) => {
+                Err(NoOutcome { refusal: Some(Refusal::NoSession), error }) => {
                     self.numbers.forget(session);
                     return Err(error);
                 }
@@ -199,13 +204,13 @@ impl Forwarder {
         Err(ForwardError::NotDone)
     }
 
-    /// The session of this process, opened. Those who come while it is being opened open it too: once is as good as often.
-    async fn own_session(&self, patience: Duration) -> Result<ClientSession, ForwardError> {
+    /// The session of this process, opened if necessary. Concurrent callers may all open it, which is idempotent.
+    async fn own_session(&self, time_max: Duration) -> Result<ClientSession, ForwardError> {
         let draw = || random_array(self.entropy.as_ref()).map(ClientSession);
         let (session, is_open) = self.numbers.session(draw).map_err(|_| ForwardError::Entropy)?;
         if !is_open {
-            // Whether it is open is for the command itself to find out.
-            self.open(session, patience).await.map_err(|_| ForwardError::NotDone)?;
+            // If the session did not open, the command itself will fail with `NoSession`.
+            self.open(session, time_max).await.map_err(|_| ForwardError::NotDone)?;
             self.numbers.opened(session);
         }
         Ok(session)
@@ -222,30 +227,30 @@ impl Forwarder {
         }
     }
 
-    async fn until_known(&self, request: &Request, reach: Reach, patience: Duration) -> Result<Outcome, Ended> {
+    async fn until_known(&self, request: &Request, reach: Reach, time_max: Duration) -> Result<Outcome, NoOutcome> {
         let mut end = ForwardError::NotDone;
         let trying = async {
             loop {
                 let is_lost = end == ForwardError::Unknown;
                 match self.attempt(request, reach, &mut end).await {
-                    Attempt::Outcome(outcome) if is_lost => return Some(after_a_loss(request, outcome)),
+                    Attempt::Outcome(outcome) if is_lost => return Some(after_lost_response(request, outcome)),
                     Attempt::Outcome(outcome) => return Some(Ok(outcome)),
                     Attempt::NotProposed => {}
                     Attempt::Unknown => end = ForwardError::Unknown,
                     Attempt::NotHere => return None,
                 }
-                pause(RETRY).await;
+                pause(RETRY_DELAY).await;
             }
         };
-        let known = timeout(patience, trying).await;
-        known.ok().flatten().unwrap_or(Err(Ended { error: end, refusal: None }))
+        let known = timeout(time_max, trying).await;
+        known.ok().flatten().unwrap_or(Err(NoOutcome { error: end, refusal: None }))
     }
 
-    /// Tries once. Until it is known that nothing was proposed, `end` says that nothing is known.
+    /// Makes one attempt. `end` is set to `Unknown` until it is certain that nothing was proposed.
     async fn attempt(&self, request: &Request, reach: Reach, end: &mut ForwardError) -> Attempt {
         let before = std::mem::replace(end, ForwardError::Unknown);
         let asked = request.clone();
-        let attempt = match self.engine.submit_prepared(move |member| decided(member, asked)).await {
+        let attempt = match self.engine.submit_prepared(move |member| authorise(member, asked)).await {
             Ok(Ok(Answer::NotLeader { .. })) if reach == Reach::Here => Attempt::NotHere,
             Ok(Ok(Answer::NotLeader { leader: Some(leader) })) => self.ask_leader(leader, request).await,
             Ok(Ok(Answer::Applied { outcome, .. })) => Attempt::Outcome(outcome),
@@ -266,7 +271,7 @@ impl Forwarder {
         let Some(Ok(channel)) = self.links.channel_to(leader).await else { return Attempt::NotProposed };
         let mut client = PeersClient::new(channel);
         let asked = client.propose(ProposeRequest { request: bytes.into() });
-        let Ok(Ok(reply)) = timeout(ANSWER_TIME_MAX, asked).await else { return Attempt::Unknown };
+        let Ok(Ok(reply)) = timeout(RESPONSE_TIMEOUT, asked).await else { return Attempt::Unknown };
         match reply.into_inner().result {
             Some(Proposed::Outcome(bytes)) => postcard::from_bytes(&bytes).map_or(Attempt::Unknown, Attempt::Outcome),
             Some(Proposed::NotLeader(_) | Proposed::Busy(_)) => Attempt::NotProposed,
@@ -295,17 +300,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_after_a_lost_answer_is_unknown_unless_the_session_remembers_it() {
-        let unknown = |refusal| Err(Ended { error: ForwardError::Unknown, refusal: Some(refusal) });
+    fn a_refusal_after_a_lost_response_is_unknown_unless_the_session_remembers_it() {
+        let unknown = |refusal| Err(NoOutcome { error: ForwardError::Unknown, refusal: Some(refusal) });
         let rejected = Outcome::Rejected;
-        // Policy, or the session, is another one than it was when the lost attempt was made.
+        // The access policy or the session has changed since the lost attempt.
         for refusal in [Refusal::Forbidden, Refusal::NoSession, Refusal::AlreadyAcknowledged] {
-            assert_eq!(after_a_loss(&request(Some(1)), rejected(refusal)), unknown(refusal));
+            assert_eq!(after_lost_response(&request(Some(1)), rejected(refusal)), unknown(refusal));
         }
         let of_the_command = Refusal::Missing(Thing::Agent);
-        assert_eq!(after_a_loss(&request(Some(1)), rejected(of_the_command)), Ok(rejected(of_the_command)));
-        assert_eq!(after_a_loss(&request(None), rejected(of_the_command)), unknown(of_the_command));
+        assert_eq!(after_lost_response(&request(Some(1)), rejected(of_the_command)), Ok(rejected(of_the_command)));
+        assert_eq!(after_lost_response(&request(None), rejected(of_the_command)), unknown(of_the_command));
         let done = Outcome::Done(Effect::DenyVersion(1));
-        assert_eq!(after_a_loss(&request(None), done.clone()), Ok(done));
+        assert_eq!(after_lost_response(&request(None), done.clone()), Ok(done));
     }
 }

@@ -1,10 +1,9 @@
-//! What a client is told that is known and has too many connections.
+//! Sends an HTTP/2 `GOAWAY` to an authenticated client that has too many connections.
 //!
-//! Owns the few bytes of HTTP/2 that say so (RFC 9113, sections 3.4, 6.5 and 6.8): the settings that a server begins with,
-//! and the frame that ends a connection before any request was looked at, with a code that asks for calm and a sentence
-//! for people, which begins with words that promise so. A client of gRPC sees its request refused as one that may be made
-//! again later. What the client has sent by then is read and thrown away, for a while: unread, it would make the system
-//! tear the connection down, and the goodbye with it.
+//! Writes the frames directly (RFC 9113, sections 3.4, 6.5 and 6.8): the server's initial `SETTINGS`, then a `GOAWAY`
+//! with the code `ENHANCE_YOUR_CALM`. Its readable message starts with a fixed prefix, which guarantees that no request
+//! was processed. A gRPC client sees a refusal that it may retry later. The client's data is then read and discarded
+//! for a while, because unread data would make the kernel reset the connection and lose the `GOAWAY`.
 
 use std::io;
 use std::time::Duration;
@@ -12,29 +11,29 @@ use std::time::Duration;
 use strongroom_proto::client::NOT_BEGUN;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-/// How long it may take.
+/// Timeout for sending the frames and draining the connection.
 const TIME_MAX: Duration = Duration::from_secs(2);
-/// Bytes of the client's that are read at most: a beginning and some requests.
+/// Maximum bytes drained from the client: its preface and a few requests.
 const READ_BYTES_MAX: u64 = 64 * 1024;
-/// Settings without any, of the whole connection.
+/// An empty `SETTINGS` frame on stream 0.
 const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
-/// The kind of the frame that ends a connection.
+/// The frame type of `GOAWAY`.
 const GOAWAY: u8 = 7;
-/// The code that asks for calm.
+/// The HTTP/2 error code for excessive load.
 const ENHANCE_YOUR_CALM: u32 = 0xb;
-/// The longest sentence.
+/// Maximum length of the message.
 const WHY_BYTES_MAX: usize = 200;
 
-/// Ends a connection on which nothing was said yet.
-pub(super) async fn say<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S, why: &str) -> io::Result<()> {
-    let saying = async {
+/// Refuses and closes a connection on which nothing has been sent yet.
+pub(super) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S, why: &str) -> io::Result<()> {
+    let sending = async {
         stream.write_all(&frames(why)).await?;
         stream.flush().await?;
         stream.shutdown().await?;
         let mut rest = stream.take(READ_BYTES_MAX);
         tokio::io::copy(&mut rest, &mut tokio::io::sink()).await.map(drop)
     };
-    tokio::time::timeout(TIME_MAX, saying).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    tokio::time::timeout(TIME_MAX, sending).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
 fn frames(why: &str) -> Vec<u8> {
@@ -43,7 +42,7 @@ fn frames(why: &str) -> Vec<u8> {
     let [_, length @ ..] = length.to_be_bytes();
     let mut bytes = SETTINGS.to_vec();
     bytes.extend(length);
-    // No flags, of the whole connection, and no stream was looked at.
+    // No flags, stream 0, and last stream id 0: no stream was processed.
     bytes.extend([GOAWAY, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
     bytes.extend(ENHANCE_YOUR_CALM.to_be_bytes());
     bytes.extend(why);

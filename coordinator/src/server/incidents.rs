@@ -1,12 +1,13 @@
-//! Incidents, on their way into the audit log.
+//! Records incidents in the audit log.
 //!
 //! ```text
-//!   a host's call that this member refuses ── watch ──┐
-//!                                                     ├─► repeats: the 1st, 2nd, 4th, 8th … ─► ReportIncident
-//!   what an agent or a depot reports of another one ──┘
+//! a host's call that this member refuses ── watch ──┐
+//!                                                   ├─► repeats: the 1st, 2nd, 4th, 8th … ─► ReportIncident
+//! an agent's or depot's report on another host ─────┘
 //! ```
 //!
-//! Owns who may bear witness of what. Nobody can fill the log by it, and nobody can use up what another witness may say.
+//! Defines which hosts may report which incidents. No host can fill the log with reports, or use up another host's
+//! reporting allowance.
 
 mod repeats;
 mod watch;
@@ -27,9 +28,9 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::incidents::v1::incidents_server::Incidents;
 use strongroom_proto::incidents::v1::{ReportReply, ReportRequest, report_request};
 use tonic::{Request, Response, Status};
-pub(super) use watch::{Noticed, Watched, answer};
+pub(super) use watch::{DetectedIncident, Watched, answer};
 
-use super::asking::{ask, fixed, look, of_the_group, plain};
+use super::asking::{ask, fixed, look, of_the_group, sessionless};
 use super::engine::Engine;
 use super::failure::rejected;
 use super::forward::Forwarder;
@@ -40,10 +41,10 @@ use crate::state::base::text::Reason;
 use crate::state::catalog::damage::RequestCheck;
 use crate::state::{Actor, Outcome};
 
-/// How long whoever is refused may be kept waiting until that is written down.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// How long a refused caller may be kept waiting while the incident is recorded.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Takes incidents down.
+/// The gRPC service that records incidents.
 #[derive(Clone)]
 pub(super) struct IncidentService {
     engine: Engine,
@@ -55,13 +56,13 @@ pub(super) struct IncidentService {
 
 impl IncidentService {
     pub(super) fn new(engine: Engine, links: Arc<Links>, clock: Arc<dyn Clock>) -> Self {
-        // What a leader has seen, the group has; another member is named by its connection to the leader.
+        // A leader reports as the system actor. Any other member is identified by its connection to the leader.
         let forwarder =
             Arc::new(Forwarder::new(engine.clone(), Arc::clone(&links), Actor::System, Arc::new(SystemEntropy)));
         Self { engine, forwarder, links, clock, repeats: Arc::default() }
     }
 
-    /// Counts an incident against whoever called; gives it back if it is to be written down this time.
+    /// Counts an incident against the caller. Returns the incident if this occurrence is to be recorded.
     fn count(&self, caller: Suspect, seen: ReportIncident) -> Option<ReportIncident> {
         let now = self.clock.monotonic();
         let times = self.repeats.lock().unwrap_or_else(PoisonError::into_inner).count(caller, &seen, now)?;
@@ -69,18 +70,18 @@ impl IncidentService {
         Some(ReportIncident { times, ..seen })
     }
 
-    /// Writes down what this member has seen itself.
+    /// Records an incident that this member has observed itself.
     async fn witness(&self, kind: IncidentKind, suspect: Suspect, reason: Reason) {
         let Some(seen) = self.count(suspect, ReportIncident { kind, suspect, source: None, reason, times: 1 }) else {
             return;
         };
-        if !matches!(self.forwarder.ask_plain(seen.into(), PATIENCE).await, Ok(Outcome::Done(_))) {
+        if !matches!(self.forwarder.ask_plain(seen.into(), RECORD_TIMEOUT).await, Ok(Outcome::Done(_))) {
             tracing::warn!(kind = kind.word(), %suspect, "failed to record an incident in the audit log");
         }
     }
 
-    /// Writes down what a host says, if it can have seen it.
-    async fn hear(&self, peer: PeerIdentity, witness: Suspect, asked: ReportRequest) -> Result<(), Failure> {
+    /// Records an incident that a host reports, if that host could have observed it.
+    async fn record_report(&self, peer: PeerIdentity, witness: Suspect, asked: ReportRequest) -> Result<(), Failure> {
         use IncidentKind::{FalseCopy, FalseReceipt, MissingCopy, RefusedReading, RefusedUpload};
         let seen = read(asked)?;
         let (kind, source, caller) = (seen.kind, seen.source, peer.clone());
@@ -96,7 +97,7 @@ impl IncidentService {
         .await?;
         let Some(seen) = self.count(witness, seen) else { return Ok(()) };
         let suspect = seen.suspect;
-        ask(&self.engine, plain(seen.into(), &peer)?).await?;
+        ask(&self.engine, sessionless(seen.into(), &peer)?).await?;
         if let (FalseCopy | MissingCopy, Suspect::Depot(depot), Some(source)) = (kind, suspect, source)
             && let Err(failure) = self.request_check(source, depot).await
         {
@@ -137,6 +138,6 @@ impl Incidents for IncidentService {
             request.extensions().get::<PeerIdentity>().and_then(|peer| Some((peer.clone(), suspect_of(&peer.id)?)));
         let (peer, witness) =
             host.ok_or_else(|| Status::permission_denied("only agents and depots may report incidents"))?;
-        Ok(answer(self.hear(peer, witness, request.into_inner()).await, |heard| ReportReply { failure: heard.err() }))
+        Ok(answer(self.record_report(peer, witness, request.into_inner()).await, |heard| ReportReply { failure: heard.err() }))
     }
 }

@@ -21,18 +21,18 @@ use crate::state::placement::{DepotConditions, Placement, is_protected, is_prote
 use crate::state::registry::sources::SourceRow;
 use crate::state::{Rows, Unreadable, query, retention};
 
-/// The most journals in one heartbeat.
+/// Maximum journals in one heartbeat.
 const JOURNALS_MAX: usize = 4_096;
 /// The size limit of one journal's report.
 const REPORT_BYTES_MAX: usize = 8 << 10;
-/// The newest snapshots among which a protected one is looked for.
+/// Maximum recent snapshots searched for a protected one.
 const SNAPSHOTS_SEARCHED_MAX: usize = 64;
 
 fn ms_since(now: MonotonicTime, then: MonotonicTime) -> u64 {
     u64::try_from(now.since(then).as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The last reports of all hosts. A copy shares them.
+/// The last reports of all hosts. Clones share the reports.
 #[derive(Clone, Default)]
 pub(crate) struct JournalReports {
     agents: BTreeMap<AgentId, (MonotonicTime, Arc<BTreeMap<SourceId, Progress>>)>,
@@ -85,7 +85,7 @@ impl JournalReports {
         Some((ago_ms, Progress { confirmed_age_ms, ..progress.clone() }))
     }
 
-    /// Drops a request that a run may have met. The next heartbeat repeats it otherwise.
+    /// Clears a snapshot request that a run may have satisfied. If it has not, the next heartbeat repeats the request.
     pub(super) fn clear_request(&mut self, agent: AgentId, source: SourceId) {
         if let Some(progress) = self.agents.get_mut(&agent).and_then(|(_, all)| Arc::make_mut(all).get_mut(&source)) {
             progress.wants_snapshot = false;
@@ -140,7 +140,7 @@ impl Observation<'_> {
         Ok(None)
     }
 
-    /// `heard_ago_ms` is the age of `progress`.
+    /// The state of a journal. `heard_ago_ms` is the age of `progress`.
     fn state(&self, history: &History, heard_ago_ms: Option<u64>, progress: &Progress) -> JournalState {
         let Some(view) = self.view else { return JournalState::Stopped };
         let is_current = heard_ago_ms.is_some_and(|ago_ms| ago_ms < AGENT_AWAY_MS);
@@ -204,7 +204,7 @@ impl Observation<'_> {
         };
         let debt_ms = beyond(lag_ms, limit_s);
         let ago = |ms: u64| WallTime(self.wall.0.saturating_sub_unsigned(ms.saturating_mul(1_000)));
-        // An age omits the heartbeat's delay, so the reader's own time limits it.
+        // An age omits the heartbeat's delay, so cap the result at the time that the journal reader reported.
         let confirmed = progress.confirmed_age_ms.map(ago).map(|at| progress.tip.map_or(at, |(.., read)| at.min(read)));
         let until = confirmed.filter(|_| lag_ms == progress.confirmed_age_ms).max(base.map(|(.., taken)| taken));
         let window = journal::window_start(rows, source, &history)?.zip(until);

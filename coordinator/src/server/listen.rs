@@ -1,24 +1,27 @@
-//! Connections that come in: accepted, and let through only when the other end has proven who it is.
+//! Accepts incoming connections, and passes them on once their TLS handshake has succeeded.
 //!
-//! Owns the three doors behind one port, which a client chooses between by the protocol that it names (ALPN). The bounds
-//! on those who have proven nothing yet are applied here (`strangers`; [`Handshakes`]). A connection that fails its handshake
-//! costs a task and is dropped; nobody is told why but the log.
+//! One port serves three listeners, which a client selects by ALPN. This module applies the limits on unauthenticated
+//! peers (`strangers`, [`Handshakes`]). A failed handshake costs one task; the connection is dropped, and the reason is
+//! only logged.
 //!
 //! ```text
-//!                          ┌─ h2 ─────────────────► members, operators; hosts   a certificate that is good now
-//!   accept ─ ClientHello ──┼─ strongroom-renew/1 ─► renewal                     one that ended lately will do
-//!     (1,024, a quarter    └─ strongroom-enrol/1 ─► enrolment                   no certificate; 32 at once, a minute
-//!      from one place)                                                          each, 8 from one place
+//!                        ┌─ h2 ─────────────────► members, operators; hosts   a currently valid certificate
+//! accept ─ ClientHello ──┼─ strongroom-renew/1 ─► renewal                     a recently expired one is accepted
+//!   (1,024, a quarter    └─ strongroom-enrol/1 ─► enrolment                   no certificate; 32 at once, a minute
+//!    per address)                                                             each, 8 per address
 //! ```
 //!
-//! Members are let in while theirs is in its grace, or not good yet: they need each other to get the next one.
+//! A member is also accepted if its certificate is in the grace period or not yet valid, because members need each
+//! other to renew.
 //!
-//! Strangers in one place can't keep those of another out. Who has proven who it is counts as a handshake no more, and has
-//! bounds of its own (`open`, `capacity`): one too many is told so, in words that its client understands (`goodbye`). Where
-//! it is clear before the handshake that there is no place, nothing is spent on one: the client hears so in the one word
-//! that TLS has for it. Members and operators say by another protocol that they are some ([`RESERVED_ALPN`]), which opens
-//! nothing and keeps them from being sent away with the hosts; whoever says so wrongly is told after the handshake. When
-//! the machine has no descriptors left, the loop waits a little before it looks again, and says so once.
+//! Unauthenticated peers at one address can't lock out those at another. An authenticated peer no longer counts as a
+//! handshake, and has its own limits (`open`, `capacity`). A connection over those limits gets an HTTP/2 `GOAWAY` that
+//! its client understands (`goodbye`). If it is clear before the handshake that no slot is free, the client gets a TLS
+//! alert instead, which saves the handshake.
+//!
+//! Members and operators also offer [`RESERVED_ALPN`]. It grants no access, but exempts them from this early refusal
+//! when the hosts' slots are full. A host that offers it is refused after the handshake. When file descriptors run out,
+//! the accept loop backs off and logs the error once.
 
 use std::io::{self, Write as _};
 use std::pin::Pin;
@@ -45,69 +48,69 @@ use super::capacity::Kind;
 use super::ending::Timed;
 use super::goodbye;
 use super::open::{Guarded, Lasts, OpenConnections};
-use super::strangers::{Strangers, StrangersPlace};
+use super::strangers::{UnauthenticatedSlots, UnauthenticatedSlot};
 
-/// A record of one alert, fatal: `user_canceled` (RFC 8446, sections 5.1, 6 and 6.1).
-const NO_PLACE: [u8; 7] = [21, 3, 3, 0, 2, 2, 90];
-/// How long somebody waits at the door of a member that has not heard a leader yet, or has not lately.
+/// A TLS record with the fatal alert `user_canceled` (RFC 8446, sections 5.1, 6 and 6.1).
+const USER_CANCELED_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 90];
+/// How long a new connection waits for this member to gain or regain contact with a leader.
 const CONTACT_TIME_MAX: Duration = Duration::from_secs(1);
-/// The part of all handshakes that may wait there. Others are told at once.
-const WAITING_PART: usize = 8;
-/// How long a handshake may take.
-const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
-/// Connections that wait to be served, at each door; those beyond wait in a task each, counted where they belong.
+/// At most the handshake limit divided by this number may wait for contact. The others are refused immediately.
+const WAITING_DIVISOR: usize = 8;
+/// Timeout for a TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum connections queued per listener. Each further one waits in its own task, and counts against its limits.
 const ACCEPTED_MAX: usize = 64;
-/// How long a connection may wait until it is served.
-const HAND_ON_TIME_MAX: Duration = Duration::from_secs(10);
-/// How long a connection of somebody who has proven nothing may last.
-const STRANGER_TIME_MAX: Duration = Duration::from_mins(1);
-/// How long to wait at first when there are no descriptors left; twice as long each time, and up to twice as long again
-/// by the clock's last digits.
-const EXHAUSTED_PAUSE: Duration = Duration::from_millis(25);
-/// How often that is doubled at most.
-const EXHAUSTED_DOUBLED_MAX: u32 = 5;
+/// How long an accepted connection may wait to be served.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum lifetime of an unauthenticated connection.
+const UNAUTHENTICATED_TIME_MAX: Duration = Duration::from_mins(1);
+/// Initial backoff when file descriptors run out. It doubles each time, and gets up to 100% jitter from the clock's low
+/// digits.
+const EXHAUSTED_BACKOFF: Duration = Duration::from_millis(25);
+/// Maximum number of times that the backoff doubles.
+const BACKOFF_DOUBLINGS_MAX: u32 = 5;
 
-/// How this process shows itself at each door.
+/// The TLS configuration of each listener.
 #[derive(Clone)]
 pub struct Doors {
-    /// To those with a certificate that is good.
+    /// For peers with a valid certificate.
     pub main: Arc<ServerConfig>,
-    /// To those who come for the next certificate, and to those who come for their first; closed without.
+    /// For certificate renewal and enrolment. If `None`, both are disabled.
     pub desk: Option<DeskDoors>,
 }
 
-/// The doors behind which certificates are given.
+/// The TLS configurations of the listeners that issue certificates.
 #[derive(Clone)]
 pub struct DeskDoors {
-    /// For those who have one.
+    /// For peers that already have a certificate.
     pub renewal: Arc<ServerConfig>,
-    /// For those who have a token.
+    /// For peers that have a join token.
     pub enrolment: Arc<ServerConfig>,
 }
 
-/// Those who came, by door.
+/// The accepted connections, by listener.
 pub struct Arrivals {
-    /// Members and operators, with a certificate that is good.
+    /// Members and operators with a valid certificate.
     pub main: ReceiverStream<io::Result<Connection>>,
-    /// Agents and depots, with a certificate that is good.
+    /// Agents and depots with a valid certificate.
     pub hosts: ReceiverStream<io::Result<Connection>>,
-    /// With one that is good enough for the next.
+    /// Peers whose certificate is acceptable for a renewal.
     pub renewal: ReceiverStream<io::Result<Connection>>,
-    /// With none.
+    /// Peers without a certificate.
     pub enrolment: ReceiverStream<io::Result<Stranger>>,
 }
 
-/// A connection whose other end is known.
+/// A connection with an authenticated peer.
 pub struct Connection {
     stream: Guarded<TlsStream<TcpStream>>,
     peer: PeerIdentity,
 }
 
-/// A connection whose other end has proven nothing.
+/// A connection with an unauthenticated peer.
 pub struct Stranger {
     stream: Timed<TlsStream<TcpStream>>,
     origin: Origin,
-    _place: StrangersPlace,
+    _slot: UnauthenticatedSlot,
 }
 
 impl Connected for Connection {
@@ -171,12 +174,12 @@ macro_rules! writes_through {
 writes_through!(Connection);
 writes_through!(Stranger);
 
-/// Where connections go once they are through.
-struct Ways {
+/// Runs handshakes, and routes each connection to its listener's queue.
+struct Dispatcher {
     doors: Doors,
     open: Arc<OpenConnections>,
-    strangers: Arc<Strangers>,
-    /// Those who wait for this member to hear a leader. They hold a handshake each, which members need, too.
+    strangers: Arc<UnauthenticatedSlots>,
+    /// Limits the connections waiting for leader contact. Each holds a handshake slot, which members also need.
     waiting: Semaphore,
     main: mpsc::Sender<io::Result<Connection>>,
     hosts: mpsc::Sender<io::Result<Connection>>,
@@ -184,16 +187,16 @@ struct Ways {
     enrolment: mpsc::Sender<io::Result<Stranger>>,
 }
 
-/// Accepts connections for as long as the stream of the main door is read.
+/// Accepts connections until the `main` stream is dropped.
 pub fn accept(listener: TcpListener, doors: Doors, open: Arc<OpenConnections>) -> Arrivals {
     let (main, main_arrivals) = mpsc::channel(ACCEPTED_MAX);
     let (hosts, hosts_arrivals) = mpsc::channel(ACCEPTED_MAX);
     let (renewal, renewal_arrivals) = mpsc::channel(ACCEPTED_MAX);
     let (enrolment, enrolment_arrivals) = mpsc::channel(ACCEPTED_MAX);
     let clock = Arc::clone(open.clock());
-    let (strangers, waiting) = (Arc::default(), Semaphore::new(open.capacity().handshakes / WAITING_PART));
-    let ways = Arc::new(Ways { doors, open, strangers, waiting, main, hosts, renewal, enrolment });
-    tokio::spawn(keep_accepting(listener, ways, clock));
+    let (strangers, waiting) = (Arc::default(), Semaphore::new(open.capacity().handshakes / WAITING_DIVISOR));
+    let dispatcher = Arc::new(Dispatcher { doors, open, strangers, waiting, main, hosts, renewal, enrolment });
+    tokio::spawn(keep_accepting(listener, dispatcher, clock));
     Arrivals {
         main: ReceiverStream::new(main_arrivals),
         hosts: ReceiverStream::new(hosts_arrivals),
@@ -202,8 +205,8 @@ pub fn accept(listener: TcpListener, doors: Doors, open: Arc<OpenConnections>) -
     }
 }
 
-async fn keep_accepting(listener: TcpListener, ways: Arc<Ways>, clock: Arc<dyn Clock>) {
-    let mut handshakes: Handshakes<AbortHandle> = Handshakes::new(ways.open.capacity().handshakes);
+async fn keep_accepting(listener: TcpListener, dispatcher: Arc<Dispatcher>, clock: Arc<dyn Clock>) {
+    let mut handshakes: Handshakes<AbortHandle> = Handshakes::new(dispatcher.open.capacity().handshakes);
     let mut exhaustion = Exhaustion::default();
     loop {
         let (stream, origin) = tokio::select! {
@@ -216,9 +219,9 @@ async fn keep_accepting(listener: TcpListener, ways: Arc<Ways>, clock: Arc<dyn C
                     continue;
                 }
             },
-            () = ways.main.closed() => return,
+            () = dispatcher.main.closed() => return,
         };
-        exhaustion.is_over();
+        exhaustion.reset();
         let now = clock.monotonic();
         match handshakes.admit(origin, now, AbortHandle::is_finished) {
             Admission::Free => {}
@@ -228,24 +231,24 @@ async fn keep_accepting(listener: TcpListener, ways: Arc<Ways>, clock: Arc<dyn C
             }
             Admission::Refused => {
                 tracing::debug!(?origin, "too many handshakes are under way");
-                no_place(stream);
+                send_refusal_alert(stream);
                 continue;
             }
         }
-        let ways = Arc::clone(&ways);
-        let handshake = tokio::spawn(async move { ways.welcome(stream, origin).await });
+        let dispatcher = Arc::clone(&dispatcher);
+        let handshake = tokio::spawn(async move { dispatcher.handle_connection(stream, origin).await });
         handshakes.begin(origin, now, handshake.abort_handle());
     }
 }
 
-/// How often in a row there were no descriptors, or no memory for a socket.
+/// Counts consecutive accept failures for lack of descriptors or socket memory.
 #[derive(Default)]
 struct Exhaustion {
     number: u32,
 }
 
 impl Exhaustion {
-    /// How long to wait after an error; not at all where the connection was at fault, which is gone with it.
+    /// The backoff after an accept error. Returns `None` if the error concerned only that one connection.
     fn after(&mut self, error: &io::Error, clock: &dyn Clock) -> Option<Duration> {
         use rustix::io::Errno;
         let number = error.raw_os_error().map(Errno::from_raw_os_error);
@@ -256,15 +259,15 @@ impl Exhaustion {
         if self.number == 0 {
             tracing::error!(%error, "no more connections are accepted until others end; raise the limit of open files");
         }
-        let length = EXHAUSTED_PAUSE * (1 << self.number.min(EXHAUSTED_DOUBLED_MAX));
+        let length = EXHAUSTED_BACKOFF * (1 << self.number.min(BACKOFF_DOUBLINGS_MAX));
         self.number = self.number.saturating_add(1);
-        // Members that ran out together don't look again together.
+        // Add jitter, so that members that ran out at the same time don't retry at the same time.
         let spread_ns = u64::try_from(length.as_nanos()).unwrap_or(u64::MAX).max(1);
         Some(length + Duration::from_nanos(clock.monotonic().nanos() % spread_ns))
     }
 
-    /// A connection was accepted.
-    fn is_over(&mut self) {
+    /// Resets the count after a successful accept.
+    fn reset(&mut self) {
         if self.number > 0 {
             tracing::info!(times = self.number, "connections are accepted again");
         }
@@ -272,7 +275,7 @@ impl Exhaustion {
     }
 }
 
-/// Somebody whose handshake is over.
+/// A connection that has completed its handshake.
 enum Arrival {
     Main(Connection),
     Hosts(Connection),
@@ -280,17 +283,17 @@ enum Arrival {
     Enrolment(Stranger),
 }
 
-impl Ways {
-    /// One handshake. It is over when the other end is known: what comes after holds up no newcomer, and gives way to none.
-    async fn welcome(self: Arc<Self>, stream: TcpStream, origin: Origin) {
-        match tokio::time::timeout(HANDSHAKE_TIME_MAX, self.shake(stream, origin)).await {
-            Ok(Ok(arrival)) => drop(tokio::spawn(async move { self.hand_on(arrival).await })),
+impl Dispatcher {
+    /// Runs one handshake. Delivery continues in a new task, which holds no handshake slot and can't be evicted.
+    async fn handle_connection(self: Arc<Self>, stream: TcpStream, origin: Origin) {
+        match tokio::time::timeout(HANDSHAKE_TIMEOUT, self.run_handshake(stream, origin)).await {
+            Ok(Ok(arrival)) => drop(tokio::spawn(async move { self.deliver(arrival).await })),
             Ok(Err(error)) => tracing::info!(%error, "a connection was refused"),
             Err(_) => tracing::info!("a handshake took too long"),
         }
     }
 
-    async fn hand_on(&self, arrival: Arrival) {
+    async fn deliver(&self, arrival: Arrival) {
         let handing = async {
             match arrival {
                 Arrival::Main(connection) => drop(self.main.send(Ok(connection)).await),
@@ -299,12 +302,12 @@ impl Ways {
                 Arrival::Enrolment(stranger) => drop(self.enrolment.send(Ok(stranger)).await),
             }
         };
-        if tokio::time::timeout(HAND_ON_TIME_MAX, handing).await.is_err() {
+        if tokio::time::timeout(DELIVERY_TIMEOUT, handing).await.is_err() {
             tracing::warn!("a connection timed out before it was served, and was closed");
         }
     }
 
-    /// A place for somebody who has proven who it is; one too many is told so, and goes.
+    /// Takes a connection slot for an authenticated peer. A peer over its limit gets a `GOAWAY` and is disconnected.
     async fn admit(
         &self,
         (mut stream, peer): (TlsStream<TcpStream>, PeerIdentity),
@@ -313,19 +316,19 @@ impl Ways {
         if peer.id.role != Role::Coordinator
             && let Ok(_waiting) = self.waiting.try_acquire()
         {
-            self.open.is_in_contact(CONTACT_TIME_MAX).await;
+            self.open.wait_for_contact(CONTACT_TIME_MAX).await;
         }
         match self.open.admit(peer.clone(), lasts) {
-            Ok(place) => Ok(Connection { stream: place.guard(stream), peer }),
+            Ok(slot) => Ok(Connection { stream: slot.guard(stream), peer }),
             Err(turned_away) => {
                 tracing::warn!(peer = %peer.id, %turned_away, "a connection was refused");
-                goodbye::say(&mut stream, &turned_away.to_string()).await.ok();
+                goodbye::refuse(&mut stream, &turned_away.to_string()).await.ok();
                 Err(io::Error::other(turned_away))
             }
         }
     }
 
-    async fn shake(&self, stream: TcpStream, origin: Origin) -> io::Result<Arrival> {
+    async fn run_handshake(&self, stream: TcpStream, origin: Origin) -> io::Result<Arrival> {
         stream.set_nodelay(true)?;
         let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
         let hello = start.client_hello();
@@ -336,22 +339,22 @@ impl Ways {
                 if !names(RESERVED_ALPN) && !self.open.has_room(Kind::Renewing) {
                     return turned_away(start.io);
                 }
-                let known = known(start.into_stream(Arc::clone(&desk.renewal)).await?)?;
-                self.admit(known, Lasts::InGrace).await.map(Arrival::Renewal)
+                let authenticated = authenticated(start.into_stream(Arc::clone(&desk.renewal)).await?)?;
+                self.admit(authenticated, Lasts::InGrace).await.map(Arrival::Renewal)
             }
             Some(desk) if names(ENROLMENT_ALPN) => {
-                let place = self.strangers.take(origin);
-                let Some(place) = place else { return turned_away(start.io) };
+                let slot = self.strangers.take(origin);
+                let Some(slot) = slot else { return turned_away(start.io) };
                 let stream = start.into_stream(Arc::clone(&desk.enrolment)).await?;
-                let stream = Timed::new(stream, STRANGER_TIME_MAX);
-                Ok(Arrival::Enrolment(Stranger { stream, origin, _place: place }))
+                let stream = Timed::new(stream, UNAUTHENTICATED_TIME_MAX);
+                Ok(Arrival::Enrolment(Stranger { stream, origin, _slot: slot }))
             }
             _ if names(ALPN) => {
                 if !names(RESERVED_ALPN) && !self.open.has_room(Kind::Hosts) {
                     return turned_away(start.io);
                 }
-                let known = known(start.into_stream(Arc::clone(&self.doors.main)).await?)?;
-                let connection = self.admit(known, Lasts::WhileCertified).await?;
+                let authenticated = authenticated(start.into_stream(Arc::clone(&self.doors.main)).await?)?;
+                let connection = self.admit(authenticated, Lasts::WhileCertified).await?;
                 Ok(match connection.peer.id.role {
                     Role::Coordinator | Role::Operator => Arrival::Main(connection),
                     Role::Agent | Role::Depot | Role::Issuer => Arrival::Hosts(connection),
@@ -362,24 +365,24 @@ impl Ways {
     }
 }
 
-/// Tells a client before its handshake that there is no place for it.
+/// Refuses a client before its handshake, because no connection slot is free.
 fn turned_away<T>(stream: TcpStream) -> io::Result<T> {
-    no_place(stream);
+    send_refusal_alert(stream);
     Err(io::Error::other("the connection limit is reached"))
 }
 
-/// Says the one word that TLS has for a handshake which ends for no fault of the client's, and closes. It may be lost;
-/// whoever hears nothing has not been let in either.
-fn no_place(stream: TcpStream) {
-    // A socket that is new has room for seven bytes; nobody waits for more.
-    let said = stream.into_std().and_then(|mut stream| stream.write_all(&NO_PLACE));
+/// Sends the TLS alert for a handshake that ends through no fault of the client, and closes the connection. The alert
+/// may be lost; the client then just sees a failed connection.
+fn send_refusal_alert(stream: TcpStream) {
+    // A new socket's send buffer has space for seven bytes, so the write need not wait.
+    let said = stream.into_std().and_then(|mut stream| stream.write_all(&USER_CANCELED_ALERT));
     if let Err(error) = said {
         tracing::debug!(%error, "a client was turned away without a word");
     }
 }
 
-/// Who is at the other end of a stream whose handshake a verifier has passed.
-fn known(stream: TlsStream<TcpStream>) -> io::Result<(TlsStream<TcpStream>, PeerIdentity)> {
+/// Extracts the peer's identity from a stream whose certificate was verified in the handshake.
+fn authenticated(stream: TlsStream<TcpStream>) -> io::Result<(TlsStream<TcpStream>, PeerIdentity)> {
     let (_, session) = stream.get_ref();
     let peer = PeerIdentity::of_connection(session.peer_certificates().unwrap_or_default());
     peer.map(|peer| (stream, peer)).map_err(io::Error::other)

@@ -22,14 +22,14 @@ use crate::state::placement::DepotConditions;
 /// The interval at which the agents' streams are read.
 const AGENT_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The liveness of depots and agents, as this member sees it while it leads.
+/// The liveness of depots and agents, as this member sees it while it is the leader.
 pub struct HostLiveness {
     clock: Arc<dyn Clock>,
     term: Mutex<Term>,
     links: Arc<AgentLinks>,
 }
 
-/// The memory of one term.
+/// The liveness state for one Raft term.
 struct Term {
     started: MonotonicTime,
     is_leader: bool,
@@ -58,7 +58,7 @@ impl Term {
 }
 
 impl HostLiveness {
-    /// Starts to follow a member's Raft status and its agents, until the member ends.
+    /// Starts a task that watches a member's Raft status and its agents, until the member stops.
     pub fn start(clock: Arc<dyn Clock>, mut status: watch::Receiver<Standing>, agents: Arc<AgentLinks>) -> Arc<Self> {
         let term_of = |status: &Standing| (status.term, status.role);
         let mut known = term_of(&status.borrow());
@@ -92,10 +92,10 @@ impl HostLiveness {
     }
 
     fn sample(&self, agents: &AgentLinks) {
-        let heard = agents.hearing(self.clock.monotonic());
+        let heard = agents.health(self.clock.monotonic());
         let (mut term, now) = self.term();
-        for (agent, hearing) in heard {
-            if let Some(at) = now.checked_sub(Duration::from_millis(hearing.ago_ms)) {
+        for (agent, health) in heard {
+            if let Some(at) = now.checked_sub(Duration::from_millis(health.ago_ms)) {
                 term.agents.record(agent, Signal::Keepalive, at);
             }
         }
@@ -136,7 +136,7 @@ impl HostLiveness {
         self.links.journals(|it| it.note_depot(depot, tips));
     }
 
-    /// What hosts have reported of journals.
+    /// The hosts' latest reports on journals.
     pub(crate) fn journals(&self) -> JournalView {
         let (reports, term_started) = (self.links.journals(|it| it.clone()), self.term().0.started);
         JournalView { reports, now: self.clock.monotonic(), term_started }
@@ -152,7 +152,7 @@ impl HostLiveness {
         self.term().0.levels.clone()
     }
 
-    /// The depots' conditions. A member that does not lead knows nothing of them.
+    /// The depots' conditions. Empty if this member is not the leader.
     pub(crate) fn depots(&self) -> DepotConditions {
         let (term, now) = self.term();
         if !term.is_leader {
@@ -194,7 +194,7 @@ impl HostLiveness {
     }
 }
 
-/// The depots' conditions; a room has no detector, and knows none.
+/// The depots' conditions. Empty in a room, which has no failure detector.
 pub(super) fn conditions(liveness: Option<&Arc<HostLiveness>>) -> DepotConditions {
     liveness.map(|it| it.depots()).unwrap_or_default()
 }

@@ -1,25 +1,25 @@
-//! The only member of a group, in the process of whoever asks it: the shell without sockets and threads.
+//! Runs the only member of a cluster in the caller's process, without sockets or threads.
 //!
 //! ```text
-//!   open ─► leads at once ─► submit · rows, each to its end ─► drop
-//!                │                   │
-//!                └ one vote, its own └ one frame, one sync; flushes happen on the spot
+//! open ─► leader at once ─► submit · rows, each synchronous ─► drop
+//!            │                   │
+//!            └ its own vote only └ one frame, one sync; flushes run inline
 //! ```
 //!
-//! Owns a member that is alone, and drives it by hand: each call returns when its outcome is known. It never lets a tick
-//! pass, so nothing happens between calls. A member that is one of several is refused: it could not lead by itself.
+//! Each call drives the member until its outcome is known. No ticks are delivered, so nothing happens between calls. A
+//! member of a larger cluster is refused, because it could not become leader by itself.
 //!
-//! **What survives a crash**: everything that was answered, so a drop needs no farewell. The state's database follows
-//! when an opening finds many entries to apply: a few are applied faster than they are synced. Requests go through one
-//! session that belongs to the member, numbered on from what the state remembers of it; so nothing is applied twice,
-//! whoever died in between.
+//! **Durability**: every acknowledged request survives a crash, so the member can simply be dropped. The state store is
+//! flushed only when `open` finds many entries to replay, because replaying a few is faster than a sync. Requests use
+//! the member's own session, whose sequence numbers continue from those in the state, so nothing is applied twice after
+//! a crash.
 //!
-//! Accrued time counts while the member is open, and no longer: durations of a room that is opened for moments are those
-//! of its own work.
+//! Cluster time advances only while the member is open. In a room that is opened briefly, durations therefore measure
+//! only the time spent working.
 //!
-//! **The audit log** is signed as that of any group, with a key in the member's folder: the first requests of an opening
-//! take with them a checkpoint of all events before them, in the same frame. Whoever serves the operators' API
-//! ([`service`]) signs what is there beforehand. A failure to sign keeps nothing from being done.
+//! **The audit log** is signed as in any cluster, with a key in the member's directory. The first requests after `open`
+//! share a frame with a checkpoint of all earlier events. The operators' API ([`service`]) signs the existing events
+//! before it starts. A signing failure does not block any request.
 
 pub mod service;
 pub mod view;
@@ -43,39 +43,39 @@ use crate::raft::{Role, Standing};
 use crate::state::cluster::session::{OUTCOMES_MAX, OpenSession, newest_outcome};
 use crate::state::{Actor, Answer, Command, Decision, Outcome, Refusal, Request, Rows, Sequence, Stamp, Unreadable};
 
-/// Entries that an opening may find to apply before it flushes them: as many take a few milliseconds.
+/// The number of replayed entries at which `open` flushes the state. Replaying this many takes a few milliseconds.
 const UNFLUSHED_MAX: u64 = 64;
-/// Rows that are read at once when the digest is counted anew.
-const ROWS_AT_ONCE: usize = 1_000;
+/// Rows read per batch when the digest is recomputed.
+const DIGEST_BATCH_ROWS: usize = 1_000;
 
-/// Why a member in this process does not do what it is asked.
+/// Why an operation on an in-process member failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LocalError {
-    /// The folder can't be opened as a member.
+    /// The directory can't be opened as a member.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The member has ended. What became of the request is not known; the next opening knows.
+    /// The member has stopped. The request's outcome is unknown until the member is opened again.
     #[error("the member has stopped")]
     Ended(#[source] MemberError),
-    /// The member is one of several, or a group has it in another process.
+    /// The member belongs to a cluster that has other members.
     #[error("this member can't become leader alone: its cluster has other members")]
     NotAlone,
-    /// Nothing was done: the volume has too little space for the log.
+    /// The volume has too little space for the log. The request had no effect.
     #[error("the member is rejecting writes: its volume has too little space for the log")]
     NoSpace,
-    /// Nothing was done: the request is longer than the log takes.
+    /// The request is too large for a log entry. It had no effect.
     #[error("the request exceeds the size limit of a log entry")]
     TooLong,
-    /// Nothing was done: the request needs rows of the state that are damaged.
+    /// The request needs rows of the state that are damaged. It had no effect.
     #[error("the request needs rows of the state that are damaged")]
     Damaged,
-    /// The rules reject the request. It left nothing behind.
+    /// The state machine rejected the request. It had no effect.
     #[error(transparent)]
     Rejected(#[from] Refusal),
     /// A row of the state can't be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// The member's own side of connections can't be made.
+    /// The member's TLS configuration can't be built.
     #[error("failed to set up the member's listener")]
     Tls(#[source] rustls::Error),
     /// Whether the request took effect is not known.
@@ -89,10 +89,10 @@ impl From<MemberError> for LocalError {
     }
 }
 
-/// The only member of its group, open until it is dropped.
+/// The only member of its cluster, open until it is dropped.
 pub struct LocalMember {
     member: Member,
-    desk: Desk,
+    outbox: LocalOutbox,
     clock: Arc<dyn Clock>,
     actor: Actor,
     session: ClientSession,
@@ -102,29 +102,29 @@ pub struct LocalMember {
 }
 
 impl LocalMember {
-    /// Whether a folder holds a member.
+    /// Whether a directory holds a member.
     pub fn exists(disk: &dyn Disk) -> Result<bool, LocalError> {
         Ok(Member::exists(disk)?)
     }
 
-    /// Makes the first member of a new group in a folder that has none.
+    /// Creates the first member of a new cluster, in a directory that has no member.
     pub fn create(disk: &Arc<dyn Disk>, entropy: &dyn Entropy) -> Result<(), LocalError> {
         Member::create(disk, Founding::Group, &MemberConfig::ALONE, entropy)?;
         Ok(())
     }
 
-    /// Opens the member in a folder, in whose name `actor` asks from now on.
+    /// Opens the member in a directory. Later commands are submitted as `actor`.
     pub fn open(
         disk: &Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         entropy: &dyn Entropy,
         actor: Actor,
     ) -> Result<Self, LocalError> {
-        let mut local = Self::leading(disk, clock, entropy, actor)?;
+        let mut local = Self::open_as_leader(disk, clock, entropy, actor)?;
         let session = local.session;
         if local.member.unflushed() >= UNFLUSHED_MAX {
-            local.member.flush(&mut local.desk)?;
-            local.settle()?;
+            local.member.flush(&mut local.outbox)?;
+            local.run_jobs()?;
         }
         let newest = newest_outcome(local.rows(), session, local.accrued_ms())?;
         match newest {
@@ -139,8 +139,8 @@ impl LocalMember {
         Ok(local)
     }
 
-    /// A member that is open and leads, and has done nothing else yet.
-    fn leading(
+    /// Opens the member and makes it leader, without submitting anything.
+    fn open_as_leader(
         disk: &Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
         entropy: &dyn Entropy,
@@ -148,7 +148,7 @@ impl LocalMember {
     ) -> Result<Self, LocalError> {
         let member = Member::open(disk, MemberConfig::ALONE, entropy)?;
         let session = session_of(member.identity().member);
-        let mut local = Self { member, desk: Desk::default(), clock, actor, session, next: Sequence(0), signer: None };
+        let mut local = Self { member, outbox: LocalOutbox::default(), clock, actor, session, next: Sequence(0), signer: None };
         local.turn()?;
         let standing = local.member.standing();
         if standing.role != Role::Leader || local.member.machine().position().index < standing.last {
@@ -157,77 +157,77 @@ impl LocalMember {
         Ok(local)
     }
 
-    /// Who this is.
+    /// This member's id.
     pub const fn member(&self) -> MemberId {
         self.member.identity().member
     }
 
-    /// How often the member was opened, this time included.
+    /// The number of times that the member has been opened, including this one.
     pub const fn boot(&self) -> u64 {
         self.member.identity().boot
     }
 
-    /// Has a command agreed on and applied.
+    /// Commits and applies a command.
     pub fn submit(&mut self, command: impl Into<Command>) -> Result<Answer, LocalError> {
         let mut answers = self.submit_all(vec![command.into()])?;
         answers.pop().ok_or(LocalError::Unknown)
     }
 
-    /// Has commands agreed on and applied in their order, with as few syncs as they need. The first that is rejected is
-    /// the error; those before and after it have their own outcomes.
+    /// Commits and applies commands in order, with as few syncs as possible. The first rejection is returned as the
+    /// error; the commands before and after it have their own outcomes.
     pub fn submit_all(&mut self, commands: Vec<Command>) -> Result<Vec<Answer>, LocalError> {
         let most = usize::try_from(OUTCOMES_MAX).unwrap_or(usize::MAX);
         let mut answers = Vec::with_capacity(commands.len());
         let mut rest = commands;
         while !rest.is_empty() {
             let later = rest.split_off(rest.len().min(most));
-            answers.extend(self.submit_some(std::mem::replace(&mut rest, later))?);
+            answers.extend(self.submit_batch(std::mem::replace(&mut rest, later))?);
         }
         Ok(answers)
     }
 
-    /// The state as it is.
+    /// The current state.
     pub fn rows(&self) -> &Rows {
         self.member.machine().rows()
     }
 
-    /// Accrued time of the newest entry, in milliseconds.
+    /// Cluster time of the newest entry, in milliseconds.
     pub const fn accrued_ms(&self) -> u64 {
         self.member.machine().stamp().accrued_ms
     }
 
-    /// Whether all rows together have the digest that the state keeps of them. Reads every row.
+    /// Whether the digest of all rows matches the stored digest. Reads every row.
     pub fn is_digest_right(&self) -> Result<bool, LocalError> {
-        Ok(self.rows().count_digest(ROWS_AT_ONCE)? == self.rows().digest())
+        Ok(self.rows().count_digest(DIGEST_BATCH_ROWS)? == self.rows().digest())
     }
 
-    /// Sends requests together, at most as many as a session remembers outcomes of.
-    fn submit_some(&mut self, commands: Vec<Command>) -> Result<Vec<Answer>, LocalError> {
-        // Tickets begin anew: what was left behind by a call that broke off would be taken for answers to this one.
-        self.desk.answers.clear();
+    /// Submits a batch of at most as many commands as a session remembers outcomes for.
+    fn submit_batch(&mut self, commands: Vec<Command>) -> Result<Vec<Answer>, LocalError> {
+        // Tickets restart at zero, so answers left by an interrupted call would be mistaken for answers to this one.
+        self.outbox.answers.clear();
         let acknowledged_below = self.next;
         let (signing, first) = (self.signing(), commands.len());
         for (ticket, command) in (first..).map(ticket).zip(signing.iter().cloned()) {
             let request = Request { actor: Actor::System, ..self.request(None, Sequence(0), command) };
-            self.member.take(Event::Submit { ticket, request }, &mut self.desk)?;
+            self.member.take(Event::Submit { ticket, request }, &mut self.outbox)?;
         }
         let tickets: Vec<Ticket> = (0..first).map(ticket).collect();
         for (ticket, command) in tickets.iter().zip(commands) {
             let session = Some((self.session, self.next));
             self.next = Sequence(self.next.0.saturating_add(1));
             let request = self.request(session, acknowledged_below, command);
-            self.member.take(Event::Submit { ticket: *ticket, request }, &mut self.desk)?;
+            self.member.take(Event::Submit { ticket: *ticket, request }, &mut self.outbox)?;
         }
         self.turn()?;
         for ticket in (first..).map(ticket).take(signing.len()) {
-            if let Err(error) = self.desk.answer_to(ticket) {
+            if let Err(error) = self.outbox.answer_to(ticket) {
                 tracing::warn!(%error, "the audit log was not signed");
             }
         }
-        tickets.into_iter().map(|ticket| self.desk.answer_to(ticket)).collect()
+        tickets.into_iter().map(|ticket| self.outbox.answer_to(ticket)).collect()
     }
 
-    /// What the audit log needs to be signed, the first time that it is asked.
+    /// The commands that sign the audit log. Only the first call returns any.
     fn signing(&mut self) -> Vec<Command> {
         let Some(signer) = self.signer.take() else { return Vec::new() };
         signer.due(self.rows()).unwrap_or_else(|error| {
@@ -236,12 +236,12 @@ impl LocalMember {
         })
     }
 
-    /// Opens the member's session, or opens it anew if it was idle for too long.
+    /// Opens the member's session, or reopens it if it has expired.
     fn open_session(&mut self) -> Result<(), LocalError> {
         let request = self.request(None, Sequence(0), OpenSession { session: self.session }.into());
-        self.member.take(Event::Submit { ticket: Ticket(0), request }, &mut self.desk)?;
+        self.member.take(Event::Submit { ticket: Ticket(0), request }, &mut self.outbox)?;
         self.turn()?;
-        self.desk.answer_to(Ticket(0))?;
+        self.outbox.answer_to(Ticket(0))?;
         Ok(())
     }
 
@@ -259,20 +259,20 @@ impl LocalMember {
     }
 
     fn turn(&mut self) -> Result<(), LocalError> {
-        self.member.turn(&mut self.desk)?;
-        self.settle()
+        self.member.turn(&mut self.outbox)?;
+        self.run_jobs()
     }
 
-    /// Does the work that turns leave behind, here and now.
-    fn settle(&mut self) -> Result<(), LocalError> {
-        while let Some(event) = self.desk.jobs.pop() {
-            self.member.handle(event.run(), &mut self.desk)?;
+    /// Runs the member's pending jobs synchronously.
+    fn run_jobs(&mut self) -> Result<(), LocalError> {
+        while let Some(event) = self.outbox.jobs.pop() {
+            self.member.handle(event.run(), &mut self.outbox)?;
         }
         Ok(())
     }
 }
 
-/// The session of a member's own shell: the member's id says whose it is, and no client draws one that begins so.
+/// The member's own session id: eight zero bytes, which no client's random id starts with, then the member's id.
 fn session_of(member: MemberId) -> ClientSession {
     let mut id = [0; ClientSession::LEN];
     let (_, number) = id.split_at_mut(8);
@@ -280,19 +280,19 @@ fn session_of(member: MemberId) -> ClientSession {
     ClientSession(id)
 }
 
-/// The ticket of the order with a number.
+/// The ticket of the request at a position in a batch.
 fn ticket(number: usize) -> Ticket {
     Ticket(number as u64)
 }
 
-/// What came of the calls so far.
+/// Collects the member's answers and jobs.
 #[derive(Default)]
-struct Desk {
+struct LocalOutbox {
     answers: Vec<(Ticket, Answered)>,
     jobs: Vec<Job>,
 }
 
-impl Desk {
+impl LocalOutbox {
     fn answer_to(&mut self, ticket: Ticket) -> Result<Answer, LocalError> {
         let place = self.answers.iter().position(|(answered, _)| *answered == ticket);
         match place.map(|place| self.answers.swap_remove(place).1) {
@@ -309,7 +309,7 @@ impl Desk {
     }
 }
 
-impl Outbox for Desk {
+impl Outbox for LocalOutbox {
     fn send(&mut self, _envelope: Envelope) {}
 
     fn answer(&mut self, ticket: Ticket, answer: Answered) {

@@ -1,11 +1,11 @@
-//! What members ask each other beside the log: what time it is, and where another member is.
+//! Requests between members outside the Raft log: clock readings, feature levels and the addresses of other members.
 //!
-//! Owns the answers, and the question for a leader's address. What a machine's clock says is told apart from what its member
-//! goes by: were members to say only what they heard of each other, all of them could be wrong together for ever.
+//! A clock reading reports the system clock and the member's corrected time separately. If members only exchanged times
+//! derived from each other, they could all stay wrong together.
 //!
-//! A member that was away while others joined may be led by one of whom it knows the number and no address. It hears that
-//! leader, and can't answer; so it would never be sent what it lacks. Whoever answers at the address that it is told has
-//! to prove to be that member, as ever.
+//! A member that was down while others joined may know its leader's id but not its address. It receives that leader's
+//! messages but can't reply, so it would never catch up. It therefore asks the members that it knows for the address.
+//! The server at that address must still authenticate as the leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use super::peers::Links;
 use crate::id::MemberId;
 use crate::state::query;
 
-/// How long one member may take to say where another is.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+/// Timeout for one member to report another member's address.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The service that other members ask.
+/// The gRPC service for other members.
 pub struct NeighbourService {
     engine: Engine,
     machine: Arc<dyn Clock>,
@@ -38,7 +38,7 @@ pub struct NeighbourService {
 }
 
 impl NeighbourService {
-    /// Of a member, its machine's clock, and the one that it goes by.
+    /// Creates the service from a member's engine, its system clock and its corrected clock.
     pub fn new(engine: Engine, machine: Arc<dyn Clock>, member: Arc<dyn Clock>) -> Self {
         Self { engine, machine, member }
     }
@@ -70,17 +70,17 @@ impl Neighbours for NeighbourService {
     }
 }
 
-/// A leader whom the state does not know yet, and where it is.
+/// Finds the address of a leader that is not yet in this member's state.
 #[derive(Default)]
-pub(super) struct Stranger {
+pub(super) struct LeaderLocator {
     found: Option<(MemberId, String)>,
     search: Option<JoinHandle<Option<(MemberId, String)>>>,
 }
 
-impl Stranger {
-    /// Where the leader is, if it is not among the known and was found. It is sought by a task of its own, since members
-    /// that don't answer take long. One that is known by now, or does not lead any more, is forgotten: it may leave the
-    /// group without a word to anybody.
+impl LeaderLocator {
+    /// The leader's address, if the leader is not in `known` and has been found. The search runs in its own task,
+    /// because unresponsive members make it slow. A result is discarded once its member is known or another is the
+    /// leader, since that member may then leave the cluster unnoticed.
     pub(super) async fn locate(
         &mut self,
         links: &Arc<Links>,
@@ -101,7 +101,7 @@ impl Stranger {
     }
 }
 
-/// Asks the members that are known where another one is reached.
+/// Asks the known members for another member's address.
 async fn locate(links: &Links, wanted: MemberId) -> Option<String> {
     for (member, _) in links.known() {
         let asked = async {
@@ -109,7 +109,7 @@ async fn locate(links: &Links, wanted: MemberId) -> Option<String> {
             let reply = NeighboursClient::new(channel).locate(LocateRequest { member: wanted.number() }).await;
             Some(reply.ok()?.into_inner().address).filter(|address| !address.is_empty())
         };
-        if let Ok(Some(address)) = tokio::time::timeout(ANSWER_TIME_MAX, asked).await {
+        if let Ok(Some(address)) = tokio::time::timeout(RESPONSE_TIMEOUT, asked).await {
             tracing::info!(%wanted, %address, "the leader joined while this member was away, and was found");
             return Some(address);
         }
@@ -129,17 +129,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_leader_that_was_found_is_forgotten_once_it_is_known_or_leads_no_more() {
+    async fn a_located_leader_is_forgotten_once_it_is_known_or_replaced() {
         let (disk, runtime) = (Arc::new(SimDisk::from_seed(1)), tokio::runtime::Handle::current());
         let links = Arc::new(Links::new(id(1), nobody(), disk, runtime));
         let (nowhere, there) = (BTreeMap::new(), (id(7), "there".to_owned()));
         let known = BTreeMap::from([there.clone()]);
         for (leader, registered) in [(Some(id(7)), &known), (Some(id(8)), &nowhere)] {
-            let mut stranger = Stranger { found: Some(there.clone()), search: None };
-            assert_eq!(stranger.locate(&links, Some(id(7)), &nowhere).await, Some(there.clone()));
-            assert_eq!(stranger.locate(&links, None, &nowhere).await, Some(there.clone()), "an election is no end");
-            assert_eq!(stranger.locate(&links, leader, registered).await, None);
-            assert_eq!(stranger.locate(&links, None, &nowhere).await, None);
+            let mut locator = LeaderLocator { found: Some(there.clone()), search: None };
+            assert_eq!(locator.locate(&links, Some(id(7)), &nowhere).await, Some(there.clone()));
+            assert_eq!(locator.locate(&links, None, &nowhere).await, Some(there.clone()), "an election is no end");
+            assert_eq!(locator.locate(&links, leader, registered).await, None);
+            assert_eq!(locator.locate(&links, None, &nowhere).await, None);
         }
     }
 }

@@ -1,13 +1,13 @@
-//! Connections that are open, each with the name that its other end has proven.
+//! Tracks open connections with their authenticated identities, and enforces connection limits.
 //!
-//! Owns their end: a handshake consults the deny-list and the clock once, and a connection may last for days. So all of
-//! them are looked at again and again ([`OpenConnections::sweep`]), and those whose peer was denied since, or whose
-//! certificate is over, are closed. Whoever was cut off connects anew with what it has by then. Who came for the next
-//! certificate has a minute, so that nobody holds the door shut for others.
+//! A handshake checks the deny-list and certificate expiry once, but a connection may last for days. So all connections
+//! are checked periodically ([`OpenConnections::sweep`]), and closed if the peer has been denied or its certificate has
+//! expired. The peer then reconnects with its current certificate. A renewal connection is limited to a minute, so that
+//! no peer can block others from renewing.
 //!
-//! Owns also how many of those that come in may be open of one certificate, of one name, and all together (`capacity`): a
-//! certificate that was stolen must not use up what a member can hold for all, nor very many agents what is kept for
-//! members and operators. One that is being ended counts until it has ended.
+//! Incoming connections are limited per certificate, per identity and in total (`capacity`). A stolen certificate must
+//! not exhaust a member's slots, and agents must not use the slots reserved for members and operators. A connection
+//! that is being closed counts until it is dropped.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,43 +20,44 @@ use strongroom_platform::tls::{DenyWatch, PeerIdentity, Role, Serial, SpiffeId};
 use tokio::sync::{oneshot, watch};
 
 use super::absence::MemberCertificates;
-use super::capacity::{Capacity, Kind, Taken};
+use super::capacity::{Capacity, Kind, SlotCounts};
 use super::ending::{Ending, Reason};
 use super::forward::UNDER_WAY_MAX;
 
-/// How often all connections are looked at. With the second in which a member follows the deny-list of its state, a
-/// revocation reaches connections that are open within a few seconds of being agreed on; 60 s are promised.
+/// Interval between checks of all connections. With the one-second refresh of the deny-list, a revocation reaches open
+/// connections a few seconds after it is committed; the guarantee is 60 s.
 pub const SWEEP: Duration = Duration::from_secs(1);
 
-/// How long a connection for the next certificate may last: it takes one question, and less than half of this.
+/// Maximum lifetime of a renewal connection. A renewal is one request, and takes less than half of this.
 const RENEWAL_TIME_MAX: Duration = Duration::from_mins(1);
 
-/// Connections that may be open at once.
+/// Limits on one peer's concurrent connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Most {
-    /// Of one certificate.
-    of_certificate: usize,
-    /// Of one name: twice as many, so that the next certificate finds room beside the one before it.
-    of_name: usize,
+struct ConnectionLimits {
+    /// Per certificate.
+    per_certificate: usize,
+    /// Per identity: twice as many, so that a renewed certificate can be used alongside the old one.
+    per_identity: usize,
 }
 
-impl Most {
-    const fn of_certificate(of_certificate: usize) -> Self {
-        Self { of_certificate, of_name: 2 * of_certificate }
+impl ConnectionLimits {
+    const fn per_certificate(per_certificate: usize) -> Self {
+        Self { per_certificate, per_identity: 2 * per_certificate }
     }
 }
 
-/// For the next certificate: one question, now and then. Counted apart, so that nobody is kept from it by what he has open.
-const RENEWING: Most = Most::of_certificate(4);
-/// Of an agent or a depot: each needs one, and has another while it finds out that the first is dead.
-const HOST: Most = Most::of_certificate(16);
-/// Of an operator: commands and watches, each with its own.
-const OPERATOR: Most = Most::of_certificate(64);
-/// Of a member: its streams, and one for each command that it brings to the leader.
-const MEMBER: Most = Most::of_certificate(2 * UNDER_WAY_MAX);
+/// Limits for renewals, which are single, occasional requests. They are counted separately, so that a peer's other
+/// connections can't block its renewal.
+const RENEWING: ConnectionLimits = ConnectionLimits::per_certificate(4);
+/// Limits for an agent or a depot. Each needs one connection, and a second until it notices that the first is dead.
+const HOST: ConnectionLimits = ConnectionLimits::per_certificate(16);
+/// Limits for an operator, whose commands and watches each use their own connection.
+const OPERATOR: ConnectionLimits = ConnectionLimits::per_certificate(64);
+/// Limits for a member: its streams, plus one connection for each command that it forwards to the leader.
+const MEMBER: ConnectionLimits = ConnectionLimits::per_certificate(2 * UNDER_WAY_MAX);
 
-/// Among whom a connection that comes in is counted. Members and operators have places of their own for their next
-/// certificate, too: no number of agents keeps them from it.
+/// The slot pool of an incoming connection. Members and operators use their own pools for renewals too, so no number of
+/// agents can block them.
 const fn kind(role: Role, lasts: Lasts) -> Kind {
     match (role, lasts) {
         (Role::Coordinator, _) => Kind::Members,
@@ -66,8 +67,8 @@ const fn kind(role: Role, lasts: Lasts) -> Kind {
     }
 }
 
-/// How many connections may be open of somebody who comes in.
-const fn most(role: Role, lasts: Lasts) -> Most {
+/// The per-peer limits for an incoming connection.
+const fn most(role: Role, lasts: Lasts) -> ConnectionLimits {
     match (lasts, role) {
         (Lasts::InGrace, _) => RENEWING,
         (Lasts::WhileCertified, Role::Coordinator) => MEMBER,
@@ -76,31 +77,31 @@ const fn most(role: Role, lasts: Lasts) -> Most {
     }
 }
 
-/// Somebody has too many connections.
+/// Why an authenticated connection is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum TurnedAway {
-    /// With this certificate.
+pub(super) enum AdmissionError {
+    /// The certificate has too many connections.
     #[error("the limit of {most} connections for this certificate is reached: retry when some have closed")]
     Certificate {
-        /// How many there may be.
+        /// The limit.
         most: usize,
     },
-    /// Under this name.
+    /// The identity has too many connections.
     #[error("the limit of {most} connections for this identity is reached: retry when some have closed")]
     Name {
-        /// How many there may be.
+        /// The limit.
         most: usize,
     },
-    /// Under this name, while more than half of all places are taken.
+    /// The identity has used its share of a pool that is at least half full.
     #[error(
         "this member is near its connection limit, and this identity has used its share of {most} \
          connections: try another member"
     )]
     Share {
-        /// How many there may be.
+        /// The limit.
         most: usize,
     },
-    /// This member can't tell any more who may stay.
+    /// This member has no contact with a leader, so its deny-list may be stale.
     #[error(
         "this member has no contact with a leader, so its deny-list may be stale: try another member, or \
          retry later"
@@ -109,15 +110,15 @@ pub(super) enum TurnedAway {
     /// A member's certificate is past the grace period, and not its most recent one.
     #[error("this member certificate has expired, and was replaced or revoked")]
     Superseded,
-    /// All places are taken.
+    /// All slots of the pool are in use.
     #[error("all {most} connection slots of this member are in use: try another member, or retry later")]
     Full {
-        /// How many there may be.
+        /// The limit.
         most: usize,
     },
 }
 
-/// The connections of one process.
+/// The open connections of one process.
 pub struct OpenConnections {
     clock: Arc<dyn Clock>,
     denied: Arc<DenyWatch>,
@@ -134,38 +135,38 @@ struct Open {
     next: u64,
     connections: BTreeMap<u64, Entry>,
     incoming: BTreeMap<(Lasts, SpiffeId), BTreeMap<Serial, usize>>,
-    taken: Taken,
+    taken: SlotCounts,
 }
 
 impl Open {
-    /// Counts one more of those that come in, if there is room for it.
-    fn count_in(&mut self, peer: &PeerIdentity, lasts: Lasts, capacity: &Capacity) -> Result<Counted, TurnedAway> {
+    /// Counts an incoming connection, if it is within all limits.
+    fn count_in(&mut self, peer: &PeerIdentity, lasts: Lasts, capacity: &Capacity) -> Result<Counted, AdmissionError> {
         let kind = kind(peer.id.role, lasts);
-        let (most, places, taken) = (most(peer.id.role, lasts), capacity.places(kind), self.taken.number(kind));
-        if taken >= places {
-            return Err(TurnedAway::Full { most: places });
+        let (most, slots, taken) = (most(peer.id.role, lasts), capacity.slots(kind), self.taken.number(kind));
+        if taken >= slots {
+            return Err(AdmissionError::Full { most: slots });
         }
         let counted = Counted { lasts, name: peer.id.clone(), serial: peer.serial.clone() };
         let key = (lasts, peer.id.clone());
         if let Some(own) = self.incoming.get(&key) {
-            if own.get(&peer.serial).is_some_and(|number| *number >= most.of_certificate) {
-                return Err(TurnedAway::Certificate { most: most.of_certificate });
+            if own.get(&peer.serial).is_some_and(|number| *number >= most.per_certificate) {
+                return Err(AdmissionError::Certificate { most: most.per_certificate });
             }
-            let of_name = own.values().sum::<usize>();
-            if of_name >= most.of_name {
-                return Err(TurnedAway::Name { most: most.of_name });
+            let per_identity = own.values().sum::<usize>();
+            if per_identity >= most.per_identity {
+                return Err(AdmissionError::Name { most: most.per_identity });
             }
-            if taken >= places / 2 && of_name >= kind.few() {
-                return Err(TurnedAway::Share { most: kind.few() });
+            if taken >= slots / 2 && per_identity >= kind.per_identity_share() {
+                return Err(AdmissionError::Share { most: kind.per_identity_share() });
             }
         }
         *self.incoming.entry(key).or_default().entry(peer.serial.clone()).or_default() += 1;
-        self.taken.one_more(kind);
+        self.taken.increment(kind);
         Ok(counted)
     }
 
     fn count_out(&mut self, counted: &Counted) {
-        self.taken.one_less(kind(counted.name.role, counted.lasts));
+        self.taken.decrement(kind(counted.name.role, counted.lasts));
         let key = (counted.lasts, counted.name.clone());
         let Some(own) = self.incoming.get_mut(&key) else { return };
         match own.get_mut(&counted.serial) {
@@ -178,14 +179,14 @@ impl Open {
     }
 }
 
-/// As what a connection that came in is counted.
+/// The keys under which an incoming connection is counted.
 struct Counted {
     lasts: Lasts,
     name: SpiffeId,
     serial: Serial,
 }
 
-/// A connection, as long as it may stay. When this goes, the connection ends.
+/// The record of an open connection. Dropping it closes the connection.
 struct Entry {
     peer: PeerIdentity,
     lasts: Lasts,
@@ -193,17 +194,17 @@ struct Entry {
     _close: oneshot::Sender<()>,
 }
 
-/// Until when a connection may last.
+/// How long a connection may stay open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lasts {
-    /// Until its peer's certificate ends, for a member with its grace.
+    /// Until the peer's certificate expires, plus the grace period for a member.
     WhileCertified,
-    /// Past that, but not for long: its peer is here for its next certificate.
+    /// Briefly, even after expiry, so that the peer can renew its certificate.
     InGrace,
 }
 
 impl OpenConnections {
-    /// No connections yet.
+    /// Creates an empty registry of connections.
     pub fn new(clock: Arc<dyn Clock>, denied: Arc<DenyWatch>) -> Self {
         let (is_cut_off, _) = watch::channel(false);
         Self {
@@ -217,13 +218,13 @@ impl OpenConnections {
         }
     }
 
-    /// The same, of so many as there may be.
+    /// Sets the connection limits.
     #[must_use]
     pub fn within(self, capacity: Capacity) -> Self {
         Self { capacity, ..self }
     }
 
-    /// The same, with another grace period for members' certificates.
+    /// Overrides the grace period for members' certificates.
     #[must_use]
     pub fn with_grace(self, grace: Option<Duration>) -> Self {
         Self { grace: grace.unwrap_or(self.grace), ..self }
@@ -239,33 +240,33 @@ impl OpenConnections {
     }
 
     /// Refuses a certificate that expired more than seven days ago, unless it is a member's most recent one.
-    pub(super) fn require_current(&self, peer: &PeerIdentity) -> Result<(), TurnedAway> {
+    pub(super) fn require_current(&self, peer: &PeerIdentity) -> Result<(), AdmissionError> {
         let known = || self.member_certificates.lock().unwrap_or_else(PoisonError::into_inner);
         let is_current = !peer.is_past_grace(self.clock.wall()) || known().as_ref().is_some_and(|it| it.accepts(peer));
-        is_current.then_some(()).ok_or(TurnedAway::Superseded)
+        is_current.then_some(()).ok_or(AdmissionError::Superseded)
     }
 
-    /// How many connections there may be.
+    /// The connection limits.
     pub const fn capacity(&self) -> &Capacity {
         &self.capacity
     }
 
-    /// Whether there is a place for one more of some. It may be gone a moment later.
+    /// Whether a pool has a free slot. The slot is not reserved.
     pub(super) fn has_room(&self, kind: Kind) -> bool {
-        self.lock().taken.number(kind) < self.capacity.places(kind)
+        self.lock().taken.number(kind) < self.capacity.slots(kind)
     }
 
-    /// The deny-list that connections are held against.
+    /// The deny-list against which connections are checked.
     pub const fn denied(&self) -> &Arc<DenyWatch> {
         &self.denied
     }
 
-    /// The clock that connections are held against.
+    /// The clock against which certificates are checked.
     pub const fn clock(&self) -> &Arc<dyn Clock> {
         &self.clock
     }
 
-    /// Says whether this member can't tell any more who may stay. From the next sweep on, only members may.
+    /// Sets whether this member has lost contact with the leader. If so, the next sweep keeps only members connected.
     pub(super) fn cut_off(&self, is_cut_off: bool) {
         match (self.is_cut_off.send_replace(is_cut_off), is_cut_off) {
             (false, true) => tracing::warn!("no contact with a leader: only members may connect or stay connected"),
@@ -274,34 +275,34 @@ impl OpenConnections {
         }
     }
 
-    /// The same of a member that starts, and has heard of nobody yet.
+    /// Marks a starting member as not yet in contact with a leader.
     #[must_use]
     pub fn not_in_contact_yet(self) -> Self {
         self.is_cut_off.send_replace(true);
         self
     }
 
-    /// Whether this member can't tell who may stay.
+    /// Whether this member has no contact with a leader, so that its deny-list may be stale.
     pub fn is_cut_off(&self) -> bool {
         *self.is_cut_off.borrow()
     }
 
-    /// Waits until this member can tell who may stay, but not for long.
-    pub(super) async fn is_in_contact(&self, time_max: Duration) {
+    /// Waits for contact with a leader, for at most `time_max`.
+    pub(super) async fn wait_for_contact(&self, time_max: Duration) {
         let mut is_cut_off = self.is_cut_off.subscribe();
         let in_contact = is_cut_off.wait_for(|is_cut_off| !is_cut_off);
         drop(tokio::time::timeout(time_max, in_contact).await);
     }
 
-    /// Watches over a connection that this process has made, from here on.
+    /// Registers an outgoing connection, so that sweeps can close it.
     pub fn watch<S>(self: &Arc<Self>, stream: S, peer: PeerIdentity, lasts: Lasts) -> Guarded<S> {
         self.place(self.lock(), peer, lasts, None).guard(stream)
     }
 
-    /// A place for a connection that comes in, if its peer has not too many.
-    pub(super) fn admit(self: &Arc<Self>, peer: PeerIdentity, lasts: Lasts) -> Result<Admitted, TurnedAway> {
+    /// Takes a slot for an incoming connection, if its peer is allowed and within its limits.
+    pub(super) fn admit(self: &Arc<Self>, peer: PeerIdentity, lasts: Lasts) -> Result<Admitted, AdmissionError> {
         if self.is_cut_off() && peer.id.role != Role::Coordinator {
-            return Err(TurnedAway::CutOff);
+            return Err(AdmissionError::CutOff);
         }
         if lasts == Lasts::WhileCertified && peer.id.role == Role::Coordinator {
             self.require_current(&peer)?;
@@ -326,8 +327,8 @@ impl OpenConnections {
         Admitted { closed, place: Place { all: Arc::clone(self), number, counted } }
     }
 
-    /// Closes the connections of those who were denied, those that outlived their peer's certificate or their time, and,
-    /// where it can't be told who is denied, those of all but members. Gives their number.
+    /// Closes connections whose peer is denied, whose certificate has expired or whose time is up. Without leader
+    /// contact, also closes all but those of members. Returns the number closed.
     pub fn sweep(&self) -> usize {
         let (list, is_cut_off) = (self.denied.current(), self.is_cut_off());
         let (now, monotonic) = (self.clock.wall(), self.clock.monotonic());
@@ -349,7 +350,7 @@ impl OpenConnections {
         before - open.connections.len()
     }
 
-    /// How many connections are open.
+    /// The number of open connections.
     pub fn count(&self) -> usize {
         self.lock().connections.len()
     }
@@ -359,14 +360,14 @@ impl OpenConnections {
     }
 }
 
-/// A place among the connections.
+/// A connection slot that has no stream yet.
 pub(super) struct Admitted {
     closed: oneshot::Receiver<()>,
     place: Place,
 }
 
 impl Admitted {
-    /// Takes the place with a stream.
+    /// Attaches a stream to the slot.
     pub(super) fn guard<S>(self, stream: S) -> Guarded<S> {
         let Self { closed, place } = self;
         Ending::until(closed, stream, place)
@@ -376,7 +377,7 @@ impl Admitted {
 /// A connection that can be closed from outside.
 pub type Guarded<S> = Ending<S, Place>;
 
-/// Where a connection stands among all; given up with it.
+/// A connection's slot in the registry, released when the connection is dropped.
 pub struct Place {
     all: Arc<OpenConnections>,
     number: u64,
@@ -419,55 +420,55 @@ mod tests {
         PeerIdentity { serial, ..PeerIdentity::of_this_process(id.parse().unwrap()) }
     }
 
-    /// As many as are let in, up to some number.
+    /// Admits connections until one is refused, up to 2,000.
     fn fill(open: &Arc<OpenConnections>, peer: &PeerIdentity, lasts: Lasts) -> Vec<Admitted> {
         (0..2_000).map_while(|_| open.admit(peer.clone(), lasts).ok()).collect()
     }
 
     #[test]
-    fn a_certificate_has_so_many_connections_and_its_name_twice_as_many() {
+    fn connections_are_limited_per_certificate_and_per_identity() {
         let open = open();
         let first = fill(&open, &peer(Role::Agent, 1, 1), Lasts::WhileCertified);
-        assert_eq!(first.len(), HOST.of_certificate);
+        assert_eq!(first.len(), HOST.per_certificate);
         let refused = open.admit(peer(Role::Agent, 1, 1), Lasts::WhileCertified).err();
-        assert_eq!(refused, Some(TurnedAway::Certificate { most: HOST.of_certificate }));
+        assert_eq!(refused, Some(AdmissionError::Certificate { most: HOST.per_certificate }));
         let second = fill(&open, &peer(Role::Agent, 1, 2), Lasts::WhileCertified);
-        assert_eq!(second.len(), HOST.of_certificate, "the next certificate finds no room beside the one before it");
+        assert_eq!(second.len(), HOST.per_certificate, "the next certificate finds no room beside the one before it");
         let refused = open.admit(peer(Role::Agent, 1, 3), Lasts::WhileCertified).err();
-        assert_eq!(refused, Some(TurnedAway::Name { most: HOST.of_name }));
-        // Nobody else is kept out, and nobody is kept from the next certificate.
+        assert_eq!(refused, Some(AdmissionError::Name { most: HOST.per_identity }));
+        // Other peers can still connect, and this peer can still renew.
         assert!(open.admit(peer(Role::Agent, 2, 1), Lasts::WhileCertified).is_ok());
         assert!(open.admit(peer(Role::Depot, 1, 1), Lasts::WhileCertified).is_ok());
         assert!(open.admit(peer(Role::Agent, 1, 1), Lasts::InGrace).is_ok());
     }
 
     #[test]
-    fn a_member_has_room_for_all_that_it_may_bring_to_the_leader() {
+    fn a_member_has_enough_slots_for_all_forwarded_commands() {
         let open = open();
         assert!(fill(&open, &peer(Role::Coordinator, 1, 1), Lasts::WhileCertified).len() > UNDER_WAY_MAX);
-        // What this process opens to others is its own affair.
+        // Outgoing connections are not limited.
         let own: Vec<_> =
             (0..2_000).map(|_| open.watch((), peer(Role::Coordinator, 1, 1), Lasts::WhileCertified)).collect();
         drop(own);
     }
 
     #[test]
-    fn agents_fill_their_own_part_alone_and_one_name_never_the_half_of_it() {
+    fn agents_fill_only_their_own_pool_and_each_identity_gets_a_share() {
         let open = OpenConnections::new(Arc::new(SimClock::starting_at(WallTime(1))), Arc::new(DenyWatch::default()));
         let open = Arc::new(open.within(Capacity::of(256, u64::MAX)));
-        let places = open.capacity().hosts();
+        let slots = open.capacity().hosts();
         let mut held = Vec::new();
         for name in 0..=u8::MAX {
             held.extend(fill(&open, &peer(Role::Agent, name, 1), Lasts::WhileCertified));
         }
-        assert_eq!(held.len(), places);
+        assert_eq!(held.len(), slots);
         assert!(!open.has_room(Kind::Hosts));
         let refused = open.admit(peer(Role::Depot, 1, 1), Lasts::WhileCertified).err();
-        assert_eq!(refused, Some(TurnedAway::Full { most: places }));
-        // A name that had its share already, and one that comes for the first time.
+        assert_eq!(refused, Some(AdmissionError::Full { most: slots }));
+        // An identity that has used its share is refused, and a new identity is accepted.
         drop(held.pop());
         let refused = open.admit(peer(Role::Agent, 0, 2), Lasts::WhileCertified).err();
-        assert_eq!(refused, Some(TurnedAway::Share { most: Kind::Hosts.few() }));
+        assert_eq!(refused, Some(AdmissionError::Share { most: Kind::Hosts.per_identity_share() }));
         assert!(open.admit(peer(Role::Depot, 9, 1), Lasts::WhileCertified).is_ok());
         for (role, lasts) in [
             (Role::Coordinator, Lasts::WhileCertified),
@@ -481,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_cut_off_keeps_members_alone_until_it_is_not() {
+    fn a_member_without_leader_contact_accepts_only_members() {
         let open = open();
         let all = [Role::Coordinator, Role::Operator, Role::Agent, Role::Depot];
         let held: Vec<_> =
@@ -491,7 +492,7 @@ mod tests {
         for role in all {
             for lasts in [Lasts::WhileCertified, Lasts::InGrace] {
                 let refused = open.admit(peer(role, 2, 1), lasts).err();
-                assert_eq!(refused, (role != Role::Coordinator).then_some(TurnedAway::CutOff));
+                assert_eq!(refused, (role != Role::Coordinator).then_some(AdmissionError::CutOff));
             }
         }
         open.cut_off(false);
@@ -500,13 +501,13 @@ mod tests {
     }
 
     #[test]
-    fn whoever_renews_keeps_no_member_or_operator_from_it_and_has_a_minute() {
+    fn host_renewals_time_out_and_do_not_block_members_or_operators() {
         let clock = Arc::new(SimClock::starting_at(WallTime(1)));
         let open = OpenConnections::new(Arc::clone(&clock) as Arc<dyn Clock>, Arc::new(DenyWatch::default()));
         let open = Arc::new(open.within(Capacity::of(256, u64::MAX)));
         let renewing: Vec<_> =
             (0..=u8::MAX).flat_map(|name| fill(&open, &peer(Role::Agent, name, 1), Lasts::InGrace)).collect();
-        assert_eq!(renewing.len(), open.capacity().places(Kind::Renewing));
+        assert_eq!(renewing.len(), open.capacity().slots(Kind::Renewing));
         for role in [Role::Coordinator, Role::Operator] {
             assert!(open.admit(peer(role, 1, 1), Lasts::InGrace).is_ok(), "{role} finds no place");
         }
@@ -519,12 +520,12 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_counts_until_it_has_ended() {
+    fn a_closed_connection_counts_until_it_is_dropped() {
         let open = open();
         let agent = peer(Role::Agent, 1, 1);
         let mut held = fill(&open, &agent, Lasts::WhileCertified);
         open.denied().close();
-        assert_eq!(open.sweep(), HOST.of_certificate);
+        assert_eq!(open.sweep(), HOST.per_certificate);
         assert!(open.admit(agent.clone(), Lasts::WhileCertified).is_err(), "it holds its descriptor yet");
         drop(held.pop());
         assert!(open.admit(agent, Lasts::WhileCertified).is_ok());

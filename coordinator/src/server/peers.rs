@@ -1,10 +1,11 @@
 //! The streams between members.
 //!
-//! Owns one stream out to each other member, with a bounded queue in front: what does not fit is dropped, and the member
-//! is told that the other can't be reached. A connection out stands only if the other end has proven to be the member
-//! that is meant, and what comes in is passed on only if its sender is the one that the connection has proven to be. What
-//! a member asks the leader for is decided upon here, by its proven name, and is never more than members ask for. A state
-//! is taken from the leader alone, one at a time, and written by a thread of its own.
+//! Keeps one outgoing stream to each other member, behind a bounded queue. A message that does not fit is dropped, and
+//! the peer is reported to Raft as unreachable. An outgoing connection must authenticate as the intended member, and an
+//! incoming message is accepted only if its sender matches the connection's identity.
+//!
+//! A proposal from another member is authorised here by that identity, and must be a housekeeping command. State
+//! snapshots are accepted only from the leader, one at a time, and are written on a separate thread.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,7 +35,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::dial::{dial_member, dial_member_watched};
 use super::engine::{Engine, EngineError, member_of};
-use super::forward::{Housekeeping, decided};
+use super::forward::{Housekeeping, authorise};
 use super::open::OpenConnections;
 use crate::id::MemberId;
 use crate::member::{Answer, Event, FolderLock, FolderShares, Incoming, Member, SnapshotJob, StageError, Staged};
@@ -43,20 +44,20 @@ use crate::state::base::text::Subject;
 use crate::state::registry::members::is_shut_out;
 use crate::state::{Actor, Command, Decision, Outcome, Refusal, Request as StateRequest};
 
-/// Envelopes that may wait for a stream; Raft sends what is lost again.
+/// Maximum envelopes queued per stream. Raft retransmits any that are dropped.
 const WAITING_MAX: usize = 4_096;
-/// Bytes of envelopes that may wait for a stream, the one that is being sent included.
+/// Maximum bytes of envelopes queued per stream, including the one being sent.
 const WAITING_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// The largest message: a batch of entries, and what surrounds it.
+/// Maximum message size: a batch of entries and its envelope.
 pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Bytes of a snapshot in one message.
+/// Snapshot bytes per message.
 const PART_BYTES: usize = 256 * 1024;
-/// Parts of a state that may wait to be written; its sender's stream stands still meanwhile.
+/// Maximum snapshot parts waiting to be written. At the limit, the sender's stream is blocked.
 const PARTS_WAITING_MAX: usize = 8;
-/// How long to wait before a stream is tried again.
-const RETRY: Duration = Duration::from_millis(100);
+/// Delay before a broken stream is reconnected.
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
-/// The streams out.
+/// The outgoing streams to the other members.
 pub struct Links {
     me: MemberId,
     tls: Arc<ClientConfig>,
@@ -74,11 +75,11 @@ struct Link {
     bytes: Arc<Semaphore>,
 }
 
-/// An envelope that waits, and the room that it takes.
+/// A queued envelope, with the permit for its bytes.
 type Waiting = (Envelope, OwnedSemaphorePermit);
 
 impl Link {
-    /// Puts an envelope in the queue, if there is room for one more and for its bytes.
+    /// Queues an envelope. Returns false if that would exceed the count or byte limit.
     fn offer(&self, envelope: Envelope) -> bool {
         let bytes = u32::try_from(envelope.encoded_len()).unwrap_or(u32::MAX);
         let Ok(permit) = Arc::clone(&self.bytes).try_acquire_many_owned(bytes) else { return false };
@@ -87,7 +88,7 @@ impl Link {
 }
 
 impl Links {
-    /// No streams yet.
+    /// Creates the set without any streams.
     pub fn new(me: MemberId, tls: Arc<ClientConfig>, disk: Arc<dyn Disk>, runtime: tokio::runtime::Handle) -> Self {
         Self {
             me,
@@ -101,24 +102,24 @@ impl Links {
         }
     }
 
-    /// Says which addresses are reached by another one.
+    /// Sets address overrides: each key is reached by connecting to its value.
     #[must_use]
     pub fn routed(self, routes: BTreeMap<String, String>) -> Self {
         Self { routes, ..self }
     }
 
-    /// The other members, and where they are reached.
+    /// The other members and their addresses.
     pub fn known(&self) -> Vec<(MemberId, String)> {
         let out = self.out.lock().unwrap_or_else(PoisonError::into_inner);
         out.iter().map(|(member, link)| (*member, link.address.clone())).collect()
     }
 
-    /// Says whom to tell when a member can't be reached.
+    /// Sets the engine that is notified when a member is unreachable.
     pub fn attach(&self, engine: Engine) {
         drop(self.engine.set(engine));
     }
 
-    /// Says who closes streams to those who may not stay.
+    /// Sets the connection registry that closes streams to peers that are no longer authorised.
     pub fn watched_by(&self, open: Arc<OpenConnections>) {
         drop(self.open.set(open));
     }
@@ -133,7 +134,7 @@ impl Links {
         Dialler { tls: Arc::clone(&self.tls), open: self.open.get().cloned() }
     }
 
-    /// Says where the members are. Streams to others that are not named end.
+    /// Sets the members' addresses. Streams to members that are not listed are closed.
     pub fn know(self: &Arc<Self>, addresses: &BTreeMap<MemberId, String>) {
         let mut out = self.out.lock().unwrap_or_else(PoisonError::into_inner);
         let routed = |address: &String| self.routes.get(address).unwrap_or(address).clone();
@@ -155,7 +156,7 @@ impl Links {
         }
     }
 
-    /// Sends a snapshot, and tells the member how it ended.
+    /// Sends a snapshot, and reports the result to this member's engine.
     pub fn send_snapshot(&self, job: SnapshotJob) {
         let address = self.address_of(job.to);
         let (dialler, disk, engine) = (self.dialler(), Arc::clone(&self.disk), self.engine.get().cloned());
@@ -199,7 +200,7 @@ impl Links {
                 tracing::debug!(%member, ?error, "the stream to a member ended");
                 links.unreachable(member);
                 drop(links);
-                pause(RETRY).await;
+                pause(RECONNECT_DELAY).await;
                 while waiting.try_recv().is_ok() {}
             }
         });
@@ -207,7 +208,7 @@ impl Links {
     }
 }
 
-/// How connections to other members are made.
+/// Opens connections to other members.
 struct Dialler {
     tls: Arc<ClientConfig>,
     open: Option<Arc<OpenConnections>>,
@@ -222,7 +223,8 @@ impl Dialler {
     }
 }
 
-/// Carries envelopes until the stream breaks, and gives the queue back; nothing once the queue has ended.
+/// Sends envelopes until the stream breaks, then returns the queue and the error. Returns `None` if the queue is
+/// closed.
 async fn stream(
     member: MemberId,
     address: &str,
@@ -302,17 +304,17 @@ fn read_parts(disk: &dyn Disk, job: SnapshotJob, parts: &mpsc::Sender<SnapshotPa
 pub struct PeerService {
     engine: Engine,
     disk: Arc<dyn Disk>,
-    /// Snapshots are received into the member's folder.
+    /// Keeps the member's directory locked while a snapshot is received into it.
     folder: FolderShares,
-    /// One snapshot at a time: two would be one too many for the disk. Whoever writes one holds it to the end.
+    /// Allows one snapshot at a time, because the disk may lack space for two. The writer holds it until it finishes.
     installing: Arc<tokio::sync::Mutex<()>>,
-    receipts: AtomicU64,
+    snapshots_received: AtomicU64,
 }
 
 impl PeerService {
-    /// The service of a member.
+    /// Creates the service for a member.
     pub fn new(engine: Engine, disk: Arc<dyn Disk>, folder: FolderShares) -> Self {
-        Self { engine, disk, folder, installing: Arc::default(), receipts: AtomicU64::new(0) }
+        Self { engine, disk, folder, installing: Arc::default(), snapshots_received: AtomicU64::new(0) }
     }
 }
 
@@ -336,7 +338,7 @@ impl Peers for PeerService {
         let from = sender(&request)?;
         admit(&self.engine, &request).await?;
         self.require_leader(from).await?;
-        let Ok(alone) = Arc::clone(&self.installing).try_lock_owned() else {
+        let Ok(exclusive) = Arc::clone(&self.installing).try_lock_owned() else {
             return Err(Status::resource_exhausted("another snapshot is being received"));
         };
         let Some(share) = self.folder.take() else { return Err(Status::unavailable("the member has stopped")) };
@@ -348,11 +350,11 @@ impl Peers for PeerService {
         if envelope.from != from.number() {
             return Err(Status::permission_denied("the envelope names a different sender"));
         }
-        // Each receipt has a name of its own: the member may still be about to install the one before.
-        let number = self.receipts.fetch_add(1, Ordering::Relaxed);
-        // The thread that writes may outlast this request.
-        let alone = Arc::new(alone);
-        let (disk, held) = (Arc::clone(&self.disk), Arc::clone(&alone));
+        // Each received snapshot gets its own file name, because the previous one may not be installed yet.
+        let number = self.snapshots_received.fetch_add(1, Ordering::Relaxed);
+        // The writer thread may outlive this request.
+        let exclusive = Arc::new(exclusive);
+        let (disk, held) = (Arc::clone(&self.disk), Arc::clone(&exclusive));
         let write = move |arriving| {
             let staged = write(&disk, share, envelope, number, arriving);
             drop(held);
@@ -360,16 +362,16 @@ impl Peers for PeerService {
         };
         let staged = match receive(write, &mut parts).await {
             Ok(staged) => staged,
-            Err(Unreceived::Stream(status)) => return Err(*status),
-            Err(Unreceived::Refused(error)) => {
+            Err(ReceiveError::Stream(status)) => return Err(*status),
+            Err(ReceiveError::Refused(error)) => {
                 tracing::warn!(%from, ?error, "failed to install the state that another member sent");
-                let status = not_taken(&error);
+                let status = stage_error_status(&error);
                 self.engine.tell(Event::Unstaged(error)).await.ok();
                 return Err(status);
             }
         };
         let taken = self.engine.tell(Event::Staged(Box::new(staged))).await;
-        drop(alone);
+        drop(exclusive);
         taken.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(Received {}))
     }
@@ -381,9 +383,9 @@ impl Peers for PeerService {
         let action = asked.command.action();
         let Some(command) = Housekeeping::of(asked.command) else {
             tracing::warn!(%from, action, "a member sent an invalid request");
-            return Ok(Response::new(ProposeReply { result: Some(told(&Outcome::Rejected(Refusal::Forbidden))) }));
+            return Ok(Response::new(ProposeReply { result: Some(outcome_reply(&Outcome::Rejected(Refusal::Forbidden))) }));
         };
-        // Who asks is who the connection says, and what is decided is decided here.
+        // Ignore the request's own actor and decision: the actor comes from the connection, and is authorised here.
         let StateRequest { session, acknowledged_below, stamp, .. } = asked;
         let decision = Decision::default();
         let request = move |command| StateRequest { session, acknowledged_below, actor, decision, stamp, command };
@@ -404,8 +406,8 @@ impl Peers for PeerService {
 }
 
 impl PeerService {
-    /// Refuses a state from whoever does not lead. A leader sends one only to those who have answered it, so it is known
-    /// by then, to a newcomer as well; it tries again if an election came between.
+    /// Refuses a snapshot from a member that is not the leader. A leader sends one only to a member that has responded
+    /// to it, so even a new member knows the leader by then. The leader retries if an election intervened.
     async fn require_leader(&self, from: MemberId) -> Result<(), Status> {
         let standing = self.engine.inspect(Member::standing).await;
         match standing.map_err(|error| Status::unavailable(error.to_string()))?.leader {
@@ -415,7 +417,7 @@ impl PeerService {
         }
     }
 
-    /// Asks this member's log for what another one wants, if this one leads and that one may want it.
+    /// Proposes another member's command, if this member is the leader and the sender may submit it.
     async fn proposed(
         &self,
         from: MemberId,
@@ -428,7 +430,7 @@ impl PeerService {
                 tracing::warn!(%from, ?command, "a member sent a request that its role does not allow");
                 return Err(Answer::Refused(Refusal::Forbidden));
             }
-            decided(member, request(command.into()))
+            authorise(member, request(command.into()))
         });
         match prepared.await {
             Ok(Ok(answer) | Err(answer)) => proposal(answer),
@@ -438,15 +440,15 @@ impl PeerService {
     }
 }
 
-/// Hands the bytes of a state to the thread that writes them, and waits for what it makes of them. The thread comes to its
-/// end whatever becomes of the stream, and of whoever waits here.
+/// Passes a snapshot's bytes to the writer thread, and waits for its result. The thread always finishes, even if the
+/// stream breaks or this future is dropped.
 async fn receive(
-    write: impl FnOnce(mpsc::Receiver<Arriving>) -> Result<Option<Staged>, StageError> + Send + 'static,
+    write: impl FnOnce(mpsc::Receiver<SnapshotInput>) -> Result<Option<Staged>, StageError> + Send + 'static,
     parts: &mut Streaming<SnapshotPart>,
-) -> Result<Staged, Unreceived> {
+) -> Result<Staged, ReceiveError> {
     let (relay, arriving) = mpsc::channel(PARTS_WAITING_MAX);
     let writing = tokio::task::spawn_blocking(move || write(arriving));
-    let relayed = pass_on(parts, relay).await;
+    let relayed = relay_parts(parts, relay).await;
     let written = writing.await.map_err(|_| Status::internal("the snapshot could not be verified"))?;
     match (relayed, written?) {
         (Ok(()), Some(staged)) => Ok(staged),
@@ -455,92 +457,91 @@ async fn receive(
     }
 }
 
-/// What comes of a state.
-enum Arriving {
+/// A message to the snapshot writer thread.
+enum SnapshotInput {
     Bytes(Bytes),
-    /// That was all.
+    /// The snapshot is complete.
     End,
 }
 
-async fn pass_on(parts: &mut Streaming<SnapshotPart>, relay: mpsc::Sender<Arriving>) -> Result<(), Status> {
+async fn relay_parts(parts: &mut Streaming<SnapshotPart>, relay: mpsc::Sender<SnapshotInput>) -> Result<(), Status> {
     while let Some(part) = parts.message().await? {
         let Some(Part::Bytes(bytes)) = part.part else {
             return Err(Status::invalid_argument("a snapshot must have exactly one envelope"));
         };
-        if relay.send(Arriving::Bytes(bytes)).await.is_err() {
-            // What is wrong with it is for the thread to say.
+        if relay.send(SnapshotInput::Bytes(bytes)).await.is_err() {
+            // The writer thread has failed, and will report the error.
             return Ok(());
         }
     }
-    relay.send(Arriving::End).await.ok();
+    relay.send(SnapshotInput::End).await.ok();
     Ok(())
 }
 
-/// Writes the bytes of a state, and makes a state of them if they come to their end. Whatever keeps it from that leaves
-/// nothing.
+/// Writes a snapshot's bytes, and stages it once they are complete. A failed or incomplete transfer leaves no files.
 fn write(
     disk: &Arc<dyn Disk>,
     share: FolderLock,
     envelope: Envelope,
     number: u64,
-    mut arriving: mpsc::Receiver<Arriving>,
+    mut arriving: mpsc::Receiver<SnapshotInput>,
 ) -> Result<Option<Staged>, StageError> {
     let mut incoming = Incoming::begin(disk, share, envelope, number)?;
     loop {
         match arriving.blocking_recv() {
-            Some(Arriving::Bytes(bytes)) => incoming.take(&bytes)?,
-            Some(Arriving::End) => return incoming.stage().map(Some),
+            Some(SnapshotInput::Bytes(bytes)) => incoming.take(&bytes)?,
+            Some(SnapshotInput::End) => return incoming.stage().map(Some),
             None => return Ok(None),
         }
     }
 }
 
-/// Why a state did not arrive.
-enum Unreceived {
-    /// The stream did not bring it.
+/// Why a snapshot was not received.
+enum ReceiveError {
+    /// The stream failed or was malformed.
     Stream(Box<Status>),
-    /// What came was not taken.
+    /// The snapshot could not be staged.
     Refused(StageError),
 }
 
-impl From<Status> for Unreceived {
+impl From<Status> for ReceiveError {
     fn from(status: Status) -> Self {
         Self::Stream(Box::new(status))
     }
 }
 
-impl From<StageError> for Unreceived {
+impl From<StageError> for ReceiveError {
     fn from(error: StageError) -> Self {
         Self::Refused(error)
     }
 }
 
-/// What the sender hears. A disk that refuses says nothing against it.
-fn not_taken(error: &StageError) -> Status {
+/// The status for the sender. A local disk error is not reported as the sender's fault.
+fn stage_error_status(error: &StageError) -> Status {
     match error {
         StageError::Disk(_) | StageError::Store(_) => Status::unavailable(error.to_string()),
         _ => Status::invalid_argument(error.to_string()),
     }
 }
 
-/// An answer, for the member that asked.
+/// Converts an answer into the reply for the member that sent the proposal.
 fn proposal(answer: Answer) -> Proposed {
     match answer {
-        Answer::Refused(refusal) => told(&Outcome::Rejected(refusal)),
-        Answer::Applied { outcome, .. } => told(&outcome),
+        Answer::Refused(refusal) => outcome_reply(&Outcome::Rejected(refusal)),
+        Answer::Applied { outcome, .. } => outcome_reply(&outcome),
         Answer::NotLeader { leader } => Proposed::NotLeader(leader.map_or(0, MemberId::number)),
         Answer::Busy | Answer::TooLong(_) | Answer::Unchanged(_) | Answer::Damaged => Proposed::Busy(true),
         Answer::Unknown => Proposed::Unknown(true),
     }
 }
 
-fn told(outcome: &Outcome) -> Proposed {
-    // Writing into memory can't fail; were it to, the outcome would be asked for again.
+fn outcome_reply(outcome: &Outcome) -> Proposed {
+    // Serialising to memory can't fail. If it did, the sender would retry to learn the outcome.
     postcard::to_stdvec(outcome).map_or(Proposed::Unknown(true), |bytes| Proposed::Outcome(bytes.into()))
 }
 
-/// Refuses whom this member knows to be no member any more. One that it has no row of may have joined in an entry which
-/// it lacks: of what that one says, Raft hears what a leader or a candidate says.
+/// Refuses a caller that is known to have been removed from the cluster. An unknown caller may have joined in an entry
+/// that this member lacks, so it is accepted; Raft then takes only its leader and candidate messages.
 async fn admit<T>(engine: &Engine, request: &Request<T>) -> Result<(), Status> {
     let subject = subject(request)?;
     let looked = engine.inspect(move |member| is_shut_out(member.machine().rows(), &subject)).await;
@@ -551,7 +552,7 @@ async fn admit<T>(engine: &Engine, request: &Request<T>) -> Result<(), Status> {
     }
 }
 
-/// The member at the other end of the connection, as it is named in the log.
+/// The calling member, as the actor of a log entry.
 fn actor<T>(request: &Request<T>) -> Result<Actor, Status> {
     subject(request).map(Actor::Identity)
 }
@@ -562,7 +563,7 @@ fn subject<T>(request: &Request<T>) -> Result<Subject, Status> {
     subject.ok_or_else(|| Status::permission_denied("the member's name is too long"))
 }
 
-/// The member at the other end of the connection.
+/// The id of the calling member.
 fn sender<T>(request: &Request<T>) -> Result<MemberId, Status> {
     let peer = request.extensions().get::<PeerIdentity>();
     let peer = peer.filter(|peer| peer.id.role == Role::Coordinator);

@@ -1,15 +1,15 @@
-//! What to do about each refusal.
+//! The remedy for each refusal.
 //!
-//! Owns one sentence for each code with which a request is rejected, by the state machine or before it. A remedy says what
-//! the caller can do next, and never what it can't: words such as "Ask for something else" help nobody at night.
+//! Holds one sentence for each code with which a request is rejected, by the state machine or before it. A remedy names
+//! a concrete next step for the caller; vague advice such as "Ask for something else" is useless in an emergency.
 
-/// The remedy for a code. A test of the tree sees to it that each has one.
+/// The remedy for a code. A source-tree test checks that every code has one.
 pub(super) fn remedy(code: &str) -> &'static str {
     let known = REMEDIES.iter().find(|(known, _)| *known == code);
     known.map_or("Correct the cause that the message names, then retry the request.", |(_, remedy)| *remedy)
 }
 
-/// Each code and its remedy, in the order of the alphabet.
+/// Each code and its remedy, in alphabetical order.
 const REMEDIES: &[(&str, &str)] = &[
     ("acknowledged", "The outcome is no longer stored; check the object that the request would have changed."),
     ("alone", "Create a cluster with `strongroom coordinator init`, and join the members to that cluster."),

@@ -1,9 +1,9 @@
-//! The service that gives the next certificate to whoever has one.
+//! The gRPC service that renews certificates.
 //!
-//! Owns the one thing that a certificate in its grace is good for. The name is the one that the connection has proven,
-//! never one that the request asks for on its own; the deny-list was consulted in the handshake, and once more by every
-//! member when the new certificate is noted. Whoever left, or asks too early or too often, is refused before anything is
-//! signed.
+//! Renewal is the only use of a certificate in its grace period. The new certificate names the connection's
+//! authenticated identity, never another that the request asks for. The deny-list is checked in the handshake, and
+//! again by every member when the new certificate is committed. A caller that was removed, or that renews too early or
+//! too often, is refused before anything is signed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,20 +27,20 @@ use crate::state::{Refusal, Stamp};
 
 const DAY_S: u64 = 24 * 60 * 60;
 
-/// The service of renewal.
+/// The gRPC renewal service.
 pub struct RenewalService {
     certifier: Arc<Certifier>,
-    /// How long after its expiry a certificate is renewed.
+    /// How long after its expiry a certificate can still be renewed.
     limit: Duration,
 }
 
 impl RenewalService {
-    /// The service over this member's issuer.
+    /// Creates the service, which signs with this member's issuer.
     pub const fn new(certifier: Arc<Certifier>) -> Self {
         Self { certifier, limit: RENEWAL_GRACE }
     }
 
-    /// The same service with another limit for expired certificates.
+    /// Overrides the renewal limit for expired certificates.
     pub(super) fn with_limit(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
@@ -55,7 +55,7 @@ impl RenewalService {
         }
         let renews = serial_of(&peer.serial)
             .ok_or_else(|| refused("malformed", "the certificate was not issued by this cluster"))?;
-        self.foresee(checked.id()).await?;
+        self.precheck(checked.id()).await?;
         let renews = match peer.validity.since_end(self.certifier.now()).filter(|overdue| *overdue > RENEWAL_GRACE) {
             Some(overdue) => self.after_absence(&checked, renews, overdue).await?,
             None => renews,
@@ -63,8 +63,8 @@ impl RenewalService {
         self.certifier.certify(&checked, renews).await.map_err(|error| failure_of(&error))
     }
 
-    /// The certificate on which a renewal after the grace period is based. The caller must hold the most recently certified
-    /// key: as that of its connection, or as that of its request, if the reply to an earlier attempt was lost.
+    /// The certificate on which a renewal after the grace period is based. The caller must hold the most recently
+    /// certified key: either in its connection, or in its request if the reply to an earlier attempt was lost.
     async fn after_absence(
         &self,
         request: &CheckedRequest,
@@ -83,7 +83,7 @@ impl RenewalService {
         let (role, name) = (request.id().role, self.name_of(request.id()).await.unwrap_or_else(|| "NAME".to_owned()));
         let message =
             format!("the certificate of {role} {name} expired {} days ago, and {reason}", overdue.as_secs() / DAY_S);
-        Err(failure(Class::Rejected, EXPIRED, &message, &way_back(role, &name)))
+        Err(failure(Class::Rejected, EXPIRED, &message, &re_enrolment_remedy(role, &name)))
     }
 
     async fn name_of(&self, id: &SpiffeId) -> Option<String> {
@@ -93,18 +93,18 @@ impl RenewalService {
         name.ok()?.ok()?.map(|name| name.to_string())
     }
 
-    /// Refuses what the group would refuse, as far as this member knows it; so that nobody fills the log by asking.
-    async fn foresee(&self, id: &SpiffeId) -> Result<(), Failure> {
+    /// Refuses a renewal that the cluster would reject, judging by local state, so that requests can't fill the log.
+    async fn precheck(&self, id: &SpiffeId) -> Result<(), Failure> {
         let subject = Subject::new(&id.to_string()).map_err(|error| refused("malformed", &error.to_string()))?;
         let engine = self.certifier.forwarder().engine();
         let wall = self.certifier.now();
-        let foreseen = engine.inspect(move |member| {
+        let prechecked = engine.inspect(move |member| {
             let machine = member.machine();
             issuance::refused_at(machine.rows(), &subject, Stamp { wall, ..machine.stamp() })
         });
-        match foreseen.await {
+        match prechecked.await {
             Ok(Ok(None)) => Ok(()),
-            // A member that is behind may not have heard of somebody yet.
+            // A lagging member may not know the identity yet.
             Ok(Ok(Some(Refusal::Missing(_)))) if engine.standing().role != Standing::Leader => Err(failure(
                 Class::Retry,
                 "missing",
@@ -128,8 +128,8 @@ impl Renewal for RenewalService {
     }
 }
 
-/// The commands that give an identity a new certificate when its old one is past renewal.
-fn way_back(role: Role, name: &str) -> String {
+/// The commands that give an identity a new certificate when its old one can no longer be renewed.
+fn re_enrolment_remedy(role: Role, name: &str) -> String {
     match role {
         Role::Operator => format!(
             "Ask another operator for a token (strongroom operator token {name}), and enrol in a new directory: \
@@ -142,7 +142,7 @@ fn way_back(role: Role, name: &str) -> String {
     }
 }
 
-/// A chain or a failure, as it is answered.
+/// Converts a certificate chain or a failure into a reply.
 pub(super) fn reply(result: Result<CertificateChain, Failure>) -> CertificateReply {
     let result = match result {
         Ok(chain) => {
@@ -154,7 +154,7 @@ pub(super) fn reply(result: Result<CertificateChain, Failure>) -> CertificateRep
     CertificateReply { result: Some(result) }
 }
 
-/// What whoever asked for a certificate is told.
+/// The failure for a certificate that could not be issued.
 pub(super) fn failure_of(error: &CertifyError) -> Failure {
     match error {
         CertifyError::Refused(refusal) => refused(refusal.code(), &refusal.to_string()),
@@ -167,7 +167,7 @@ pub(super) fn failure_of(error: &CertifyError) -> Failure {
     }
 }
 
-/// What is told of a command that did not come to an outcome.
+/// The failure for a forwarded command that got no outcome.
 pub(super) fn forward_failure(error: ForwardError) -> Failure {
     let (class, code) = match error {
         ForwardError::Unknown => (Class::Unknown, "unknown"),
@@ -177,7 +177,7 @@ pub(super) fn forward_failure(error: ForwardError) -> Failure {
     failure(class, code, &error.to_string(), "Send the same request again.")
 }
 
-/// A refusal that asking again does not change.
+/// A permanent refusal, which a retry does not change.
 pub(super) fn refused(code: &str, message: &str) -> Failure {
     failure(Class::Rejected, code, message, "Ask an operator to check the member's log.")
 }

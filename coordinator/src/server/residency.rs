@@ -32,7 +32,7 @@ pub(super) async fn report_of<T: DeserializeOwned>(
     is_enabled.then_some((source, report)).ok_or_else(|| rejected("missing", "the cluster does not record placement"))
 }
 
-/// What `status` needs to know about a source.
+/// The residency summary of a source, for `status`.
 pub(super) fn summary(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<ResidencySummary, Unreadable> {
     let rules = residency::of(rows, source)?;
     let mut summary = ResidencySummary {
@@ -59,7 +59,7 @@ pub(super) fn summary(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<
     Ok(summary)
 }
 
-/// Describes what a host refuses, unless it refuses nothing or has nothing to do with the source any more.
+/// Describes what a host refuses. Returns `None` if it refuses nothing, or is no longer involved with the source.
 fn refusal(rows: &Rows, source: &SourceRow, host: Suspect, report: HostReport) -> Result<Option<String>, Unreadable> {
     let name = match host {
         Suspect::Agent(id) => query::agent(rows, &id)?

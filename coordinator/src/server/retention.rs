@@ -1,4 +1,4 @@
-//! Applies retention on a schedule, while this member leads.
+//! Applies retention on a schedule, while this member is the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,27 +14,27 @@ use strongroom_retention::tags::KnownTags;
 
 use super::asking::{ask, look, of_the_group};
 use super::engine::Engine;
-use super::failure::{not_asked, unreadable};
+use super::failure::{engine_failure, unreadable};
 use crate::raft::Role;
 use crate::state::catalog::retention::ChangeRetention;
 use crate::state::cluster::time::PassTime;
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::retention;
 
-/// How often it checks whether a pass is due.
+/// Interval between checks whether a pass is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The time of the newest entry. A stopped room writes none between commands, so it passes its own clock.
+/// The time of the newest entry. A stopped room writes no entries between commands, so it supplies its own clock.
 pub(super) async fn now(engine: &Engine, stopped_room: Option<&Arc<dyn Clock>>) -> Result<Now, Failure> {
     let wall = stopped_room.map(|clock| clock.wall());
     let now = engine.inspect(move |member| {
         let stamp = member.machine().stamp();
         retention::now(member.machine().rows(), stamp.accrued_ms, wall.unwrap_or(stamp.wall), wall.is_some())
     });
-    now.await.map_err(not_asked)?.map_err(|error| unreadable(&error))
+    now.await.map_err(engine_failure)?.map_err(|error| unreadable(&error))
 }
 
-/// Makes a pass every hour, or four in a shorter trash period, until the member ends.
+/// Runs a pass every hour, or four times per trash period if that is more often, until the member stops.
 pub(super) async fn keep_applying(engine: Engine, clock: Arc<dyn Clock>) {
     let mut last = None;
     loop {
@@ -52,7 +52,7 @@ pub(super) async fn keep_applying(engine: Engine, clock: Arc<dyn Clock>) {
     }
 }
 
-/// Forgets and collects what is due in all sources.
+/// Forgets and collects the snapshots that are due, in all sources.
 pub async fn apply_all(engine: &Engine) -> Result<(), Failure> {
     let mut after = None;
     loop {

@@ -1,8 +1,8 @@
-//! A member from start to stop.
+//! Starts and stops a member's server.
 //!
-//! Owns the order: the member is opened, its thread starts, and only then does it listen; on the way down it stops
-//! listening first. Where the others are is looked up in the state once a second, and at first in the settings; where a
-//! leader is that the state does not know yet, the others are asked.
+//! The member is opened, its thread starts, and only then does it listen. On shutdown, it stops listening first. Peer
+//! addresses come initially from the settings, and are refreshed from the state once a second. If the leader is not in
+//! the state yet, the other members are asked for its address.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ use super::capacity::Capacity;
 use super::certifier::Certifier;
 use super::clocks::ClockService;
 use super::contact::{CUT_OFF_AFTER, Contact, Leader};
-use super::denials::{Denials, begin, keep};
+use super::denials::{Denials, load_initial, keep_refreshing};
 use super::depots::DepotService;
 use super::engine::{Engine, EngineError};
 use super::enrolment::EnrolmentService;
@@ -44,7 +44,7 @@ use super::forward::Forwarder;
 use super::incidents::{IncidentService, Watched};
 use super::listen::{Arrivals, DeskDoors, Doors, accept};
 use super::liveness::HostLiveness;
-use super::neighbours::{NeighbourService, Stranger};
+use super::neighbours::{NeighbourService, LeaderLocator};
 use super::open::OpenConnections;
 use super::peers::{Links, MESSAGE_BYTES_MAX, PeerService};
 use super::problems::MemberProblems;
@@ -57,75 +57,75 @@ use crate::raft::Role;
 use crate::scheduler::{Forecast, Outlook};
 use crate::state::{Actor, query};
 
-/// How often a silent connection is asked whether it is alive, and how long it may take to answer.
+/// The HTTP/2 keepalive interval and timeout.
 const KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(5));
-/// The same of agents and depots. There may be ten thousand, and what they say of their runs tells sooner.
+/// The same for agents and depots. There may be ten thousand, and their run reports reveal a failure sooner.
 const KEEP_ALIVE_HOSTS: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(10));
-/// Requests that a host may have under way on one connection.
-const STREAMS_OF_HOST_MAX: u32 = 64;
-/// Bytes that a host may send ahead of what is read, of one request and of all.
-const WINDOW_OF_HOST: (u32, u32) = (128 * 1024, 256 * 1024);
-/// The largest message of those who come for a certificate: a request has some 600 bytes.
-const DESK_MESSAGE_BYTES_MAX: usize = 64 * 1024;
-/// Requests that one connection may have under way at the desk.
-const DESK_STREAMS_MAX: u32 = 4;
-/// Bytes of headers that a request at the desk may have.
-const DESK_HEADER_BYTES_MAX: u32 = 16 * 1024;
-/// How long one request at the desk may take: the group has ten seconds for the token, and ten for the certificate.
-const DESK_TIME_MAX: Duration = Duration::from_secs(25);
-/// Requests that one connection may have under way anywhere else: a proxy speaks for many.
+/// Maximum concurrent requests on a host's connection.
+const HOST_STREAMS_MAX: u32 = 64;
+/// The HTTP/2 flow-control windows for a host: per stream, and per connection.
+const HOST_WINDOWS: (u32, u32) = (128 * 1024, 256 * 1024);
+/// Maximum message size for enrolment. A request has about 600 bytes.
+const ENROLMENT_MESSAGE_BYTES_MAX: usize = 64 * 1024;
+/// Maximum concurrent requests on an enrolment or renewal connection.
+const ENROLMENT_STREAMS_MAX: u32 = 4;
+/// Maximum header size of an enrolment or renewal request.
+const ENROLMENT_HEADER_BYTES_MAX: u32 = 16 * 1024;
+/// Timeout for an enrolment or renewal. Committing the token and the certificate may take ten seconds each.
+const ENROLMENT_TIMEOUT: Duration = Duration::from_secs(25);
+/// Maximum concurrent requests on any other connection. A proxy may multiplex many clients.
 const STREAMS_MAX: u32 = 1_024;
-/// Streams that a client may open and reset before they were looked at (CVE-2023-44487).
+/// Maximum streams that a client may open and reset before the server has accepted them (CVE-2023-44487).
 const RESET_STREAMS_MAX: usize = 20;
-/// How often the others' addresses are looked up.
-const LOOK_UP: Duration = Duration::from_secs(1);
+/// Interval between refreshes of the other members' addresses.
+const ADDRESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What a member needs to run.
+/// The settings with which a member runs.
 pub struct Settings {
-    /// The length of a tick.
+    /// The tick interval.
     pub tick: Duration,
-    /// Its folder.
+    /// The member's directory.
     pub disk: Arc<dyn Disk>,
-    /// Its clocks.
+    /// The member's clocks.
     pub clock: Arc<dyn Clock>,
-    /// How it shows itself to those who connect, and whom it lets in.
+    /// The TLS configuration for incoming connections.
     pub server: Arc<ServerConfig>,
-    /// How it shows itself to other members.
+    /// The TLS configuration for connections to other members.
     pub client: Arc<ClientConfig>,
-    /// Where it listens to peers and clients.
+    /// The socket on which the member listens for peers and clients.
     pub listener: TcpListener,
-    /// Where other members are, as far as the registry does not say.
+    /// Addresses of other members, used for those that the registry does not list.
     pub known: BTreeMap<MemberId, String>,
 }
 
-/// What a member has besides, that serves others than itself.
+/// Optional settings, for a member that serves more than its own process.
 #[derive(Default)]
 pub struct Extras {
-    /// Who was denied, as the handshakes of this process consult it. The member keeps it up to date.
+    /// The deny-list that this process's handshakes consult. The member keeps it up to date.
     pub denied: Arc<DenyWatch>,
-    /// What it needs to give certificates.
+    /// The settings for issuing certificates.
     pub desk: Option<Desk>,
-    /// Addresses that are reached by another one.
+    /// Address overrides: each key is reached by connecting to its value.
     pub routes: BTreeMap<String, String>,
-    /// The machine's own clocks, where the member goes by others.
+    /// The system clocks, if the member uses a time corrected by other members.
     pub machine: Option<Arc<dyn Clock>>,
     /// The grace period of members' certificates, if it is not the default.
     pub grace: Option<Duration>,
 }
 
-/// What a member needs to give certificates.
+/// The settings with which a member issues certificates.
 pub struct Desk {
-    /// How it shows itself to those who come for one.
+    /// The TLS configurations for enrolment and renewal.
     pub doors: DeskDoors,
-    /// The issuer whose key it holds.
+    /// The issuer whose key the member holds.
     pub issuer: Issuer,
-    /// In whose name it asks the group.
+    /// The identity under which the member submits commands.
     pub actor: Actor,
-    /// For serial numbers and sessions.
+    /// The entropy source for serial numbers and session ids.
     pub entropy: Arc<dyn Entropy>,
 }
 
-/// Why a member does not run.
+/// Why a member failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The socket is unusable.
@@ -133,7 +133,7 @@ pub enum RunError {
     Listen(#[source] std::io::Error),
 }
 
-/// A member that runs.
+/// A running member.
 pub struct Running {
     engine: Engine,
     links: Arc<Links>,
@@ -147,17 +147,17 @@ pub struct Running {
     stop: watch::Sender<bool>,
 }
 
-/// Runs a member that is open, and nothing besides.
+/// Runs an open member with the default [`Extras`].
 pub fn run(member: Member, settings: Settings) -> Result<Running, RunError> {
     run_with(member, settings, Extras::default())
 }
 
-/// Runs a member that is open.
+/// Runs an open member.
 pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Running, RunError> {
     run_with_services(member, settings, extras, |_, _| Routes::default())
 }
 
-/// The same, with further services for peers that have a valid certificate.
+/// Like [`run_with`], with further services for peers that have a valid certificate.
 pub(crate) fn run_with_services(
     member: Member,
     settings: Settings,
@@ -168,7 +168,7 @@ pub(crate) fn run_with_services(
     let address = listener.local_addr().map_err(RunError::Listen)?;
     let (me, folder) = (member.identity().member, member.folder());
     let open = OpenConnections::new(Arc::clone(&clock), Arc::clone(&extras.denied)).with_grace(extras.grace);
-    // What was agreed on while this process was away is not known before a leader is heard.
+    // Entries committed while this process was down are unknown until it has contact with a leader.
     let open = Arc::new(open.within(Capacity::of_this_process()).not_in_contact_yet());
     let links = Links::new(me, client, Arc::clone(&disk), tokio::runtime::Handle::current());
     let links = Arc::new(links.routed(extras.routes));
@@ -177,8 +177,8 @@ pub(crate) fn run_with_services(
     let (engine, thread) = Engine::start(member, Arc::clone(&links), Arc::clone(&clock), tick);
     links.attach(engine.clone());
     tokio::spawn(beat(engine.clone(), tick));
-    tokio::spawn(look_up(engine.clone(), Arc::clone(&links), known));
-    tokio::spawn(checkpoints::keep(engine.clone(), Arc::clone(&disk), Arc::clone(&clock)));
+    tokio::spawn(refresh_addresses(engine.clone(), Arc::clone(&links), known));
+    tokio::spawn(checkpoints::keep_signing(engine.clone(), Arc::clone(&disk), Arc::clone(&clock)));
     tokio::spawn(super::retention::keep_applying(engine.clone(), Arc::clone(&clock)));
     tokio::spawn(absence::follow_member_certificates(engine.clone(), Arc::clone(&open)));
     tokio::spawn(absence::enable_feature_level(engine.clone(), Arc::clone(&links)));
@@ -230,7 +230,7 @@ fn certifier(desk: Desk, engine: &Engine, links: &Arc<Links>, clock: &Arc<dyn Cl
     Arc::new(Certifier::new(issuer, Arc::new(forwarder), Arc::clone(clock), entropy))
 }
 
-/// What listening takes.
+/// Everything that [`serve`] needs.
 struct Serving {
     services: Routes,
     engine: Engine,
@@ -251,7 +251,7 @@ struct Serving {
     stopped: watch::Receiver<bool>,
 }
 
-/// Listens once it is known who is denied, until the member is stopped.
+/// Loads the deny-list, then serves connections until the member is stopped.
 async fn serve(serving: Serving) {
     let Serving {
         services,
@@ -272,21 +272,21 @@ async fn serve(serving: Serving) {
         mut denials,
         stopped,
     } = serving;
-    if !begin(&engine, &mut denials).await {
+    if !load_initial(&engine, &mut denials).await {
         return;
     }
     let incidents = IncidentService::new(engine.clone(), Arc::clone(&links), Arc::clone(&clock));
     let contact = (Contact::new(CUT_OFF_AFTER), Leader::new(engine.clone(), Arc::clone(&links)));
-    tokio::spawn(keep(engine.clone(), denials, contact, Arc::clone(&open)));
+    tokio::spawn(keep_refreshing(engine.clone(), denials, contact, Arc::clone(&open)));
     let Arrivals { main, hosts, renewal, enrolment } = accept(listener, doors, Arc::clone(&open));
     if let Some(certifier) = desk {
         let renewals = RenewalServer::new(RenewalService::new(Arc::clone(&certifier)).with_limit(open.grace()));
         let ended = until_stopped(stopped.clone());
-        tokio::spawn(desk_server().add_service(renewals).serve_with_incoming_shutdown(renewal, ended));
+        tokio::spawn(issuance_server().add_service(renewals).serve_with_incoming_shutdown(renewal, ended));
         let enrolments = EnrolmentServer::new(EnrolmentService::new(certifier, Arc::clone(&clock)));
-        let enrolments = enrolments.max_decoding_message_size(DESK_MESSAGE_BYTES_MAX);
+        let enrolments = enrolments.max_decoding_message_size(ENROLMENT_MESSAGE_BYTES_MAX);
         let ended = until_stopped(stopped.clone());
-        tokio::spawn(desk_server().add_service(enrolments).serve_with_incoming_shutdown(enrolment, ended));
+        tokio::spawn(issuance_server().add_service(enrolments).serve_with_incoming_shutdown(enrolment, ended));
     }
     let clocks = ClocksServer::new(ClockService::new(Arc::clone(&machine), Arc::clone(&clock)));
     let problems = Arc::new(MemberProblems::new(&disk, &clock, &machine));
@@ -313,39 +313,39 @@ async fn serve(serving: Serving) {
         .add_service(AgentsServer::new(agents))
         .add_service(depots)
         .add_service(IncidentsServer::new(incidents.clone()));
-    let mut of_hosts =
-        server_of_hosts().layer(tower::layer::layer_fn(move |routes| Watched(routes, incidents.clone())));
+    let mut hosts_server =
+        host_server().layer(tower::layer::layer_fn(move |routes| Watched(routes, incidents.clone())));
     let ended = until_stopped(stopped.clone());
-    tokio::spawn(of_hosts.add_routes(routes.clone()).serve_with_incoming_shutdown(hosts, ended));
+    tokio::spawn(hosts_server.add_routes(routes.clone()).serve_with_incoming_shutdown(hosts, ended));
     let served = server().add_routes(routes).serve_with_incoming_shutdown(main, until_stopped(stopped)).await;
     if let Err(error) = served {
         tracing::error!(%error, "this member has stopped listening");
     }
 }
 
-/// For those who come for a certificate: they ask two things and go.
-fn desk_server() -> Server {
+/// The server for enrolment and renewal, whose clients make at most two requests.
+fn issuance_server() -> Server {
     Server::builder()
-        .max_concurrent_streams(Some(DESK_STREAMS_MAX))
-        .http2_max_header_list_size(Some(DESK_HEADER_BYTES_MAX))
+        .max_concurrent_streams(Some(ENROLMENT_STREAMS_MAX))
+        .http2_max_header_list_size(Some(ENROLMENT_HEADER_BYTES_MAX))
         .http2_max_pending_accept_reset_streams(Some(RESET_STREAMS_MAX))
-        .timeout(DESK_TIME_MAX)
+        .timeout(ENROLMENT_TIMEOUT)
         .http2_keepalive_interval(Some(KEEP_ALIVE.0))
         .http2_keepalive_timeout(Some(KEEP_ALIVE.1))
 }
 
-/// For agents and depots: what each may hold of this member is small, since there are many.
-fn server_of_hosts() -> Server {
+/// The server for agents and depots. There are many, so each may use few of this member's resources.
+fn host_server() -> Server {
     Server::builder()
-        .max_concurrent_streams(Some(STREAMS_OF_HOST_MAX))
+        .max_concurrent_streams(Some(HOST_STREAMS_MAX))
         .http2_max_pending_accept_reset_streams(Some(RESET_STREAMS_MAX))
-        .initial_stream_window_size(Some(WINDOW_OF_HOST.0))
-        .initial_connection_window_size(Some(WINDOW_OF_HOST.1))
+        .initial_stream_window_size(Some(HOST_WINDOWS.0))
+        .initial_connection_window_size(Some(HOST_WINDOWS.1))
         .http2_keepalive_interval(Some(KEEP_ALIVE_HOSTS.0))
         .http2_keepalive_timeout(Some(KEEP_ALIVE_HOSTS.1))
 }
 
-/// For members and operators.
+/// The server for members and operators.
 fn server() -> Server {
     Server::builder()
         .max_concurrent_streams(Some(STREAMS_MAX))
@@ -365,52 +365,52 @@ impl Running {
         &self.liveness
     }
 
-    /// The member, to ask it things.
+    /// The handle to the member's thread.
     pub const fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// What the scheduler sees coming, while this member leads.
+    /// The scheduler's latest plan, while this member is the leader.
     pub const fn outlook(&self) -> &watch::Receiver<Arc<Outlook>> {
         &self.outlook
     }
 
-    /// What the scheduler's plans are made of, while this member leads.
+    /// The inputs of the scheduler's plans, while this member is the leader.
     pub const fn forecast(&self) -> &watch::Receiver<Arc<Forecast>> {
         &self.forecast
     }
 
-    /// Connections that are open.
+    /// The open connections.
     pub const fn open(&self) -> &Arc<OpenConnections> {
         &self.open
     }
 
-    /// The streams to the others.
+    /// The streams to the other members.
     pub const fn links(&self) -> &Arc<Links> {
         &self.links
     }
 
-    /// What it gives certificates with, if it has an issuer.
+    /// The member's certifier, if it has an issuer.
     pub const fn certifier(&self) -> Option<&Arc<Certifier>> {
         self.certifier.as_ref()
     }
 
-    /// Where it listens.
+    /// The address on which the member listens.
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Whether the member has ended by itself.
+    /// Whether the member has stopped by itself.
     pub fn has_ended(&self) -> bool {
         self.thread.is_finished()
     }
 
-    /// Waits until the member ends by itself.
+    /// Waits until the member stops by itself.
     pub fn wait(self) -> std::thread::Result<Result<(), MemberError>> {
         self.thread.join()
     }
 
-    /// Stops listening, and ends the member's thread. The folder may be opened again once that has ended.
+    /// Stops listening, and stops the member's thread. The directory may be reopened once that thread has exited.
     pub async fn stop(self) -> JoinHandle<Result<(), MemberError>> {
         self.stop.send(true).ok();
         self.engine.stop().await;
@@ -418,7 +418,7 @@ impl Running {
     }
 }
 
-/// Lets the member's time pass.
+/// Wakes the member's thread once per tick, until the member stops.
 pub(super) async fn beat(engine: Engine, tick: Duration) {
     let mut interval = tokio::time::interval(tick);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -430,10 +430,10 @@ pub(super) async fn beat(engine: Engine, tick: Duration) {
     }
 }
 
-/// Keeps the streams to where the registry says that the members are.
-async fn look_up(engine: Engine, links: Arc<Links>, known: BTreeMap<MemberId, String>) {
-    let mut interval = tokio::time::interval(LOOK_UP);
-    let mut stranger = Stranger::default();
+/// Keeps the peer streams connected to the members' registered addresses.
+async fn refresh_addresses(engine: Engine, links: Arc<Links>, known: BTreeMap<MemberId, String>) {
+    let mut interval = tokio::time::interval(ADDRESS_REFRESH_INTERVAL);
+    let mut locator = LeaderLocator::default();
     loop {
         interval.tick().await;
         match engine.inspect(addresses).await {
@@ -442,11 +442,11 @@ async fn look_up(engine: Engine, links: Arc<Links>, known: BTreeMap<MemberId, St
                 addresses.extend(registered);
                 let standing = engine.standing();
                 let leader = standing.leader.filter(|_| standing.role != Role::Leader);
-                let found = stranger.locate(&links, leader, &addresses).await;
+                let found = locator.locate(&links, leader, &addresses).await;
                 addresses.extend(found);
                 links.know(&addresses);
             }
-            // It has too much to do, or can't read its rows at the moment: what was known still holds.
+            // The member is overloaded, or can't read its rows at the moment. Keep the previous addresses.
             Ok(None) | Err(EngineError::Overloaded) => {}
             Err(EngineError::Ended) => return,
         }

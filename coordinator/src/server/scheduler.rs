@@ -1,9 +1,9 @@
-//! The scheduler as it goes on: once a second, while this member leads.
+//! Runs the scheduler once a second, while this member is the leader.
 //!
-//! Owns the way around [`crate::scheduler`]: it reads a bounded number of sources, checks contracts beside the member's
-//! thread, lets the core decide, proposes, and tells agents. Every turn begins with a read that a majority has confirmed,
-//! so a member that was deposed and does not know decides nothing. It keeps nothing over a reign; and a read or a proposal
-//! that has to wait ends none.
+//! Drives [`crate::scheduler`]: each iteration reads a bounded number of sources, validates backup policies off the
+//! member's thread, lets the scheduler decide, proposes its commands, and sends orders to agents. Every iteration
+//! begins with a read that a quorum confirms, so a deposed leader makes no decisions. No state outlives a leader term,
+//! but a delayed read or proposal does not discard the term's state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,20 +32,20 @@ use crate::state::registry::contracts::ContractDocument;
 use crate::state::schedule::runs::HOST_GROUP_CAP_DEFAULT;
 use crate::state::{Command, Outcome, Rows, Unreadable, query};
 
-/// How often the scheduler has its turn.
-const TURN: Duration = Duration::from_secs(1);
-/// Pages of sources that one turn reads, until all were read once.
+/// Interval between iterations of the scheduler.
+const ITERATION_INTERVAL: Duration = Duration::from_secs(1);
+/// Pages of sources read per iteration, until all sources have been read once.
 const PAGES_MAX: usize = 4;
-/// Up to this number of sources, every turn reads all of them.
+/// Up to this number of sources, every iteration reads all of them.
 const FEW_SOURCES: usize = 64;
-/// With more, pages take one part in this many of the member's time, within the intervals below.
+/// With more sources, page reads use the member's time divided by this number, within the intervals below.
 const PAGE_TIME_SHARE: u32 = 20;
-/// Less than [`TURN`], so that no regular turn of an idle member goes without a page.
+/// Less than [`ITERATION_INTERVAL`], so that every regular iteration on an idle member reads a page.
 const PAGE_INTERVAL_MIN: Duration = Duration::from_millis(900);
 const PAGE_INTERVAL_MAX: Duration = Duration::from_secs(3);
-/// Pages of sources that were touched that one turn reads: those whose contract is new are read twice.
+/// Maximum pages of touched sources per iteration. A source with a new backup policy is read twice.
 const STALE_PAGES_MAX: usize = 4;
-/// Runs of all sources at once: above this, the coordinator's own log and the depots are what runs wait for.
+/// Maximum concurrent runs of all sources. Above this, the coordinator's log and the depots are the bottleneck.
 const RUNS_MAX: u32 = 256;
 
 /// The scheduler's loop.
@@ -56,31 +56,31 @@ pub struct SchedulerLoop {
     zones: TimeZoneDatabase,
     caps: Caps,
     terms: Arc<TermsCache>,
-    /// Contracts that this host's zone data do not bear out, each with its version.
-    unfit: BTreeMap<SourceId, u32>,
-    reign: Option<Reign>,
+    /// The versions of the backup policies that are invalid with this host's time zone data, by source.
+    unplannable: BTreeMap<SourceId, u32>,
+    leader_term: Option<LeaderTerm>,
     /// When the next page of sources is due.
     next_page: MonotonicTime,
     outlook: watch::Sender<Arc<Outlook>>,
     forecast: watch::Sender<Arc<Forecast>>,
 }
 
-/// What is remembered while this member leads.
-struct Reign {
+/// The scheduler's state for one leader term.
+struct LeaderTerm {
     term: Term,
     scheduler: Scheduler,
     time: GroupTime,
 }
 
-/// Why a turn is not taken.
-enum Missed {
-    /// This member does not lead, or has too much to do.
+/// Why an iteration was skipped.
+enum Skipped {
+    /// This member is not the leader, or is overloaded.
     NotNow,
-    /// The member has ended.
+    /// The member has stopped.
     Ended,
 }
 
-impl From<EngineError> for Missed {
+impl From<EngineError> for Skipped {
     fn from(error: EngineError) -> Self {
         match error {
             EngineError::Overloaded => Self::NotNow,
@@ -90,7 +90,7 @@ impl From<EngineError> for Missed {
 }
 
 impl SchedulerLoop {
-    /// The loop of a member, with the zone data of this host.
+    /// Creates the loop for a member, with this host's time zone data.
     pub fn new(engine: Engine, links: Arc<AgentLinks>, clock: Arc<dyn Clock>) -> Self {
         let host_group_runs_max = u32::from(HOST_GROUP_CAP_DEFAULT);
         Self {
@@ -100,26 +100,26 @@ impl SchedulerLoop {
             zones: jiff::tz::db().clone(),
             caps: Caps { runs_max: RUNS_MAX, host_group_runs_max, host_groups: BTreeMap::new() },
             terms: Arc::default(),
-            unfit: BTreeMap::new(),
-            reign: None,
+            unplannable: BTreeMap::new(),
+            leader_term: None,
             next_page: MonotonicTime::ORIGIN,
             outlook: watch::Sender::default(),
             forecast: watch::Sender::default(),
         }
     }
 
-    /// Follows what is seen coming.
+    /// Subscribes to the scheduler's latest plan.
     pub fn outlook(&self) -> watch::Receiver<Arc<Outlook>> {
         self.outlook.subscribe()
     }
 
-    /// Follows what plans are made of.
+    /// Subscribes to the inputs of the scheduler's plans.
     pub fn forecast(&self) -> watch::Receiver<Arc<Forecast>> {
         self.forecast.subscribe()
     }
 
-    /// Takes its turn once a second by the member's clock, and when an agent has ended a run, until the member ends. The
-    /// clock is looked at once a beat.
+    /// Runs an iteration once a second by the member's clock, and whenever an agent has finished a run, until the
+    /// member stops. The clock is checked once per `beat`.
     pub async fn keep(mut self, beat: Duration) {
         let mut interval = tokio::time::interval(beat);
         interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -130,21 +130,21 @@ impl SchedulerLoop {
             if now < next && !self.links.has_touched() {
                 continue;
             }
-            next = now.plus(TURN);
+            next = now.plus(ITERATION_INTERVAL);
             if !self.turn().await {
                 return;
             }
         }
     }
 
-    /// One turn. False once the member has ended.
+    /// Runs one iteration. Returns false once the member has stopped.
     async fn turn(&mut self) -> bool {
         match self.take().await {
             Ok(()) => true,
-            Err(Missed::NotNow) => {
-                // To wait is no loss: only another term, or another leader, ends a reign.
+            Err(Skipped::NotNow) => {
+                // A delay loses nothing: the state is discarded only when the term or the leader changes.
                 if self.engine.standing().role != Role::Leader {
-                    self.reign = None;
+                    self.leader_term = None;
                     self.forecast.send_if_modified(|forecast| {
                         let is_other = forecast.now.is_some();
                         *forecast = Arc::default();
@@ -158,63 +158,63 @@ impl SchedulerLoop {
                 }
                 true
             }
-            Err(Missed::Ended) => false,
+            Err(Skipped::Ended) => false,
         }
     }
 
-    async fn take(&mut self) -> Result<(), Missed> {
+    async fn take(&mut self) -> Result<(), Skipped> {
         let standing = self.engine.standing();
         if standing.role != Role::Leader {
-            return Err(Missed::NotNow);
+            return Err(Skipped::NotNow);
         }
-        let mut reign = match self.reign.take().filter(|reign| reign.term == standing.term) {
-            Some(reign) => reign,
+        let mut leader_term = match self.leader_term.take().filter(|leader_term| leader_term.term == standing.term) {
+            Some(leader_term) => leader_term,
             None => self.begin(standing.term).await?,
         };
-        let taken = self.rule(&mut reign).await;
-        self.reign = Some(reign);
+        let taken = self.plan_and_propose(&mut leader_term).await;
+        self.leader_term = Some(leader_term);
         taken
     }
 
-    async fn rule(&mut self, reign: &mut Reign) -> Result<(), Missed> {
-        // Who is here is asked before rows are read: a run that ended in between is then still known as the agent's.
+    async fn plan_and_propose(&mut self, leader_term: &mut LeaderTerm) -> Result<(), Skipped> {
+        // Read the agents' status before the rows, so that a run that ends in between still counts as the agent's.
         let (attendance, touched) = self.links.look(self.clock.monotonic());
         for source in touched {
-            reign.scheduler.roll.touch(source);
+            leader_term.scheduler.roll.touch(source);
         }
-        self.refresh(&mut reign.scheduler).await?;
+        self.refresh(&mut leader_term.scheduler).await?;
         let read = self.engine.inspect(|it| (it.machine().stamp(), needing_full_backups(it.machine().rows())));
         let (stamp, damaged) = read.await?;
-        reign.scheduler.set_damaged(damaged.map_err(|_| Missed::NotNow)?);
+        leader_term.scheduler.set_damaged(damaged.map_err(|_| Skipped::NotNow)?);
         let monotonic = self.clock.monotonic();
-        reign.scheduler.set_journal_requests(self.links.journals(|it| it.requests(monotonic)));
-        let accrued = reign.time.read(AccruedMs(stamp.accrued_ms), monotonic);
+        leader_term.scheduler.set_journal_requests(self.links.journals(|it| it.requests(monotonic)));
+        let accrued = leader_term.time.read(AccruedMs(stamp.accrued_ms), monotonic);
         let now = Now { accrued, wall: self.clock.wall() };
-        let decided = reign.scheduler.decide(now, &attendance, &self.caps);
-        self.links.tell(&decided.orders);
-        self.forecast.send_replace(Arc::new(reign.scheduler.forecast(now)));
-        if decided.commands.is_empty() && reign.time.is_quiet(monotonic) {
+        let decided = leader_term.scheduler.decide(now, &attendance, &self.caps);
+        self.links.send_orders(&decided.orders);
+        self.forecast.send_replace(Arc::new(leader_term.scheduler.forecast(now)));
+        if decided.commands.is_empty() && leader_term.time.is_quiet(monotonic) {
             self.engine.submit(of_the_group(PassTime.into())).await?;
         }
-        self.propose(&mut reign.scheduler, decided.commands).await;
+        self.propose(&mut leader_term.scheduler, decided.commands).await;
         self.outlook.send_replace(Arc::new(decided.outlook));
         Ok(())
     }
 
-    async fn begin(&self, term: Term) -> Result<Reign, Missed> {
-        // A read of this reign: whatever was agreed on before is part of the rows from here on.
+    async fn begin(&self, term: Term) -> Result<LeaderTerm, Skipped> {
+        // After a linearisable read in this term, the rows include everything committed in earlier terms.
         self.read(|_| Ok(())).await?;
         let (cluster, stamp) =
             self.engine.inspect(|member| (member.identity().cluster, member.machine().stamp())).await?;
         let accrued = AccruedMs(stamp.accrued_ms);
         let now = Now { accrued, wall: self.clock.wall() };
         let time = GroupTime::new(accrued, self.clock.monotonic());
-        Ok(Reign { term, scheduler: Scheduler::new(cluster, now), time })
+        Ok(LeaderTerm { term, scheduler: Scheduler::new(cluster, now), time })
     }
 
-    /// Reads the next pages and what was touched, and checks the contracts that are new.
-    async fn refresh(&mut self, scheduler: &mut Scheduler) -> Result<(), Missed> {
-        // Each finished run causes a turn. Among many sources, that one reads only those that were touched.
+    /// Reads the next pages and the touched sources, and validates new backup policies.
+    async fn refresh(&mut self, scheduler: &mut Scheduler) -> Result<(), Skipped> {
+        // Each finished run triggers an iteration. With many sources, that iteration reads only the touched ones.
         let (now, roll) = (self.clock.monotonic(), &scheduler.roll);
         let is_due = now >= self.next_page || !roll.is_whole() || roll.sources().nth(FEW_SOURCES).is_none();
         let pages = if is_due { PAGES_MAX } else { 0 };
@@ -225,7 +225,7 @@ impl SchedulerLoop {
             self.next_page = now.plus(interval.clamp(PAGE_INTERVAL_MIN, PAGE_INTERVAL_MAX));
             let unknown = std::mem::take(&mut page.without_terms);
             scheduler.roll.take_page(page);
-            self.learn(scheduler, unknown).await?;
+            self.validate_policies(scheduler, unknown).await?;
             if scheduler.roll.is_whole() {
                 break;
             }
@@ -247,19 +247,19 @@ impl SchedulerLoop {
             };
             let unknown = std::mem::take(&mut found.without_terms);
             scheduler.roll.replace(&stale, found.sources);
-            self.learn(scheduler, unknown).await?;
+            self.validate_policies(scheduler, unknown).await?;
         }
         Ok(())
     }
 
-    /// Makes terms of contracts that are new; those that can't be planned here are left alone.
-    async fn learn(&mut self, scheduler: &mut Scheduler, unknown: Vec<WithoutTerms>) -> Result<(), Missed> {
-        let is_unfit = |it: &WithoutTerms| self.unfit.get(&it.source) == Some(&it.terms_version);
-        let (unfit, new): (Vec<_>, Vec<_>) = unknown.into_iter().partition(is_unfit);
-        for it in &unfit {
+    /// Validates new backup policies and caches their terms. Sources that can't be planned on this host are skipped.
+    async fn validate_policies(&mut self, scheduler: &mut Scheduler, unknown: Vec<WithoutTerms>) -> Result<(), Skipped> {
+        let is_unplannable = |it: &WithoutTerms| self.unplannable.get(&it.source) == Some(&it.terms_version);
+        let (unplannable, new): (Vec<_>, Vec<_>) = unknown.into_iter().partition(is_unplannable);
+        for it in &unplannable {
             scheduler.roll.leave_alone(it);
         }
-        // Until its contract is checked, nobody is told that a run of the source is over.
+        // Keep the source stale until its policy is validated, so that none of its runs is called off meanwhile.
         for it in &new {
             scheduler.roll.touch(it.source);
         }
@@ -269,22 +269,22 @@ impl SchedulerLoop {
         let documents = self.read(move |rows| documents(rows, new)).await?;
         let zones = self.zones.clone();
         let checked =
-            tokio::task::spawn_blocking(move || check(documents, &zones)).await.map_err(|_| Missed::NotNow)?;
+            tokio::task::spawn_blocking(move || check(documents, &zones)).await.map_err(|_| Skipped::NotNow)?;
         let cache = Arc::make_mut(&mut self.terms);
         for (it, terms) in checked {
             if let Some(terms) = terms {
-                self.unfit.remove(&it.source);
+                self.unplannable.remove(&it.source);
                 cache.keep(it.source, it.terms_version, Arc::new(terms));
                 scheduler.roll.touch(it.source);
             } else {
-                self.unfit.insert(it.source, it.terms_version);
+                self.unplannable.insert(it.source, it.terms_version);
                 scheduler.roll.leave_alone(&it);
             }
         }
         Ok(())
     }
 
-    /// Proposes, and has what was touched read again. What became of a proposal is seen in the rows.
+    /// Proposes commands, and marks their sources to be read again. Their outcomes then show in the rows.
     async fn propose(&self, scheduler: &mut Scheduler, commands: Vec<(SourceId, Command)>) {
         let mut asked = JoinSet::new();
         for (source, command) in commands {
@@ -302,13 +302,13 @@ impl SchedulerLoop {
     async fn read<T: Send + 'static>(
         &self,
         look: impl FnOnce(&Rows) -> Result<T, Unreadable> + Send + 'static,
-    ) -> Result<T, Missed> {
-        // The member ends by itself over a row that it can't read.
-        self.engine.read(look).await?.map_err(|_| Missed::NotNow)?.map_err(|_| Missed::NotNow)
+    ) -> Result<T, Skipped> {
+        // The member stops by itself on a row that it can't read.
+        self.engine.read(look).await?.map_err(|_| Skipped::NotNow)?.map_err(|_| Skipped::NotNow)
     }
 }
 
-/// The contracts of sources, each with the version that it is of.
+/// The backup policies of sources, each with its version.
 fn documents(rows: &Rows, sources: Vec<WithoutTerms>) -> Result<Vec<(WithoutTerms, ContractDocument)>, Unreadable> {
     let mut found = Vec::new();
     for it in sources {

@@ -1,42 +1,42 @@
-//! Those who are here and have proven nothing.
+//! Limits the connections of unauthenticated peers.
 //!
-//! Owns how many of them there may be, and that those of one place can't keep all others out.
+//! The limits ensure that peers at one address can't lock out all others.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use strongroom_platform::transport::Origin;
 
-/// Strangers who are here at once, each for a minute at most. They ask two things and go.
-const STRANGERS_MAX: usize = 32;
-/// Those of them that come from one place: some hosts of a site that are set up together.
-const STRANGERS_OF_ONE_PLACE_MAX: usize = 8;
-/// Places that are kept for those who have none yet.
-const KEPT_FOR_NEWCOMERS: usize = 8;
+/// Maximum concurrent unauthenticated connections. Each makes two requests, and lasts a minute at most.
+const CONNECTIONS_MAX: usize = 32;
+/// Maximum per source address: enough for several hosts of a site that are set up together.
+const PER_ORIGIN_MAX: usize = 8;
+/// Slots reserved for addresses that have no connection yet.
+const RESERVED_FOR_NEW_ORIGINS: usize = 8;
 
-const _: () = assert!(STRANGERS_OF_ONE_PLACE_MAX + KEPT_FOR_NEWCOMERS <= STRANGERS_MAX);
+const _: () = assert!(PER_ORIGIN_MAX + RESERVED_FOR_NEW_ORIGINS <= CONNECTIONS_MAX);
 
-/// Those who have proven nothing, by place.
+/// The number of unauthenticated connections, by source address.
 #[derive(Default)]
-pub(super) struct Strangers(Mutex<BTreeMap<Origin, usize>>);
+pub(super) struct UnauthenticatedSlots(Mutex<BTreeMap<Origin, usize>>);
 
-/// One of them, counted until this goes.
-pub(super) struct StrangersPlace {
-    all: Arc<Strangers>,
+/// The slot of one unauthenticated connection, released on drop.
+pub(super) struct UnauthenticatedSlot {
+    all: Arc<UnauthenticatedSlots>,
     origin: Origin,
 }
 
-impl Strangers {
-    /// A place for somebody, if there is one.
-    pub(super) fn take(self: &Arc<Self>, origin: Origin) -> Option<StrangersPlace> {
-        let mut here = self.lock();
-        let (all, own) = (here.values().sum::<usize>(), here.get(&origin).copied().unwrap_or_default());
-        let free = if own == 0 { STRANGERS_MAX } else { STRANGERS_MAX - KEPT_FOR_NEWCOMERS };
-        if all >= free || own >= STRANGERS_OF_ONE_PLACE_MAX {
+impl UnauthenticatedSlots {
+    /// Takes a slot, if the limits allow it.
+    pub(super) fn take(self: &Arc<Self>, origin: Origin) -> Option<UnauthenticatedSlot> {
+        let mut counts = self.lock();
+        let (all, own) = (counts.values().sum::<usize>(), counts.get(&origin).copied().unwrap_or_default());
+        let free = if own == 0 { CONNECTIONS_MAX } else { CONNECTIONS_MAX - RESERVED_FOR_NEW_ORIGINS };
+        if all >= free || own >= PER_ORIGIN_MAX {
             return None;
         }
-        here.insert(origin, own + 1);
-        Some(StrangersPlace { all: Arc::clone(self), origin })
+        counts.insert(origin, own + 1);
+        Some(UnauthenticatedSlot { all: Arc::clone(self), origin })
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Origin, usize>> {
@@ -44,12 +44,12 @@ impl Strangers {
     }
 }
 
-impl Drop for StrangersPlace {
+impl Drop for UnauthenticatedSlot {
     fn drop(&mut self) {
-        let mut here = self.all.lock();
-        match here.get_mut(&self.origin) {
+        let mut counts = self.all.lock();
+        match counts.get_mut(&self.origin) {
             Some(own) if *own > 1 => *own -= 1,
-            _ => drop(here.remove(&self.origin)),
+            _ => drop(counts.remove(&self.origin)),
         }
     }
 }
@@ -65,22 +65,22 @@ mod tests {
     }
 
     #[test]
-    fn one_place_can_not_keep_all_others_out() {
-        let all = Arc::new(Strangers::default());
+    fn one_address_cannot_lock_out_all_others() {
+        let all = Arc::new(UnauthenticatedSlots::default());
         let held: Vec<_> = (0..200).filter_map(|_| all.take(origin(1))).collect();
-        assert_eq!(held.len(), STRANGERS_OF_ONE_PLACE_MAX);
+        assert_eq!(held.len(), PER_ORIGIN_MAX);
         assert!(all.take(origin(2)).is_some());
         drop(held);
         assert!(all.lock().is_empty(), "places were not given back");
     }
 
     #[test]
-    fn some_places_are_kept_for_those_who_have_none() {
-        let all = Arc::new(Strangers::default());
+    fn some_slots_are_reserved_for_new_addresses() {
+        let all = Arc::new(UnauthenticatedSlots::default());
         let held: Vec<_> = (0..200).filter_map(|number| all.take(origin(number % 4))).collect();
-        assert_eq!(held.len(), STRANGERS_MAX - KEPT_FOR_NEWCOMERS);
+        assert_eq!(held.len(), CONNECTIONS_MAX - RESERVED_FOR_NEW_ORIGINS);
         let newcomers: Vec<_> = (0..200).filter_map(|number| all.take(origin(10 + number))).collect();
-        assert_eq!(newcomers.len(), KEPT_FOR_NEWCOMERS);
+        assert_eq!(newcomers.len(), RESERVED_FOR_NEW_ORIGINS);
         assert!(all.take(origin(250)).is_none());
     }
 }

@@ -1,7 +1,7 @@
-//! A commit, out of the head that its source signed.
+//! Builds a commit command from a signed manifest head.
 //!
-//! Owns the checks on the way, whoever brings the head: the source's key decides whether a head is believed, and its home domain must be the
-//! source's. What a head then comes to, [`CommitSnapshot::of_head`] says.
+//! Validates the head, whichever host submits it: it must be signed with the source's key and name the source's home
+//! domain. [`CommitSnapshot::of_head`] converts a valid head into the command.
 
 use strongroom_core::digest::Profile;
 use strongroom_core::id::{SourceId, UploadId};
@@ -15,19 +15,19 @@ use strongroom_proto::common::v1::Failure;
 use crate::server::asking::{fixed, look};
 use crate::server::engine::Engine;
 use crate::server::failure::rejected;
-use crate::server::incidents::Noticed;
+use crate::server::incidents::DetectedIncident;
 use crate::state::base::bytes::PublicKey;
 use crate::state::catalog::snapshots::{Bringing, CommitSnapshot};
 use crate::state::registry::sources::SourceRow;
 use crate::state::request::REQUEST_BYTES_MAX;
 use crate::state::retention;
 
-/// Longest signed head: the entry made of it is about as long, and the log takes no longer one.
+/// Maximum size of a signed head. Its log entry is about as large, and the log accepts no larger entry.
 const SIGNED_HEAD_BYTES_MAX: usize = REQUEST_BYTES_MAX;
-/// Five minutes: clocks that are less wrong are told of as clocks.
+/// Five minutes. Smaller errors are reported as clock skew, not as a false timestamp.
 const TIME_OFF_US_MAX: i64 = 5 * 60 * 1_000_000;
 
-/// The source that a head claims to be of. Nothing of it is believed yet.
+/// The source that a head claims to belong to. The head is not verified yet.
 pub(crate) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, Failure> {
     if signed_head.len() > SIGNED_HEAD_BYTES_MAX {
         return Err(rejected("too-long", "the manifest head exceeds the size limit of a log entry"));
@@ -36,34 +36,34 @@ pub(crate) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, Failure> {
     claimed.map_err(|error| rejected("bad-head", &error.to_string()))
 }
 
-/// The command that a signed head comes to.
+/// Converts a signed head into a commit command.
 pub(super) fn command(asked: &CommitSnapshotRequest, signed: &SignedHead) -> Result<CommitSnapshot, Failure> {
     let source = signed.head().source;
     let by = Bringing { source, upload: UploadId(fixed(&asked.upload, "an upload's id")?), epoch: asked.epoch };
     Ok(CommitSnapshot::of_head(signed.head(), signed.manifest_bytes(), by, asked.cut_age_ms))
 }
 
-/// Notices a head that claims a time which has not come, or one before the cut that it follows. It is taken all the same: a wrong
-/// clock stops no backup, and a snapshot's place is that in the chain.
+/// Detects a head that is dated in the future, or before the previous snapshot. The head is still accepted: a wrong
+/// clock must not stop backups, and snapshots are ordered by their position in the chain.
 pub(super) fn false_time(
     head: &ManifestHead,
     cut_age_ms: u64,
     before: Option<WallTime>,
     now: WallTime,
-) -> Option<Noticed> {
+) -> Option<DetectedIncident> {
     let (lo, hi) = head.interval.map_or((head.started, head.started), |interval| (interval.lo, interval.hi));
     let is_later = |one: WallTime, other: WallTime| one.0.saturating_sub(other.0) > TIME_OFF_US_MAX;
     if is_later(lo.max(head.started), now) {
-        return Some(Noticed(IncidentKind::FalseTime, "postdated"));
+        return Some(DetectedIncident(IncidentKind::FalseTime, "postdated"));
     }
-    // The next head is held against the age of this one.
+    // The next head is checked against this head's reported age.
     if is_later(head.started, WallTime(now.0.saturating_sub_unsigned(cut_age_ms.saturating_mul(1_000)))) {
-        return Some(Noticed(IncidentKind::FalseTime, "misdated"));
+        return Some(DetectedIncident(IncidentKind::FalseTime, "misdated"));
     }
-    is_later(before?, hi.min(head.started)).then_some(Noticed(IncidentKind::FalseTime, "backdated"))
+    is_later(before?, hi.min(head.started)).then_some(DetectedIncident(IncidentKind::FalseTime, "backdated"))
 }
 
-/// A head that a source has signed, within its home domain.
+/// Verifies that a head is signed by the source and belongs to the source's home domain.
 pub(crate) fn verify(signed_head: &[u8], source: SourceId, row: &SourceRow) -> Result<SignedHead, Failure> {
     let bad = |message: &str| rejected("bad-head", message);
     let (_, key) = key_of(&row.facts.signer).ok_or_else(|| bad("the source's key is invalid"))?;
@@ -73,7 +73,7 @@ pub(crate) fn verify(signed_head: &[u8], source: SourceId, row: &SourceRow) -> R
     if is_its { Ok(signed) } else { Err(bad("the manifest head belongs to another source or home domain")) }
 }
 
-/// The key that belongs to these bytes; its length says of which profile it is.
+/// Parses a public key. Its length determines the cipher suite.
 pub(crate) fn key_of(bytes: &PublicKey) -> Option<(Profile, VerifyingKey)> {
     let key = VerifyingKey::read(bytes.as_bytes()).ok()?;
     Some((key.profile(), key))

@@ -1,18 +1,18 @@
-//! One agent's stream, from its hello to its end.
+//! Serves one agent's stream, from its `Hello` until it closes.
 //!
 //! ```text
-//!   agent          member (leads)
-//!     │── Hello ──────►│  registered? its boot not older than the one heard last?
-//!     │◄──── Welcome ──│  from here on the scheduler sees it
-//!     │◄── StartRun ───│  once on each stream, for each run under way that the agent did not name
-//!     │── Progress ───►│  to the log at most every ten seconds a run
-//!     │── RunEnded ───►│  to the log
-//!     │◄─── EndNoted ──│  or EndRefused, if that is not how the run ended
-//!     │◄──── Failure ──│  another leads, or the agent is refused; the stream ends
+//! agent          member (leader)
+//!   │── Hello ──────►│  registered? boot number not older than the last one seen?
+//!   │◄──── Welcome ──│  from here on the scheduler sees the agent
+//!   │◄── StartRun ───│  once per stream, for each active run that the agent did not list
+//!   │── Progress ───►│  written to the log at most every ten seconds per run
+//!   │── RunEnded ───►│  written to the log
+//!   │◄─── EndNoted ──│  or EndRefused, if the reported outcome is rejected
+//!   │◄──── Failure ──│  not the leader, or the agent is refused; the stream closes
 //! ```
 //!
-//! Owns what an agent may say over its stream, and the checks of it: an agent ends and reports runs of its own sources,
-//! and no others. Nothing that it says is kept but in the log.
+//! Validates the agent's messages: an agent may only report on and finish runs of its own sources. Its reports are
+//! persisted only in the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{AgentId, RunId, SnapshotId, SourceId};
 use strongroom_platform::clock::{Clock, MonotonicTime};
 use strongroom_platform::tls::PeerIdentity;
-use strongroom_proto::agents::v1::from_agent::Message as Said;
+use strongroom_proto::agents::v1::from_agent::Message as AgentMessage;
 use strongroom_proto::agents::v1::run_ended::Outcome as WireOutcome;
 use strongroom_proto::agents::v1::to_agent::Message;
 use strongroom_proto::agents::v1::{EndNoted, EndRefused, FromAgent, Hello, Progress, RunEnded, Welcome};
@@ -33,7 +33,7 @@ use super::links::{AgentLinks, LinkKey, Orders};
 use super::registered;
 use crate::raft::Role;
 use crate::scheduler::ALIVE_EVERY_MS;
-use crate::server::asking::{ask, fixed, look, plain};
+use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::engine::Engine;
 use crate::server::failure::{not_leader, rejected};
 use crate::state::base::text::ProgramVersion;
@@ -42,13 +42,13 @@ use crate::state::registry::agents::ReportAgent;
 use crate::state::schedule::runs::commands::{FinishRun, ReportRun};
 use crate::state::schedule::runs::{RunOutcome, RunState};
 
-/// Runs that an agent may say it has: more than one host has sources.
-const HELD_MAX: usize = 4_096;
-/// How often the progress of one run goes to the log at most.
-const PROGRESS_EVERY: Duration = Duration::from_secs(10);
+/// Maximum runs that an agent may list. This exceeds the number of sources of any host.
+const REPORTED_RUNS_MAX: usize = 4_096;
+/// Minimum interval between log entries for the progress of one run.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A stream of an agent that was let in.
-pub(super) struct Follower {
+/// The stream of an accepted agent.
+pub(super) struct AgentStream {
     engine: Engine,
     links: Arc<AgentLinks>,
     clock: Arc<dyn Clock>,
@@ -58,19 +58,19 @@ pub(super) struct Follower {
     reported: BTreeMap<RunId, MonotonicTime>,
 }
 
-/// Takes an agent's hello, and lets it in.
+/// Validates an agent's `Hello` and registers its stream.
 pub(super) async fn welcome(
     engine: Engine,
     links: Arc<AgentLinks>,
     clock: Arc<dyn Clock>,
     peer: PeerIdentity,
     hello: Hello,
-) -> Result<(Follower, Orders), Failure> {
+) -> Result<(AgentStream, Orders), Failure> {
     let standing = engine.standing();
     if standing.role != Role::Leader {
         return Err(not_leader(&engine, standing.leader).await);
     }
-    if hello.runs.len() > HELD_MAX {
+    if hello.runs.len() > REPORTED_RUNS_MAX {
         return Err(rejected("malformed", "the agent reported more runs than a host can have sources"));
     }
     let holds: BTreeSet<RunId> =
@@ -80,25 +80,25 @@ pub(super) async fn welcome(
     let caller = peer.clone();
     look(&engine, move |rows| Ok(registered(rows, &caller)?.map(|_| ()))).await?;
     let report = ReportAgent { agent, version, boot: hello.boot };
-    ask(&engine, plain(report.into(), &peer)?).await?;
+    ask(&engine, sessionless(report.into(), &peer)?).await?;
     let (key, orders) = links.attach(agent, holds, clock.monotonic());
     if hello.takes_jobs {
         links.allow_jobs(key);
     }
-    links.say(key, Message::Welcome(Welcome { alive_every_ms: ALIVE_EVERY_MS }));
-    Ok((Follower { engine, links, clock, peer, agent, key, reported: BTreeMap::new() }, orders))
+    links.enqueue(key, Message::Welcome(Welcome { alive_every_ms: ALIVE_EVERY_MS }));
+    Ok((AgentStream { engine, links, clock, peer, agent, key, reported: BTreeMap::new() }, orders))
 }
 
-impl Follower {
-    /// Takes what the agent says, until it says no more, is replaced, or this member leads no more.
-    pub(super) async fn serve(mut self, mut said: Streaming<FromAgent>) {
-        if let Err(failure) = self.listen(&mut said).await {
-            self.links.say(self.key, Message::Failure(failure));
+impl AgentStream {
+    /// Handles the agent's messages until the stream closes or is replaced, or this member loses leadership.
+    pub(super) async fn serve(mut self, mut incoming: Streaming<FromAgent>) {
+        if let Err(failure) = self.listen(&mut incoming).await {
+            self.links.enqueue(self.key, Message::Failure(failure));
         }
         self.links.detach(self.key);
     }
 
-    async fn listen(&mut self, said: &mut Streaming<FromAgent>) -> Result<(), Failure> {
+    async fn listen(&mut self, incoming: &mut Streaming<FromAgent>) -> Result<(), Failure> {
         let mut standing = self.engine.watch();
         loop {
             let now = *standing.borrow_and_update();
@@ -106,27 +106,27 @@ impl Follower {
                 return Err(not_leader(&self.engine, now.leader).await);
             }
             let message: Result<Option<FromAgent>, Status> = tokio::select! {
-                message = said.message() => message,
+                message = incoming.message() => message,
                 changed = standing.changed() => match changed {
                     Ok(()) => continue,
                     Err(_) => return Ok(()),
                 },
             };
-            // A stream that broke is one that ended: the agent comes again.
+            // Treat a broken stream as closed: the agent will reconnect.
             let Ok(Some(FromAgent { message })) = message else { return Ok(()) };
             if !self.links.heard(self.key, self.clock.monotonic()) {
                 return Ok(());
             }
             match message {
-                Some(Said::Progress(progress)) => self.progress(&progress).await?,
-                Some(Said::Ended(ended)) => self.ended(ended).await?,
-                Some(Said::Alive(alive)) => {
+                Some(AgentMessage::Progress(progress)) => self.progress(&progress).await?,
+                Some(AgentMessage::Ended(ended)) => self.ended(ended).await?,
+                Some(AgentMessage::Alive(alive)) => {
                     self.links.note_health(self.key, &alive);
                     self.links.journals(|it| it.note_agent(self.agent, &alive.journals, self.clock.monotonic()));
                 }
-                Some(Said::Job(answer)) => self.links.answer(self.key, answer),
+                Some(AgentMessage::Job(answer)) => self.links.answer(self.key, answer),
                 None => {}
-                Some(Said::Hello(_)) => {
+                Some(AgentMessage::Hello(_)) => {
                     return Err(rejected("malformed", "a stream must contain only one hello, at its start"));
                 }
             }
@@ -136,18 +136,18 @@ impl Follower {
     async fn progress(&mut self, progress: &Progress) -> Result<(), Failure> {
         let run = RunId(fixed(&progress.run, "a run's id")?);
         let now = self.clock.monotonic();
-        if self.reported.get(&run).is_some_and(|last| now.since(*last) < PROGRESS_EVERY) {
+        if self.reported.get(&run).is_some_and(|last| now.since(*last) < PROGRESS_INTERVAL) {
             return Ok(());
         }
         if self.source_of(run).await?.is_none() {
             return Ok(());
         }
-        if self.reported.len() >= HELD_MAX {
+        if self.reported.len() >= REPORTED_RUNS_MAX {
             self.reported.clear();
         }
         self.reported.insert(run, now);
         let report = ReportRun { run, bytes: progress.bytes, records: progress.records };
-        settled(ask(&self.engine, plain(report.into(), &self.peer)?).await.map(|_| ()))
+        ignore_rejection(ask(&self.engine, sessionless(report.into(), &self.peer)?).await.map(|_| ()))
     }
 
     async fn ended(&mut self, ended: RunEnded) -> Result<(), Failure> {
@@ -173,15 +173,15 @@ impl Follower {
         if is_over {
             self.links.ended(self.key, &run, source);
         }
-        self.links.say(self.key, told);
+        self.links.enqueue(self.key, told);
         Ok(())
     }
 
-    /// Asks for the end of a run, and gives what the agent is to be told of it.
+    /// Submits the outcome of a run, and returns the response for the agent.
     async fn finish(&self, run: RunId, outcome: RunOutcome) -> Result<Message, Failure> {
-        let outcome = self.as_it_is(outcome).await?;
+        let outcome = self.checked_outcome(outcome).await?;
         let finish = FinishRun { run, outcome };
-        match ask(&self.engine, plain(finish.into(), &self.peer)?).await {
+        match ask(&self.engine, sessionless(finish.into(), &self.peer)?).await {
             Ok(_) => {
                 tracing::info!(%run, ?outcome, "a run is over");
                 Ok(Message::EndNoted(EndNoted { run: run.0.to_vec() }))
@@ -196,8 +196,8 @@ impl Follower {
         }
     }
 
-    /// The source of a run, if it is one of this agent's. Others are none of its business, and not an error: a source may
-    /// have got another agent, and a run may have been forgotten.
+    /// The source of a run, if the run belongs to this agent. Any other run is not an error: the source may have been
+    /// reassigned, or the run's record may have been removed.
     async fn source_of(&self, run: RunId) -> Result<Option<SourceId>, Failure> {
         let agent = self.agent;
         look(&self.engine, move |rows| {
@@ -208,8 +208,8 @@ impl Follower {
         .await
     }
 
-    /// A run that brought an incomplete snapshot has failed, whatever its agent calls it.
-    async fn as_it_is(&self, outcome: RunOutcome) -> Result<RunOutcome, Failure> {
+    /// Turns a reported success into a failure unless the snapshot is in the catalog and complete.
+    async fn checked_outcome(&self, outcome: RunOutcome) -> Result<RunOutcome, Failure> {
         let RunOutcome::Succeeded { snapshot } = outcome else { return Ok(outcome) };
         let row = look(&self.engine, move |rows| Ok(Ok(query::snapshot(rows, &snapshot)?))).await?;
         let is_whole = row.is_some_and(|row| row.facts.is_complete);
@@ -217,13 +217,13 @@ impl Follower {
     }
 }
 
-/// The end of a run was not taken as it was said.
+/// The response when the reported outcome of a run is rejected.
 fn refused(run: RunId, is_over: bool, code: &str, message: &str) -> Message {
     Message::EndRefused(EndRefused { run: run.0.to_vec(), code: code.to_owned(), message: message.to_owned(), is_over })
 }
 
-/// What was decided against is settled: the agent was told of a state that is past, and saying it again changes nothing.
-fn settled(asked: Result<(), Failure>) -> Result<(), Failure> {
+/// Ignores a rejection: the agent acted on stale state, and a retry would change nothing.
+fn ignore_rejection(asked: Result<(), Failure>) -> Result<(), Failure> {
     match asked {
         Err(failure) if failure.class() == Class::Rejected => {
             tracing::info!(code = failure.code, "what an agent said of a run was not taken");

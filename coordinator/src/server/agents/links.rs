@@ -1,8 +1,8 @@
 //! The streams that agents keep open to this member.
 //!
-//! Owns one bounded queue to each agent, when it was last heard of, and which runs it has. A newer stream of the same
-//! agent replaces the older one, whose stream ends. An agent that does not read its orders loses its stream, and finds
-//! them again on the next.
+//! Holds a bounded queue for each agent, the time of its last message, and its active runs. A new stream from the same
+//! agent replaces and closes the old one. If an agent does not read its orders, its stream is closed, and the orders
+//! are sent again on the next stream.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -23,13 +23,13 @@ use crate::scheduler::{Attendance, Attending, Order};
 use crate::server::journals::JournalReports;
 use crate::state::schedule::runs::RunCause;
 
-/// Orders that may wait for one agent to read them.
+/// Maximum queued orders per agent.
 const ORDERS_MAX: usize = 256;
 
-/// What goes to an agent.
+/// The outgoing messages for an agent.
 pub(super) type Orders = mpsc::Receiver<Result<ToAgent, Status>>;
 
-/// All streams.
+/// The open streams of all agents.
 #[derive(Default)]
 pub struct AgentLinks(Mutex<Inner>);
 
@@ -45,25 +45,25 @@ struct Link {
     number: u64,
     queue: mpsc::Sender<Result<ToAgent, Status>>,
     heard: MonotonicTime,
-    /// What the agent says of its host's clock.
+    /// The clock status that the agent reports for its host.
     clock: Option<HostClock>,
     problems: Vec<Problem>,
     attending: Attending,
-    /// The calls that wait for an answer; `None` if the agent takes no jobs.
+    /// The pending job calls; `None` if the agent does not accept jobs.
     calls: Option<BTreeMap<u64, oneshot::Sender<JobState>>>,
 }
 
-/// An agent that has a stream.
-pub(crate) struct Hearing {
-    /// Milliseconds since it was last heard of.
+/// The status of a connected agent.
+pub(crate) struct AgentHealth {
+    /// Milliseconds since the agent's last message.
     pub(crate) ago_ms: u64,
-    /// What it says of its host's clock.
+    /// The clock status that the agent reports for its host.
     pub(crate) clock: Option<HostClock>,
-    /// The problems that it has noticed itself.
+    /// The problems that the agent reports.
     pub(crate) problems: Vec<Problem>,
 }
 
-/// A stream of an agent, as long as it is the newest one.
+/// Identifies one stream of an agent. It becomes invalid when a newer stream replaces that one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LinkKey {
     agent: AgentId,
@@ -75,7 +75,7 @@ impl AgentLinks {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a new stream, which says which runs the agent has.
+    /// Registers a new stream. `holds` lists the agent's active runs.
     pub(super) fn attach(&self, agent: AgentId, holds: BTreeSet<RunId>, now: MonotonicTime) -> (LinkKey, Orders) {
         let (queue, orders) = mpsc::channel(ORDERS_MAX);
         let mut inner = self.inner();
@@ -89,7 +89,7 @@ impl AgentLinks {
         (LinkKey { agent, number }, orders)
     }
 
-    /// Notes that an agent takes jobs.
+    /// Records that an agent accepts jobs.
     pub(super) fn allow_jobs(&self, key: LinkKey) {
         self.with(key, |link| link.calls = Some(BTreeMap::new()));
     }
@@ -106,17 +106,17 @@ impl AgentLinks {
         let link = inner.links.get_mut(&agent).ok_or(AgentUnavailable::Offline)?;
         let calls = link.calls.as_mut().ok_or(AgentUnavailable::TooOld)?;
         calls.retain(|_, waiting| !waiting.is_closed());
-        // Calls leave half of the queue to orders.
+        // Reserve half of the queue for orders.
         if link.queue.capacity() < ORDERS_MAX / 2 {
             return Err(AgentUnavailable::Offline);
         }
         let (answer, answered) = oneshot::channel();
         calls.insert(call, answer);
-        link.say(Message::Job(JobCall { call, request: Some(request) }));
+        link.enqueue(Message::Job(JobCall { call, request: Some(request) }));
         Ok(answered)
     }
 
-    /// Passes an agent's answer to the caller, if it still waits.
+    /// Passes an agent's response to the caller, if the caller is still waiting.
     pub(super) fn answer(&self, key: LinkKey, answer: JobAnswer) {
         let waiting = self.with(key, |link| link.calls.as_mut()?.remove(&answer.call)).flatten();
         if let Some((waiting, state)) = waiting.zip(answer.state) {
@@ -124,7 +124,7 @@ impl AgentLinks {
         }
     }
 
-    /// Notes a sign of life. False if the stream was replaced, or is to end.
+    /// Records that a message arrived. Returns false if the stream was replaced or must close.
     pub(super) fn heard(&self, key: LinkKey, now: MonotonicTime) -> bool {
         self.with(key, |link| link.heard = now).is_some()
     }
@@ -134,17 +134,17 @@ impl AgentLinks {
         self.with(key, |link| (link.clock, link.problems) = (alive.clock, bounded(&alive.problems)));
     }
 
-    /// Reads or changes the reports on journals, which outlast the streams.
+    /// Gives access to the journal reports, which outlive the streams.
     pub(in crate::server) fn journals<T>(&self, act: impl FnOnce(&mut JournalReports) -> T) -> T {
         act(&mut self.inner().journals)
     }
 
-    /// Says something to an agent. False if it can't be said.
-    pub(super) fn say(&self, key: LinkKey, message: Message) -> bool {
-        self.with(key, |link| link.say(message)).unwrap_or(false)
+    /// Queues a message for an agent. Returns false if the stream is gone or its queue is full.
+    pub(super) fn enqueue(&self, key: LinkKey, message: Message) -> bool {
+        self.with(key, |link| link.enqueue(message)).unwrap_or(false)
     }
 
-    /// Notes that a run of a source has ended, before anybody says so to the agent.
+    /// Records that a run has ended and marks its source as touched. Call it before responding to the agent.
     pub(super) fn ended(&self, key: LinkKey, run: &RunId, source: Option<SourceId>) {
         let mut inner = self.inner();
         inner.touched.extend(source);
@@ -154,7 +154,7 @@ impl AgentLinks {
         }
     }
 
-    /// Ends a stream, unless it was replaced.
+    /// Closes a stream, unless it was already replaced.
     pub(super) fn detach(&self, key: LinkKey) {
         let mut inner = self.inner();
         if inner.links.get(&key.agent).is_some_and(|link| link.number == key.number) {
@@ -162,7 +162,7 @@ impl AgentLinks {
         }
     }
 
-    /// Which agents are here, and which sources were touched since this was last asked.
+    /// Returns the connected agents, and the sources touched since the previous call.
     pub(crate) fn look(&self, now: MonotonicTime) -> (Attendance, BTreeSet<SourceId>) {
         let mut inner = self.inner();
         let touched = std::mem::take(&mut inner.touched);
@@ -173,25 +173,25 @@ impl AgentLinks {
         (inner.links.iter().map(|(agent, link)| (*agent, attending(link))).collect(), touched)
     }
 
-    /// The agents that have a stream.
-    pub(crate) fn hearing(&self, now: MonotonicTime) -> BTreeMap<AgentId, Hearing> {
-        let hearing = |link: &Link| {
+    /// The status of each connected agent.
+    pub(crate) fn health(&self, now: MonotonicTime) -> BTreeMap<AgentId, AgentHealth> {
+        let health = |link: &Link| {
             let ago_ms = u64::try_from(now.since(link.heard).as_millis()).unwrap_or(u64::MAX);
-            Hearing { ago_ms, clock: link.clock, problems: link.problems.clone() }
+            AgentHealth { ago_ms, clock: link.clock, problems: link.problems.clone() }
         };
-        self.inner().links.iter().map(|(agent, link)| (*agent, hearing(link))).collect()
+        self.inner().links.iter().map(|(agent, link)| (*agent, health(link))).collect()
     }
 
-    /// Whether sources were touched since that was last asked.
+    /// Whether any source was touched since the scheduler last collected the touched sources.
     pub(crate) fn has_touched(&self) -> bool {
         !self.inner().touched.is_empty()
     }
 
-    /// Tells agents what they are to do.
-    pub(crate) fn tell(&self, orders: &[(AgentId, Order)]) {
+    /// Sends orders to agents, and closes the stream of any agent whose queue is full.
+    pub(crate) fn send_orders(&self, orders: &[(AgentId, Order)]) {
         let mut inner = self.inner();
         for (agent, order) in orders {
-            let told = inner.links.get_mut(agent).map(|link| link.tell(*order));
+            let told = inner.links.get_mut(agent).map(|link| link.send_order(*order));
             if told == Some(false) {
                 tracing::warn!(%agent, "an agent is not reading its run orders; closing its stream");
                 inner.links.remove(agent);
@@ -205,11 +205,11 @@ impl AgentLinks {
 }
 
 impl Link {
-    fn say(&self, message: Message) -> bool {
+    fn enqueue(&self, message: Message) -> bool {
         self.queue.try_send(Ok(ToAgent { message: Some(message) })).is_ok()
     }
 
-    fn tell(&mut self, order: Order) -> bool {
+    fn send_order(&mut self, order: Order) -> bool {
         match order {
             Order::Start(order) => {
                 let (run, plan) = (order.run, order.plan);
@@ -220,7 +220,7 @@ impl Link {
                     RunCause::Manual => Cause::Manual,
                     RunCause::Forced => Cause::Forced,
                 };
-                self.say(Message::Start(StartRun {
+                self.enqueue(Message::Start(StartRun {
                     run: run.0.to_vec(),
                     source: plan.source.0.to_vec(),
                     period: plan.period,
@@ -231,7 +231,7 @@ impl Link {
             }
             Order::CallOff(run) => {
                 self.attending.called_off.insert(run);
-                self.say(Message::CallOff(CallOffRun { run: run.0.to_vec() }))
+                self.enqueue(Message::CallOff(CallOffRun { run: run.0.to_vec() }))
             }
         }
     }
@@ -263,13 +263,13 @@ mod tests {
         for number in 0..=u16::try_from(ORDERS_MAX).unwrap() {
             let mut run = RUN;
             run.0[..2].copy_from_slice(&number.to_be_bytes());
-            links.tell(&[(AGENT, Order::CallOff(run))]);
+            links.send_orders(&[(AGENT, Order::CallOff(run))]);
         }
         assert!(!links.heard(key, MonotonicTime::ORIGIN));
     }
 
     #[test]
-    fn an_end_is_no_run_that_the_agent_has_and_touches_its_source() {
+    fn ending_a_run_removes_it_from_the_agent_and_touches_its_source() {
         let links = AgentLinks::default();
         let (key, _orders) = links.attach(AGENT, BTreeSet::from([RUN]), MonotonicTime::ORIGIN);
         links.ended(key, &RUN, Some(SourceId([3; 16])));

@@ -23,10 +23,10 @@ use crate::scheduler::Forecast;
 const POLL_TIME: Duration = Duration::from_secs(1);
 /// How long the first member waits for members whose run has not started.
 const START_WAIT: Duration = Duration::from_secs(5);
-/// How long it waits for members whose run has started, for example during their `before` hooks.
+/// How long the first member waits for members whose run has started, for example during their `before` hooks.
 const READY_WAIT: Duration = Duration::from_secs(90);
 
-/// A run of a member.
+/// A run of one member of a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Participant {
     pub(super) agent: AgentId,
@@ -50,7 +50,7 @@ impl Capture {
         self.arrived.iter().any(|(known, _)| *known == participant)
     }
 
-    /// Stops waiting for members once all are there, or the others are overdue.
+    /// Stops waiting for members once all have arrived, or the missing ones are overdue.
     fn close_if_due(&mut self, forecast: &Forecast, now: MonotonicTime) {
         let absent = self.members.iter().filter(|member| self.arrived.iter().all(|(it, _)| it.source != **member));
         let is_running = |view: &SourceView| view.last_run.is_some_and(|run| run.state == RunState::Running);

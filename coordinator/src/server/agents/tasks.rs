@@ -7,7 +7,7 @@ use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 
 use super::{AgentService, registered};
-use crate::server::asking::{ask, look, plain};
+use crate::server::asking::{ask, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::features::ensure_for_operator;
 use crate::state::agent_tasks::{ConfirmTask, compare};
@@ -30,7 +30,7 @@ impl AgentService {
                 FeatureLevel::GOVERNANCE,
             )
             .await?;
-            ask(&self.engine, plain(ConfirmTask { agent, task }.into(), peer)?).await?;
+            ask(&self.engine, sessionless(ConfirmTask { agent, task }.into(), peer)?).await?;
         }
         serde_json::to_vec(&tasks).map_err(malformed)
     }

@@ -1,13 +1,13 @@
-//! Who is let through, to write and to read.
+//! Authorises operators' writes and reads.
 //!
 //! ```text
-//!   command ──► the leader's rows, when its turn comes ──► decision ──► into the entry, denied or not
-//!   reading ──► the rows it reads from ──► decision ──► the answer, or a refusal that nobody notes
+//! command ──► the leader's state at proposal time ──► decision ──► stored in the entry, even if denied
+//! read ─────► the state being read ──► decision ──► the result, or a refusal that is not audited
 //! ```
 //!
-//! Owns the moment of the decision. A command that is denied is proposed all the same if it is one that the audit log
-//! tells, so that the attempt stands there; any other is refused here, and so is one that was told often enough. A member
-//! that does not lead decides nothing.
+//! Determines when the access policy is evaluated. A denied command is still proposed if it is an audited one, so that
+//! the audit log records the attempt. It is refused here if it is not audited, or if the limit of recorded denials has
+//! been reached. Only the leader makes decisions.
 
 use strongroom_core::id::{PolicyHash, SourceId};
 use strongroom_core::time::WallTime;
@@ -21,14 +21,14 @@ use crate::policy::scope::covers_command;
 use crate::policy::{self, Caller};
 use crate::raft::Role;
 use crate::server::engine::{Engine, EngineError};
-use crate::server::failure::{failure, not_applied, not_asked, rejected, unreadable};
+use crate::server::failure::{failure, not_applied, engine_failure, rejected, unreadable};
 use crate::state::access::query::{covers, needs_totp};
 use crate::state::audit::refused;
 use crate::state::base::text::Subject;
 use crate::state::registry::access::Scopes;
 use crate::state::{Command, Decision, Outcome, Refusal, Request, Rows, Verdict};
 
-/// Whoever holds the certificate at the other end of the connection; members and operators may ask here.
+/// The identity in the client's certificate. Only members and operators may use this service.
 pub(super) fn peer<T>(request: &tonic::Request<T>) -> Result<PeerIdentity, Status> {
     let peer = request.extensions().get::<PeerIdentity>();
     let peer = peer.filter(|peer| matches!(peer.id.role, Part::Operator | Part::Coordinator)).cloned();
@@ -44,14 +44,14 @@ pub(super) fn permit(rows: &Rows, peer: &PeerIdentity, action: &'static str) -> 
     }
 }
 
-/// Whether the caller's roles hold for a source.
+/// Whether the caller's roles apply to a source.
 pub(super) fn is_in_scope(rows: &Rows, peer: &PeerIdentity, source: SourceId) -> Result<bool, Failure> {
     let Ok(subject) = Subject::new(&peer.id.to_string()) else { return Ok(false) };
     let covered = || rows.get::<Scopes>(&subject)?.map_or(Ok(true), |scope| covers(rows, &scope, source));
     covered().map_err(|error| unreadable(&error))
 }
 
-/// Refuses a read about a source, given by name or id, for which the caller's roles do not hold. An empty text names none.
+/// Refuses a read of a source, given by name or id, outside the caller's scope. An empty string means no source.
 pub(super) fn require_scope(rows: &Rows, peer: &PeerIdentity, source: &str) -> Result<(), Failure> {
     if source.is_empty() || is_in_scope(rows, peer, source_of(rows, source)?)? { Ok(()) } else { Err(forbidden()) }
 }
@@ -70,30 +70,30 @@ pub(super) fn require_totp(member: &Member, id: &SpiffeId, action: &str, wall: W
     Ok(())
 }
 
-/// The decision on a command.
+/// Evaluates the access policy for a command.
 pub(super) fn decide(rows: &Rows, id: &SpiffeId, command: &Command) -> Result<Decision, Failure> {
     let caller = Caller::within(rows, id, |scope| covers_command(rows, scope, command));
     Ok(policy::decide(&caller.map_err(|error| unreadable(&error))?, command.action()))
 }
 
-/// Policy said no.
+/// The failure for a request that the access policy denies.
 pub(crate) fn forbidden() -> Failure {
     let refusal = Refusal::Forbidden;
     let remedy = "Use an identity that has the role, or have it granted with `strongroom operator roles`.";
     Failure { remedy: remedy.to_owned(), ..crate::server::failure::refused(&refusal) }
 }
 
-/// Decides upon a request of whoever bears a name and asks for it; gives the place in the log at which it took effect.
+/// Authorises a request on behalf of `id` and submits it. Returns the log index at which it was applied.
 pub(crate) async fn submit(engine: &Engine, request: Request, id: SpiffeId) -> Result<u64, Failure> {
-    let prepared = engine.submit_prepared(move |member| decided(member, request, &id)).await;
+    let prepared = engine.submit_prepared(move |member| with_decision(member, request, &id)).await;
     match prepared {
         Ok(Ok(answer)) => outcome(engine, answer).await,
         Ok(Err(failure)) => Err(failure),
-        Err(error) => Err(not_asked(error)),
+        Err(error) => Err(engine_failure(error)),
     }
 }
 
-/// What became of a request, for whoever sent it.
+/// Converts the outcome of a request into the result for its sender.
 pub(super) async fn outcome(engine: &Engine, answer: Answer) -> Result<u64, Failure> {
     match answer {
         Answer::Applied { at, outcome: Outcome::Done(_) } => Ok(at.index.0),
@@ -103,9 +103,9 @@ pub(super) async fn outcome(engine: &Engine, answer: Answer) -> Result<u64, Fail
     }
 }
 
-fn decided(member: &Member, mut request: Request, id: &SpiffeId) -> Result<Request, Failure> {
+fn with_decision(member: &Member, mut request: Request, id: &SpiffeId) -> Result<Request, Failure> {
     if member.standing().role != Role::Leader {
-        // It will be told who leads. Were it proposed all the same, nobody would have decided.
+        // The caller will be redirected to the leader. Deny the request, in case it is proposed without authorisation.
         request.decision = Decision { verdict: Verdict::Denied, policy_hash: PolicyHash([0; PolicyHash::LEN]) };
         return Ok(request);
     }
@@ -121,13 +121,13 @@ fn decided(member: &Member, mut request: Request, id: &SpiffeId) -> Result<Reque
         require_totp(member, id, request.command.action(), machine.stamp().wall)?;
     }
     if let Command::MintToken(mint) = &mut request.command {
-        // Until now it was the life alone.
+        // Convert the token's lifetime into an expiry in cluster time.
         mint.terms.expires_ms = mint.terms.expires_ms.saturating_add(machine.stamp().accrued_ms);
     }
     Ok(request)
 }
 
-/// Reads what the state is after all that was acknowledged before, if policy permits it.
+/// Performs a linearisable read of the state, if the access policy permits it.
 pub(super) async fn read<T: Send + 'static>(
     engine: &Engine,
     peer: PeerIdentity,
@@ -137,11 +137,11 @@ pub(super) async fn read<T: Send + 'static>(
     let looked = engine.read(move |rows| permit(rows, &peer, action).and_then(|()| look(rows))).await;
     match looked {
         Ok(Ok(result)) => result,
-        // Nothing was changed by a reading that was not answered.
+        // An unanswered read changed nothing, so it is safe to retry.
         Ok(Err(Answer::Unknown)) => Err(not_read("leadership was lost before the read completed")),
         Ok(Err(answer)) => Err(not_applied(engine, &answer).await),
         Err(EngineError::Ended) => Err(not_read("the member has stopped")),
-        Err(error) => Err(not_asked(error)),
+        Err(error) => Err(engine_failure(error)),
     }
 }
 

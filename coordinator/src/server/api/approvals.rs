@@ -11,11 +11,11 @@ use strongroom_proto::operators::v1 as wire;
 use super::commands::{Malformed, name, roles, subject};
 use super::{OperatorService, access};
 use crate::server::asking::{ask, look, of_the_group};
-use crate::server::failure::{not_asked, rejected, unreadable};
+use crate::server::failure::{engine_failure, rejected, unreadable};
 use crate::state::Command;
 use crate::state::access::{ChangeAccess, GrantRoles, query};
 
-/// The codes that an operator may try without success within one period.
+/// Maximum failed one-time password attempts per operator and period.
 const ATTEMPTS_MAX: u32 = 5;
 const PERIOD_MS: u64 = 5 * 60_000;
 
@@ -44,7 +44,7 @@ impl OperatorService {
         self.engine
             .inspect(move |member| access::require_totp(member, &id, action, wall))
             .await
-            .map_err(not_asked)??;
+            .map_err(engine_failure)??;
         if action != "session.open" && look(&self.engine, |rows| query::has_requests(rows).map(Ok)).await? {
             ask(&self.engine, of_the_group(ChangeAccess(Change::Expire).into())).await?;
         }
@@ -64,7 +64,7 @@ impl OperatorService {
     }
 }
 
-/// For each identity, the start of its current period in cluster time, and the codes that it has tried since.
+/// For each identity, the start of its current period in cluster time, and the number of attempts since then.
 #[derive(Default)]
 pub(super) struct Attempts(Mutex<BTreeMap<String, (u64, u32)>>);
 

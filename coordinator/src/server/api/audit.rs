@@ -1,6 +1,6 @@
-//! Events of the audit log, their proofs, and what the log promises.
+//! Reads audit events, their inclusion proofs and the newest checkpoint.
 //!
-//! Owns the reading; what an event, a proof and a checkpoint are is [`strongroom_core::audit`]'s to say.
+//! The formats of events, proofs and checkpoints are defined in [`strongroom_core::audit`].
 
 use strongroom_core::audit::{AuditEvent, LeafIndex, SignedCheckpoint};
 use strongroom_core::id::SourceId;
@@ -23,7 +23,7 @@ use crate::state::audit::signing::{audit_keys, newest_checkpoint};
 use crate::state::registry::sources::SourceNames;
 use crate::state::{Command, Rows, audit, query};
 
-/// Events from a place on.
+/// A page of events, starting at the requested position.
 pub(super) fn events(rows: &Rows, request: ListEventsRequest) -> Result<Events, Failure> {
     let page = query::audit_events(rows, LeafIndex(request.from), limit(request.limit));
     let page = page.map_err(|error| unreadable(&error))?;
@@ -58,7 +58,7 @@ fn search(rows: &Rows, peer: &PeerIdentity, request: FindEventsRequest) -> Resul
     Ok(FoundEvents { events, next: found.next.unwrap_or_default() })
 }
 
-/// Whether a list of the restores of the caller's sources needs an event.
+/// Whether an event is needed to list the restores of the caller's sources.
 fn is_about_own_restore(rows: &Rows, peer: &PeerIdentity, position: u64, event: &AuditEvent) -> Result<bool, Failure> {
     let object = event.object.as_str();
     let source = match event.action.as_str() {
@@ -82,7 +82,7 @@ fn is_about_own_restore(rows: &Rows, peer: &PeerIdentity, position: u64, event: 
             .map_err(|error| unreadable(&error))?,
         _ => return Ok(false),
     };
-    // A removed source has no name any more, and is in no limited scope.
+    // A removed source no longer has a name, and is outside every limited scope.
     access::is_in_scope(rows, peer, source.unwrap_or(SourceId([0; 16])))
 }
 
@@ -92,7 +92,7 @@ pub(super) fn disclosure(message: RecordDisclosure) -> Result<Command, Malformed
     Ok(audit::disclosures::RecordDisclosure { source: id(&source)?, kind, summary, details }.into())
 }
 
-/// The proof of an event against the newest checkpoint.
+/// The inclusion proof of an event against the newest checkpoint.
 pub(super) fn proof(rows: &Rows, leaf: u64) -> Result<String, Failure> {
     let checkpoint = newest(rows)?.ok_or_else(not_signed)?;
     if leaf >= checkpoint.unverified().head().size.0 {
@@ -103,7 +103,7 @@ pub(super) fn proof(rows: &Rows, leaf: u64) -> Result<String, Failure> {
     proof.to_text().map_err(|error| rejected("too-long", &error.to_string()))
 }
 
-/// Who signs, and the newest promise.
+/// The audit log's signing keys, newest checkpoint and size.
 pub(super) fn standing(rows: &Rows, origin: String) -> Result<AuditStanding, Failure> {
     let keys = audit_keys(rows).map_err(|error| unreadable(&error))?;
     Ok(AuditStanding {

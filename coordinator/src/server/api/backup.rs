@@ -1,13 +1,13 @@
-//! Copies of the whole state for those who keep them elsewhere.
+//! Streams a backup of the full coordinator state to a client.
 //!
 //! ```text
-//!   asked ──► decided, and noted in the audit log ──► flushed up to there ──► copied ──► written as a backup, in pieces
+//! request ──► authorise and audit ──► wait for the flush of that entry ──► copy ──► stream as a backup, in pieces
 //! ```
 //!
-//! Owns one copy at a time, and its end: whatever becomes of the stream, the copy is removed from the member's folder, and
-//! what a crash leaves of it is removed when the member is opened. A client that takes nothing for a minute is cut off.
-//! The note comes first, so that nobody gets a copy that the log does not tell of, and everything that was acknowledged
-//! before it was asked for is part of the copy. Only a leader takes notes, and so only a leader copies.
+//! Only one copy exists at a time. It is removed from the member's directory however the stream ends, and a copy left
+//! by a crash is removed when the member is opened. A client that reads nothing for a minute is disconnected. The audit
+//! entry is committed first, so every backup is audited and contains everything that was acknowledged before the
+//! request. Only the leader can propose that entry, so only the leader serves backups.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -24,52 +24,52 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::access;
-use super::commands::own_retry;
+use super::commands::idempotent_request;
 use super::watch::Follow;
 use crate::member::{Member, MemberIdentity, PassingFile};
 use crate::recovery::backup::{BackupError, write_copy};
 use crate::server::engine::Engine;
-use crate::server::failure::{failure, not_applied, not_asked, rejected};
+use crate::server::failure::{failure, not_applied, engine_failure, rejected};
 use crate::state::cluster::forced_bootstrap::TakeBackup;
 
-/// Bytes of a backup in one message.
+/// Maximum backup bytes per message.
 const PIECE_BYTES: usize = 256 * 1024;
-/// Messages that may wait for whoever reads them.
+/// Maximum messages queued for the client.
 const PIECES_WAITING_MAX: usize = 4;
-/// How often it is looked whether the state is flushed, and how often at most: two ticks are usual.
-const LOOK: Duration = Duration::from_millis(20);
-const LOOKS_MAX: usize = 500;
+/// Interval between checks whether the state is flushed, and the maximum number of checks. Two ticks usually suffice.
+const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const FLUSH_POLLS_MAX: usize = 500;
 
-/// How long a client may take nothing of a copy before it is cut off: longer than any pause of a network that a
-/// connection outlives, and short against the time for which the copy may lie on the leader's disk.
+/// How long a client may read nothing before it is disconnected. This exceeds any network stall that a connection
+/// survives, yet is short compared with the time for which the copy may stay on the leader's disk.
 const STALL_MAX: Duration = Duration::from_mins(1);
 
-/// What copies of the state are made with.
+/// Serves backups of the coordinator state.
 #[derive(Clone)]
 pub struct Backups {
     clock: Arc<dyn Clock>,
-    /// A second copy would be one too many for the disk.
-    alone: Arc<Semaphore>,
+    /// Allows one copy at a time, because the disk may lack space for a second.
+    exclusive: Arc<Semaphore>,
     stall_max: Duration,
 }
 
-/// A copy that is there, to be written as a backup.
+/// A finished copy of the state, ready to be streamed as a backup.
 struct Copy {
     state: PassingFile,
     identity: MemberIdentity,
     clock: Arc<dyn Clock>,
-    _alone: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
-/// Where pieces go, and how long they may wait for whoever reads them.
+/// The channel to the client, with its send timeout.
 #[derive(Clone)]
-struct Parts {
+struct PartSender {
     to: mpsc::Sender<Result<BackupPart, Status>>,
     stall_max: Duration,
 }
 
-impl Parts {
-    /// Sends a part, unless nobody takes any for too long.
+impl PartSender {
+    /// Sends a part. Fails if the client reads nothing within the timeout.
     async fn send(&self, part: Part) -> io::Result<()> {
         let sending = self.to.send(Ok(BackupPart { part: Some(part) }));
         match tokio::time::timeout(self.stall_max, sending).await {
@@ -80,24 +80,24 @@ impl Parts {
 }
 
 impl Backups {
-    /// Copies of the state of a member.
+    /// Creates the backup service of a member.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, alone: Arc::new(Semaphore::new(1)), stall_max: STALL_MAX }
+        Self { clock, exclusive: Arc::new(Semaphore::new(1)), stall_max: STALL_MAX }
     }
 
-    /// What somebody hears who gets no copy.
+    /// The response stream for a refused request.
     pub(in crate::server) fn refused(failure: Failure) -> Follow<BackupPart> {
         Box::pin(tokio_stream::once(Ok(BackupPart { part: Some(Part::Failure(failure)) })))
     }
 
-    /// A copy for somebody, in pieces.
+    /// Copies the state and streams it to the caller in pieces.
     pub(in crate::server) fn follow(self, engine: Engine, peer: PeerIdentity) -> Follow<BackupPart> {
         let (to, stream) = mpsc::channel(PIECES_WAITING_MAX);
-        let parts = Parts { to, stall_max: self.stall_max };
+        let parts = PartSender { to, stall_max: self.stall_max };
         tokio::spawn(async move {
             let copied = tokio::select! {
                 copied = self.copy(&engine, peer, &parts) => copied,
-                // Nobody waits any more. A copy that is still being made is removed once it is there.
+                // The client has gone. A copy that is still in progress is removed when it finishes.
                 () = parts.to.closed() => return,
             };
             let written = match copied {
@@ -109,46 +109,46 @@ impl Backups {
                 Err(failure) => Err(failure),
             };
             if let Err(failure) = written {
-                // Whoever went away, or takes nothing, needs no reason.
+                // Ignore a send error: the client has disconnected or stopped reading.
                 drop(parts.send(Part::Failure(failure)).await);
             }
         });
         Box::pin(ReceiverStream::new(stream))
     }
 
-    async fn copy(self, engine: &Engine, peer: PeerIdentity, parts: &Parts) -> Result<Copy, Failure> {
-        let alone = Arc::clone(&self.alone).try_acquire_owned();
-        let alone = alone.map_err(|_| again("busy", "another backup is being written"))?;
-        let note = own_retry(TakeBackup.into(), &peer).map_err(|what| rejected("malformed", what))?;
+    async fn copy(self, engine: &Engine, peer: PeerIdentity, parts: &PartSender) -> Result<Copy, Failure> {
+        let exclusive = Arc::clone(&self.exclusive).try_acquire_owned();
+        let exclusive = exclusive.map_err(|_| retryable("busy", "another backup is being written"))?;
+        let note = idempotent_request(TakeBackup.into(), &peer).map_err(|what| rejected("malformed", what))?;
         let noted = access::submit(engine, note, peer.id).await?;
-        // Whoever waits hears that it was taken on: a copy of a large state takes longer than a question may.
+        // Acknowledge the request with an empty piece: copying a large state outlasts the request timeout.
         drop(parts.send(Part::Piece(Vec::new())).await);
-        flushed(engine, noted).await?;
-        let state = match engine.copy().await.map_err(not_asked)? {
+        wait_until_flushed(engine, noted).await?;
+        let state = match engine.copy().await.map_err(engine_failure)? {
             Ok(state) => state,
             Err(answer) => return Err(not_applied(engine, &answer).await),
         };
-        let identity = engine.inspect(|member| *member.identity()).await.map_err(not_asked)?;
-        Ok(Copy { state, identity, clock: self.clock, _alone: alone })
+        let identity = engine.inspect(|member| *member.identity()).await.map_err(engine_failure)?;
+        Ok(Copy { state, identity, clock: self.clock, _permit: exclusive })
     }
 }
 
-/// Waits until the database has an entry.
-async fn flushed(engine: &Engine, index: u64) -> Result<(), Failure> {
-    let stands = |member: &Member| member.machine().position().index.0.saturating_sub(member.unflushed());
-    for _ in 0..LOOKS_MAX {
-        if engine.inspect(stands).await.map_err(not_asked)? >= index {
+/// Waits until the entry at `index` is flushed to the state store.
+async fn wait_until_flushed(engine: &Engine, index: u64) -> Result<(), Failure> {
+    let flushed_index = |member: &Member| member.machine().position().index.0.saturating_sub(member.unflushed());
+    for _ in 0..FLUSH_POLLS_MAX {
+        if engine.inspect(flushed_index).await.map_err(engine_failure)? >= index {
             return Ok(());
         }
-        pause(LOOK).await;
+        pause(FLUSH_POLL_INTERVAL).await;
     }
-    Err(again("not-flushed", "the state is not on the disk yet"))
+    Err(retryable("not-flushed", "the state is not on the disk yet"))
 }
 
 impl Copy {
-    /// Writes the copy, which is gone when this ends.
-    fn write(self, parts: Parts, runtime: Handle) -> Result<(), Failure> {
-        let mut pieces = Pieces { parts, runtime, piece: Vec::with_capacity(PIECE_BYTES) };
+    /// Streams the copy to the client, then removes it.
+    fn write(self, parts: PartSender, runtime: Handle) -> Result<(), Failure> {
+        let mut pieces = PieceWriter { parts, runtime, piece: Vec::with_capacity(PIECE_BYTES) };
         let taken = self.clock.wall();
         let written = write_copy(&mut pieces, self.state.disk(), self.state.path(), &self.identity, taken);
         match written.and_then(|_| Ok(pieces.flush()?)) {
@@ -156,21 +156,21 @@ impl Copy {
             Err(BackupError::OtherRows) => Err(failed("this member's state is damaged")),
             Err(BackupError::Io(error)) if error.kind() == io::ErrorKind::TimedOut => {
                 tracing::warn!("a client stopped reading its state backup and was disconnected");
-                Err(again("stalled", "timed out waiting for the client to read the state backup"))
+                Err(retryable("stalled", "timed out waiting for the client to read the state backup"))
             }
             Err(error) => Err(failed(&error.to_string())),
         }
     }
 }
 
-/// What is written, in messages.
-struct Pieces {
-    parts: Parts,
+/// A writer that splits its input into messages.
+struct PieceWriter {
+    parts: PartSender,
     runtime: Handle,
     piece: Vec<u8>,
 }
 
-impl Write for Pieces {
+impl Write for PieceWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let room = PIECE_BYTES.saturating_sub(self.piece.len());
         let (taken, _) = bytes.split_at(bytes.len().min(room));
@@ -190,7 +190,7 @@ impl Write for Pieces {
     }
 }
 
-fn again(code: &str, what: &str) -> Failure {
+fn retryable(code: &str, what: &str) -> Failure {
     failure(Class::Retry, code, what, "Retry in a moment.")
 }
 

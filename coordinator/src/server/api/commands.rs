@@ -1,6 +1,6 @@
-//! Commands of operators, from the wire to the state's own form.
+//! Converts operators' commands from their wire form into state machine commands.
 //!
-//! Owns the conversion and its refusals; whether a command may be given, and what it does, is for others to say.
+//! Rejects malformed messages. Authorisation and execution happen elsewhere.
 
 mod failover;
 mod sources;
@@ -36,10 +36,10 @@ use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan};
 use crate::state::schedule::source_lifecycle;
 use crate::state::{Actor, Command, Decision, Request, Sequence, Stamp};
 
-/// What is wrong with a message.
+/// The reason why a message is malformed.
 pub(super) type Malformed = &'static str;
 
-/// The request that a message asks for; it is decided and stamped when it is proposed.
+/// Converts a message into a request. Its access decision and timestamp are set when it is proposed.
 pub(super) fn request(message: ExecuteRequest, peer: &PeerIdentity) -> Result<Request, Malformed> {
     let (session, acknowledged_below) = match message.session {
         Some(session) => {
@@ -52,11 +52,11 @@ pub(super) fn request(message: ExecuteRequest, peer: &PeerIdentity) -> Result<Re
     if let Command::Deny(deny) = &command {
         check_denial(&deny.denial, peer)?;
     }
-    Ok(Request { session, acknowledged_below, ..own_retry(command, peer)? })
+    Ok(Request { session, acknowledged_below, ..idempotent_request(command, peer)? })
 }
 
-/// A request that is its own retry.
-pub(super) fn own_retry(command: Command, peer: &PeerIdentity) -> Result<Request, Malformed> {
+/// Builds a request without a session, for a command that is safe to retry as it is.
+pub(super) fn idempotent_request(command: Command, peer: &PeerIdentity) -> Result<Request, Malformed> {
     let actor = subject(&peer.id.to_string())?;
     Ok(Request {
         session: None,
@@ -123,12 +123,12 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         }
         Wire::SetGuards(it) => SetGuards { is_on: it.is_on, is_initial: it.is_initial }.into(),
         Wire::SetTrashPeriod(it) => SetTrashPeriod { trash_ms: it.trash_ms }.into(),
-        wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,
+        wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => cluster_rules(wire)?,
         wire => runs(wire)?,
     })
 }
 
-/// Those about who is who.
+/// Converts the commands about identities: tokens, denials, hosts and operators.
 fn identity(wire: Wire) -> Result<Command, Malformed> {
     Ok(match wire {
         Wire::MintToken(it) => mint(&it)?.into(),
@@ -151,11 +151,11 @@ fn identity(wire: Wire) -> Result<Command, Malformed> {
     })
 }
 
-/// Those about runs and what they write.
+/// Converts the commands about runs and their uploads.
 fn runs(wire: Wire) -> Result<Command, Malformed> {
     Ok(match wire {
         Wire::RequestRun(it) => {
-            // A run by hand lies outside of the periods.
+            // A manual run belongs to no schedule period.
             let cause = if it.is_forced { RunCause::Forced } else { RunCause::Manual };
             let plan = RunPlan { source: id(&it.source)?, period: 0, attempt: 1, cause };
             QueueRun { run: id(&it.run)?, plan }.into()
@@ -170,8 +170,8 @@ fn runs(wire: Wire) -> Result<Command, Malformed> {
     })
 }
 
-/// Those about how the group itself works.
-fn group(wire: Wire) -> Result<Command, Malformed> {
+/// Converts the commands that configure the cluster's consensus rules.
+fn cluster_rules(wire: Wire) -> Result<Command, Malformed> {
     Ok(match wire {
         Wire::SetCommitRule(it) => {
             let rule = CommitRule::of(&it.rule).ok_or("the rule must be across-regions or any-majority")?;
@@ -185,7 +185,7 @@ fn group(wire: Wire) -> Result<Command, Malformed> {
     })
 }
 
-/// The token's life is counted from the proposal on; until then its end is the life alone.
+/// A token's lifetime starts at its proposal. Until then, `expires_ms` holds only the lifetime.
 fn mint(it: &MintToken) -> Result<tokens::MintToken, Malformed> {
     let optional = |text: &str| if text.is_empty() { Ok(None) } else { name(text).map(Some) };
     let terms = TokenTerms {
@@ -207,7 +207,7 @@ fn denial(denied: deny::Denied) -> Result<Denial, Malformed> {
     })
 }
 
-/// Whoever is denied would be let in otherwise: he is of this installation, whose name the asker bears too.
+/// Checks that a denied identity is in the caller's trust domain. No other identity could connect anyway.
 fn check_denial(denial: &Denial, peer: &PeerIdentity) -> Result<(), Malformed> {
     let Denial::Identity(subject) = denial else { return Ok(()) };
     let id: SpiffeId =
@@ -224,7 +224,7 @@ pub(super) fn roles(words: &[String]) -> Result<BTreeSet<OperatorRole>, Malforme
     words.iter().map(|word| words::role(word).ok_or("the role is unknown")).collect()
 }
 
-/// An id of bytes.
+/// Parses a binary id.
 pub(super) fn id<T: words::Id>(bytes: &[u8]) -> Result<T, Malformed> {
     T::of(bytes).ok_or("an id has the wrong length")
 }
@@ -233,17 +233,17 @@ pub(super) fn fixed<const N: usize>(bytes: &[u8], what: Malformed) -> Result<[u8
     bytes.try_into().map_err(|_| what)
 }
 
-/// A member's id.
+/// Parses a member id.
 pub(super) fn member(text: &str) -> Result<MemberId, Malformed> {
     text.parse().map_err(|_| "a member id must be 16 hexadecimal digits")
 }
 
-/// A name.
+/// Parses a name.
 pub(super) fn name(text: &str) -> Result<Name, Malformed> {
     Name::new(text).map_err(|_| "a name may contain only lower-case letters, digits and hyphens")
 }
 
-/// A jurisdiction.
+/// Parses a jurisdiction name.
 pub(super) fn jurisdiction(text: &str) -> Result<JurisdictionName, Malformed> {
     JurisdictionName::new(text).map_err(|_| "a jurisdiction must be a country code or the name of a group of countries")
 }

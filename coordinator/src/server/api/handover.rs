@@ -1,7 +1,7 @@
-//! Handing leadership over on request, and waiting until it is known who leads.
+//! Transfers leadership on request, and waits until the new leader is known.
 //!
-//! Owns the wait. The one who asked is told that the other leads, that nothing came of it, or that it can't be told yet;
-//! never that it is done when it is only asked for.
+//! The caller learns that the target is the leader, that the transfer failed, or that the outcome is unknown. Success
+//! is never reported for a transfer that has only been started.
 
 use std::time::Duration;
 
@@ -11,29 +11,29 @@ use crate::id::{LogIndex, MemberId};
 use crate::member::Event;
 use crate::raft::{Role, Standing};
 use crate::server::engine::Engine;
-use crate::server::failure::{failure, not_asked, not_leader, rejected};
+use crate::server::failure::{failure, engine_failure, not_leader, rejected};
 
-/// How long a hand-over is waited for. A leader gives one up after an election timeout, which is a second in a near group
-/// and four in a far one; clients wait for five.
-const PATIENCE: Duration = Duration::from_millis(4_500);
+/// Timeout for a leadership transfer. A leader abandons a transfer after an election timeout, which is one second in a
+/// local cluster and four in a wide-area one. Clients wait for five seconds.
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(4_500);
 
-/// Hands leadership over to a voter, and gives an index that the new leader has.
+/// Transfers leadership to a voter, and returns a log index that the new leader has.
 pub(super) async fn transfer(engine: &Engine, to: MemberId) -> Result<u64, Failure> {
     let before = engine.standing();
     if before.role != Role::Leader {
         return Err(not_leader(engine, before.leader).await);
     }
     let is_voter = engine.inspect(move |member| member.machine().configuration().has_voter(to)).await;
-    if !is_voter.map_err(not_asked)? {
+    if !is_voter.map_err(engine_failure)? {
         return Err(rejected("no-voter", "the member is not a voter, so it can't become leader"));
     }
     if before.leader == Some(to) {
         return Ok(before.committed.0);
     }
     let mut standings = engine.watch();
-    engine.event(Event::Transfer { to }).map_err(not_asked)?;
+    engine.event(Event::Transfer { to }).map_err(engine_failure)?;
     let is_settled = |now: &Standing| now.leader.is_some() && (now.term, now.leader) != (before.term, before.leader);
-    let settled = tokio::time::timeout(PATIENCE, standings.wait_for(is_settled)).await;
+    let settled = tokio::time::timeout(TRANSFER_TIMEOUT, standings.wait_for(is_settled)).await;
     let now = match settled {
         Ok(Ok(now)) => *now,
         Ok(Err(_)) => return Err(unknown("the member has stopped")),
@@ -42,7 +42,7 @@ pub(super) async fn transfer(engine: &Engine, to: MemberId) -> Result<u64, Failu
     outcome(before, now, to)
 }
 
-/// What became of it, by what this member was before and is now.
+/// Determines the outcome of a transfer from this member's status before and after it.
 fn outcome(before: Standing, now: Standing, to: MemberId) -> Result<u64, Failure> {
     let LogIndex(committed) = now.committed;
     match now.leader {
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_done_when_the_other_leads_and_not_before() {
+    fn a_transfer_succeeds_only_when_the_target_is_leader() {
         let before = standing(3, Some(1));
         assert_eq!(outcome(before, standing(4, Some(2)), id(2)), Ok(7));
         let class = |now| outcome(before, now, id(2)).unwrap_err().class();

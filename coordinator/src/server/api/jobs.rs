@@ -16,9 +16,9 @@ use crate::server::engine::Engine;
 use crate::server::failure::{rejected, unreadable};
 use crate::state::{agent_tasks, query};
 
-/// How long an agent may take to answer. It answers within a second even if the job goes on.
+/// Timeout for an agent's response. An agent responds within a second even if the job is still running.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most bytes of tags and profile name in one request.
+/// Maximum total size of the tags, profile and name in one request.
 const TEXT_BYTES_MAX: usize = 16 * 1024;
 
 /// The unconfirmed tasks that the caller may see. Their agents are asked to fetch them now.

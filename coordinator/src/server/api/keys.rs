@@ -24,7 +24,7 @@ fn expected(document: &[u8]) -> Option<blake3::Hash> {
     SECRET.get_or_init(|| random_array(&SystemEntropy).ok()).as_ref().map(|secret| blake3::keyed_hash(secret, document))
 }
 
-/// The secret that publishes this document, encrypted to its first epoch.
+/// The challenge for publishing a keyring document: a secret, encrypted to the keyring's first epoch.
 pub(super) fn challenge(document: &[u8]) -> Result<Vec<u8>, Failure> {
     let keyring = publishable(document).map_err(|refusal| rejected(refusal.code(), &refusal.to_string()))?;
     let encrypt = |(epoch, secret): (_, blake3::Hash)| {

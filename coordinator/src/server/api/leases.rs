@@ -1,18 +1,18 @@
-//! Leases in the leader's memory, with which several hosts agree on who sends notifications.
+//! Leases in the leader's memory, with which several hosts choose the one that sends notifications.
 //!
-//! A new leader has none, so two hosts may both hold a lease for a moment. That costs a duplicate message at most.
+//! A new leader starts without leases, so two hosts may briefly hold the same lease. At worst, a message is duplicated.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 /// How long a lease lasts, in cluster time.
 const LEASE_MS: u64 = 30_000;
-/// The most leases. Callers beyond that are all told that they hold theirs.
+/// Maximum number of stored leases. A request for a further lease is granted without being stored.
 const LEASES_MAX: usize = 256;
 
 type Id = [u8; 16];
 
-/// The holder and the end of each lease.
+/// The holder and expiry of each lease.
 #[derive(Default)]
 pub(super) struct Leases(Mutex<BTreeMap<Id, (Id, u64)>>);
 

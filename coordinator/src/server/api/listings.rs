@@ -1,7 +1,7 @@
-//! Listings by the page, and one source.
+//! Paginated listings, and the details of one source.
 //!
-//! Owns where a page begins and ends: the text behind `next` names the last row that was given, in the order of the
-//! listing. A text that names no row of the kind is refused. Pages are small, since they are read on the member's thread.
+//! The page token `next` is the key of the last row returned, in the listing's order. A token that is not a valid key
+//! for the listing is rejected. Pages are small, because they are read on the member's thread.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -20,12 +20,12 @@ use crate::state::base::text::{JurisdictionName, Name, SourceName};
 use crate::state::query::{Page, Paged};
 use crate::state::{Rows, Unreadable, query, retention};
 
-/// Most rows of a page.
+/// Maximum rows per page.
 pub(super) const PAGE_ROWS_MAX: usize = 256;
-/// Longest text that a request may name a row or source by: an id or a name has no more.
+/// Maximum length of a page token or source reference. No id or name is longer.
 const KEY_BYTES_MAX: usize = 256;
 
-/// The action that policies know a listing as.
+/// The access policy action for a listing.
 pub(super) const fn action(listing: Listing) -> Option<&'static str> {
     Some(match listing {
         Listing::Unspecified => return None,
@@ -45,7 +45,7 @@ pub(super) const fn action(listing: Listing) -> Option<&'static str> {
     })
 }
 
-/// One page.
+/// Reads one page of a listing.
 pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now: &Moment) -> Result<Message, Failure> {
     let limit = limit(request.limit);
     let after = request.after.as_str();
@@ -146,7 +146,7 @@ fn removed_sources(rows: &Rows, after: Option<&SourceId>, limit: usize, now: &Mo
     read().map_err(|error: Unreadable| unreadable(&error))
 }
 
-/// One source with its contract.
+/// One source with its backup policy.
 pub(super) fn details(rows: &Rows, source: &str, now: &Moment) -> Result<SourceDetails, Failure> {
     let id = source_of(rows, source)?;
     let read = || {
@@ -157,14 +157,14 @@ pub(super) fn details(rows: &Rows, source: &str, now: &Moment) -> Result<SourceD
     read().map_err(|error: Unreadable| unreadable(&error))?.ok_or_else(no_source)
 }
 
-/// All counts.
+/// The values of all counters.
 pub(super) fn counts(rows: &Rows, now_ms: u64) -> Result<Counts, Failure> {
     let counts = query::counts(rows).map_err(|error| unreadable(&error))?;
     let counts = counts.into_iter().map(|(counter, value)| Count { name: counter_name(counter), value }).collect();
     Ok(Counts { counts, now_ms })
 }
 
-/// The counter's name in small letters, its words joined by underscores.
+/// The counter's name in snake case.
 fn counter_name(counter: Counter) -> String {
     let mut name = String::new();
     for letter in format!("{counter:?}").chars() {
@@ -176,7 +176,7 @@ fn counter_name(counter: Counter) -> String {
     name
 }
 
-/// The source of a name or of an id in digits. A name is looked for first.
+/// Resolves a source name or hexadecimal id. A name takes precedence.
 pub(super) fn source_of(rows: &Rows, text: &str) -> Result<SourceId, Failure> {
     if text.len() > KEY_BYTES_MAX {
         return Err(no_source());

@@ -1,7 +1,7 @@
-//! Who belongs to the group, and what a member says of itself.
+//! Converts membership changes, and builds a member's status reply.
 //!
-//! Owns the conversion of changes, and the words of a status. Changes are decided upon just before they are asked for;
-//! what the registry is to note of a new member is checked again when it takes effect.
+//! A change is authorised just before it is submitted. A new member's registry entry is validated again when it is
+//! applied.
 
 use strongroom_core::features::FeatureLevel;
 use strongroom_platform::tls::PeerIdentity;
@@ -10,7 +10,7 @@ use strongroom_proto::operators::v1::{
     ChangeMembersRequest, FailoverSettings, GroupRules, MemberStatus, Standing as StandingMessage, StatusReply,
 };
 
-use super::commands::{Malformed, member, name, own_retry};
+use super::commands::{Malformed, member, name, idempotent_request};
 use crate::member::Member;
 use crate::raft::{Change, Role, Standing};
 use crate::server::failure::member_row;
@@ -19,10 +19,10 @@ use crate::state::base::text::Address;
 use crate::state::cluster::membership::{AskChange, MemberStep};
 use crate::state::registry::members::{MemberDetails, PutMember};
 
-/// Members that a status lists; a group has no more.
+/// Maximum members in a status reply. No cluster has more.
 const MEMBERS_MAX: usize = 256;
 
-/// The change of the members that a message asks for, and what the registry and the audit log note of it.
+/// Converts a message into a membership change, and the request that records it in the registry and the audit log.
 pub(super) fn change(message: ChangeMembersRequest, peer: &PeerIdentity) -> Result<(Change, Request), Malformed> {
     Ok(match message.change.ok_or("the membership change is missing")? {
         Wire::Add(it) => {
@@ -34,22 +34,22 @@ pub(super) fn change(message: ChangeMembersRequest, peer: &PeerIdentity) -> Resu
                 peer_address: address(&it.peer_address)?,
                 api_address: address(&it.api_address)?,
             };
-            (Change::AddLearner(id), own_retry(PutMember { member: id, details }.into(), peer)?)
+            (Change::AddLearner(id), idempotent_request(PutMember { member: id, details }.into(), peer)?)
         }
         Wire::Promote(it) => {
             let removes = if it.replaces.is_empty() { None } else { Some(member(&it.replaces)?) };
             let learner = member(&it.member)?;
             let ask = AskChange { step: MemberStep::Promote { learner, removes } };
-            (Change::Promote { learner, removes }, own_retry(ask.into(), peer)?)
+            (Change::Promote { learner, removes }, idempotent_request(ask.into(), peer)?)
         }
         Wire::Remove(it) => {
             let member = member(&it.member)?;
-            (Change::Remove(member), own_retry(AskChange { step: MemberStep::Remove(member) }.into(), peer)?)
+            (Change::Remove(member), idempotent_request(AskChange { step: MemberStep::Remove(member) }.into(), peer)?)
         }
     })
 }
 
-/// What this member is.
+/// This member's status.
 pub(super) fn status(member: &Member) -> StatusReply {
     let (identity, machine) = (member.identity(), member.machine());
     let configuration = machine.configuration();
@@ -72,7 +72,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
             matched: progress.iter().find(|it| it.member == id).map_or(0, |it| it.matched.0),
         }
     });
-    // Rules that can't be read are not told; the defaults would be taken for them.
+    // Omit unreadable rules: defaults would be mistaken for the real ones.
     let rules = crate::state::cluster::rules::rules(machine.rows()).ok();
     StatusReply {
         rules: rules.map(|rules| GroupRules {
@@ -103,7 +103,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
     }
 }
 
-/// Role, term and leader as a message.
+/// Converts the role, term and leader into a message.
 pub(super) fn standing(standing: Standing) -> StandingMessage {
     let role = match standing.role {
         Role::Leader => "leader",

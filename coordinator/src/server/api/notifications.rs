@@ -19,7 +19,7 @@ const REPORT_LIFETIME_MS: u64 = 90_000;
 
 #[derive(Default)]
 struct Received {
-    /// When there was last no report.
+    /// The last cluster time at which no report was stored.
     since_ms: u64,
     reports: BTreeMap<String, (u64, MemberReport)>,
 }
@@ -29,7 +29,7 @@ struct Received {
 pub(super) struct Exchange(Mutex<Received>);
 
 impl Exchange {
-    /// Stores a report, unless it is empty, and returns all. `member` is absent for an operator.
+    /// Stores a report, unless it is empty, and returns all reports. `member` is `None` for an operator.
     fn share(&self, member: Option<String>, report: &[u8], now_ms: u64) -> Result<MemberReports, Failure> {
         let mut received = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         received.reports.retain(|_, (at_ms, _)| now_ms.saturating_sub(*at_ms) < REPORT_LIFETIME_MS);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_stops_reporting_is_missed() {
+    fn the_report_of_a_silent_member_expires() {
         let exchange = Exchange::default();
         let report = |member: &str, now_ms| exchange.share(Some(member.into()), REPORT, now_ms).unwrap();
         assert!(!report("a", 500_000).is_complete && !report("b", 550_000).is_complete);

@@ -1,8 +1,8 @@
-//! What the scheduler sees coming, as those who ask for it are told.
+//! Converts the scheduler's forecast into API replies.
 //!
-//! Owns the words for it. All of it is the memory of the leader that planned last, and none of it is a row: another leader
-//! comes to the same some seconds after it has taken over. Where no scheduler runs there is no outlook, and the answer
-//! says so by having no time.
+//! The forecast is held in the leader's memory and is never stored. A new leader computes the same forecast a few
+//! seconds after its election. Without a scheduler there is no forecast, which the reply shows by having no planning
+//! time.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -23,20 +23,20 @@ use crate::server::liveness::{HostLiveness, conditions};
 use crate::state::Rows;
 use crate::state::placement::DepotConditions;
 
-/// What a member's scheduler tells of itself.
+/// Read access to the latest plan and forecast of a member's scheduler.
 #[derive(Clone)]
 pub struct Foresight {
     outlook: watch::Receiver<Arc<Outlook>>,
     forecast: watch::Receiver<Arc<Forecast>>,
-    heard: Arc<dyn Fn() -> Heard + Send + Sync>,
+    heard: Arc<dyn Fn() -> ConnectedAgents + Send + Sync>,
     liveness: Option<Arc<HostLiveness>>,
 }
 
-/// The agents with a stream.
-type Heard = Vec<wire::AgentHeard>;
+/// The connected agents.
+type ConnectedAgents = Vec<wire::AgentHeard>;
 
 impl Default for Foresight {
-    /// That of a member without a scheduler.
+    /// An empty forecast, for a member without a scheduler.
     fn default() -> Self {
         let (outlook, forecast) = (watch::channel(Arc::default()).1, watch::channel(Arc::default()).1);
         Self { outlook, forecast, heard: Arc::new(Vec::new), liveness: None }
@@ -44,7 +44,7 @@ impl Default for Foresight {
 }
 
 impl Foresight {
-    /// That of a member whose scheduler says these things, and to which agents keep streams.
+    /// Creates the view from the scheduler's output channels and the agents' streams.
     pub fn new(
         outlook: watch::Receiver<Arc<Outlook>>,
         forecast: watch::Receiver<Arc<Forecast>>,
@@ -52,19 +52,19 @@ impl Foresight {
         now: impl Fn() -> MonotonicTime + Send + Sync + 'static,
     ) -> Self {
         let heard = move || {
-            let heard = links.hearing(now()).into_iter().map(|(agent, hearing)| wire::AgentHeard {
+            let heard = links.health(now()).into_iter().map(|(agent, health)| wire::AgentHeard {
                 agent: agent.to_string(),
-                heard_ago_ms: hearing.ago_ms,
-                clock_ahead_us: hearing.clock.map(|clock| clock.ahead_us),
-                clock_error_us: hearing.clock.map(|clock| clock.error_us),
-                problems: hearing.problems,
+                heard_ago_ms: health.ago_ms,
+                clock_ahead_us: health.clock.map(|clock| clock.ahead_us),
+                clock_error_us: health.clock.map(|clock| clock.error_us),
+                problems: health.problems,
             });
             heard.collect()
         };
         Self { outlook, forecast, heard: Arc::new(heard), liveness: None }
     }
 
-    /// The same, with the failure detectors.
+    /// Adds the failure detectors.
     #[must_use]
     pub fn with_liveness(self, liveness: Arc<HostLiveness>) -> Self {
         Self { liveness: Some(liveness), ..self }
@@ -78,17 +78,17 @@ impl Foresight {
         self.liveness.as_deref()
     }
 
-    /// What was planned last.
+    /// The latest plan.
     pub fn outlook(&self) -> Arc<Outlook> {
         Arc::clone(&self.outlook.borrow())
     }
 
-    /// A page of it.
-    pub(super) fn page(&self, asked: &Asked, now_ms: u64) -> wire::Outlook {
+    /// A page of the forecast.
+    pub(super) fn page(&self, asked: &Selection, now_ms: u64) -> wire::Outlook {
         let (outlook, forecast) = (self.outlook(), Arc::clone(&self.forecast.borrow()));
         let Some(now) = forecast.now else { return wire::Outlook { now_ms, ..wire::Outlook::default() } };
         let (views, next) = asked.views(&forecast);
-        let told = Told::of(&outlook);
+        let told = PlanIndex::of(&outlook);
         let mut sources: Vec<_> = views.iter().map(|view| told.source(view, now)).collect();
         if asked.is_first() {
             sources.extend(outlook.unplannable.iter().map(|source| wire::SourceOutlook {
@@ -113,31 +113,31 @@ impl Foresight {
     }
 }
 
-/// Which sources are asked for.
-pub(super) enum Asked {
+/// The sources that a request selects.
+pub(super) enum Selection {
     One(SourceId),
     Page { after: Option<SourceId>, limit: usize },
 }
 
-/// What a request asks for.
-pub(super) fn asked(rows: &Rows, request: &wire::GetOutlookRequest) -> Result<Asked, Failure> {
+/// Parses the selection in a request.
+pub(super) fn asked(rows: &Rows, request: &wire::GetOutlookRequest) -> Result<Selection, Failure> {
     if !request.source.is_empty() {
-        return source_of(rows, &request.source).map(Asked::One);
+        return source_of(rows, &request.source).map(Selection::One);
     }
     let malformed = || rejected("malformed", "invalid page token for the schedule");
     let after = match request.after.as_str() {
         "" => None,
         text => Some(text.parse().map_err(|_| malformed())?),
     };
-    Ok(Asked::Page { after, limit: limit(request.limit) })
+    Ok(Selection::Page { after, limit: limit(request.limit) })
 }
 
-impl Asked {
+impl Selection {
     pub(super) const fn is_first(&self) -> bool {
         matches!(self, Self::Page { after: None, .. })
     }
 
-    /// The sources, and where the next page begins.
+    /// The selected sources, and the token of the next page.
     fn views<'a>(&self, forecast: &'a Forecast) -> (Vec<&'a SourceView>, String) {
         match self {
             Self::One(source) => (forecast.views.get(source).into_iter().collect(), String::new()),
@@ -153,14 +153,14 @@ impl Asked {
     }
 }
 
-/// A plan by its sources.
-struct Told<'a> {
+/// A plan, indexed by source.
+struct PlanIndex<'a> {
     outlook: &'a Outlook,
     queue: BTreeMap<SourceId, (u32, QueueReason)>,
     over: BTreeMap<SourceId, u64>,
 }
 
-impl<'a> Told<'a> {
+impl<'a> PlanIndex<'a> {
     fn of(outlook: &'a Outlook) -> Self {
         let queue = outlook.plan.queue.iter().map(|it| (it.source, (it.position, it.because))).collect();
         let over = outlook.plan.overruns.iter().map(|it| (it.source, it.over_s)).collect();
@@ -191,7 +191,7 @@ impl<'a> Told<'a> {
     }
 }
 
-/// The word for the reason for which a source runs or does not.
+/// The API name of the reason why a source does or does not run.
 const fn because_word(because: Because) -> &'static str {
     match because {
         Because::Ready(StartReason::First) => "ready-first",

@@ -6,7 +6,7 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::operators::v1::PreviewRequest;
 
 use super::{OperatorService, access, commands};
-use crate::server::failure::{not_asked, refused, rejected, unreadable};
+use crate::server::failure::{engine_failure, refused, rejected, unreadable};
 use crate::state::{Actor, Verdict};
 
 pub(super) async fn run(
@@ -19,7 +19,7 @@ pub(super) async fn run(
     let parsed: Result<Vec<_>, _> =
         requests.into_iter().map(|it| commands::request(it, &peer).map(|it| it.command)).collect();
     let parsed = parsed.map_err(malformed)?;
-    // Confirms that this member leads, and has applied all that was acknowledged.
+    // Confirms that this member is the leader, and has applied all acknowledged entries.
     access::read(&service.engine, peer.clone(), "status.show", |_| Ok(())).await?;
     if skips_refused {
         // The caller is about to make these changes, and must not count on an approval that has expired.
@@ -38,5 +38,5 @@ pub(super) async fn run(
         let result = machine.preview(&actor, &parsed, skips_refused).map_err(|error| unreadable(&error))?;
         result.map_err(|refusal| refused(&refusal))
     });
-    previewed.await.map_err(not_asked)?
+    previewed.await.map_err(engine_failure)?
 }

@@ -1,6 +1,6 @@
-//! Rows of the state as messages.
+//! Converts state rows into API messages.
 //!
-//! Owns the form in which each is shown; ids are hexadecimal, nothing secret is among them.
+//! Ids are hexadecimal, and no message contains a secret.
 
 use std::cmp::Ordering;
 
@@ -27,11 +27,11 @@ use crate::state::registry::places::{JurisdictionRow, RegionRow, SiteRow};
 use crate::state::schedule::runs::{HostGroupRow, RunOutcome, RunRow, RunState};
 use crate::state::{Rows, Unreadable, audit, query};
 
-/// The moment at which rows are shown.
+/// The time and conditions at which rows are shown.
 pub(super) struct Moment {
     /// Cluster time.
     pub(super) ms: u64,
-    /// The same with the other clocks that retention depends on.
+    /// Cluster time together with the other clocks that retention depends on.
     pub(super) time: strongroom_retention::guard::Now,
     /// This member's wall clock, which also advances while nothing commits.
     pub(super) wall: WallTime,
@@ -104,7 +104,7 @@ pub(super) fn depot(depot: &DepotId, row: &DepotRow) -> wire::DepotRow {
     }
 }
 
-/// A snapshot with what is known of its packs.
+/// A snapshot with its stored size and the locations of its copies.
 pub(super) fn snapshot(
     rows: &Rows,
     snapshot: &SnapshotId,
@@ -152,7 +152,7 @@ pub(super) fn snapshot(
     })
 }
 
-/// The names of depots; the id of one that was removed.
+/// The names of depots. A removed depot is shown by its id.
 pub(super) fn depot_names(rows: &Rows, depots: impl IntoIterator<Item = DepotId>) -> Result<Vec<String>, Unreadable> {
     let name = |id| Ok(query::depot(rows, &id)?.map_or_else(|| id.to_string(), |row| row.name.to_string()));
     depots.into_iter().map(name).collect()
@@ -177,7 +177,7 @@ fn comparison(rows: &Rows, row: &SnapshotRow) -> Result<String, Unreadable> {
     Ok(suspects::state(rows, row.source)?.assess(row.facts.sequence).word().to_owned())
 }
 
-/// The wall time of the audit event at a cluster time. It can't be calculated: cluster time stands still in an outage.
+/// The wall time of the audit event at a cluster time. It can't be calculated: cluster time stops in an outage.
 fn wall_time_at(rows: &Rows, cluster_ms: u64) -> Option<WallTime> {
     let (mut low, mut high) = (0, audit::head(rows).ok()?.size.0);
     while low < high {

@@ -1,4 +1,4 @@
-//! Hides the sources outside their scope from operators whose roles are limited.
+//! Hides out-of-scope sources from operators whose roles are limited.
 
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
@@ -9,7 +9,7 @@ use super::access::{self, is_in_scope, require_scope};
 use crate::server::engine::Engine;
 use crate::state::Rows;
 
-/// Reads about a source, if policy permits it and the caller's roles hold for that source.
+/// Performs a read about a source, if the access policy permits it and the caller's roles apply to that source.
 pub(super) async fn read<T: Send + 'static>(
     engine: &Engine,
     peer: PeerIdentity,
@@ -24,7 +24,7 @@ pub(super) async fn read<T: Send + 'static>(
     .await
 }
 
-/// The items that are about no source, or about one that the caller may see.
+/// Keeps the items that concern no source, or a source that the caller may see.
 fn visible<T>(rows: &Rows, peer: &PeerIdentity, items: Vec<T>, source: impl Fn(&T) -> &str) -> Result<Vec<T>, Failure> {
     let mut kept = Vec::with_capacity(items.len());
     for item in items {

@@ -1,4 +1,4 @@
-//! A source as the API shows it: its registration, its protection at the moment, and its moves.
+//! A source as the API shows it: its registration, its current protection, and its moves.
 
 use strongroom_core::id::{RunId, SourceId};
 use strongroom_proto::operators::v1 as wire;
@@ -16,8 +16,8 @@ use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
 use crate::state::schedule::source_move::{CurrentMove, MoveRow};
 use crate::state::{Rows, Unreadable, query, retention};
 
-/// Newest snapshots among which a protected one is looked for, so that a page stays quick. A source that has none among
-/// so many needs help, and is shown as it was at its registration.
+/// Maximum recent snapshots searched for a protected one, to keep a page fast. A source with none among them needs
+/// attention, and is shown as if it had never been protected.
 const SNAPSHOTS_SEARCHED_MAX: usize = 64;
 
 fn facts(facts: &SourceFacts) -> wire::SourceFacts {
@@ -168,9 +168,10 @@ fn moves(rows: &Rows, id: SourceId, now_ms: u64) -> Result<wire::SourceRow, Unre
 
 /// The ages of the newest complete snapshots.
 struct SnapshotAges {
-    /// Of the newest that reachable depots protect.
+    /// Age of the newest snapshot that reachable depots protect.
     protected_ms: Option<u64>,
-    /// Of the newest that has all its copies, at least one of them reachable. An outage of another breaches no RPO.
+    /// Age of the newest snapshot that has all its copies, at least one of them reachable. An outage of another copy
+    /// does not breach the RPO.
     restorable_ms: Option<u64>,
 }
 

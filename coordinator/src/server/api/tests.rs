@@ -1,4 +1,4 @@
-//! The service over one real member, asked by callers whose certificates are real.
+//! Tests the operator service on one real member, with real client certificates.
 
 mod auditing;
 mod commands;

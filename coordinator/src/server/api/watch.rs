@@ -1,10 +1,11 @@
-//! Watches: first what is, then what changes.
+//! Watch streams, which send the current state and then its changes.
 //!
-//! Owns streams that look at this member whenever an entry was applied or its standing has changed, and tell what is new.
-//! Where nothing happens, nobody looks; where very much does, each looks a few times a second. They tell what this member
-//! knows, which may be behind the leader, and never go back. Each look is decided upon anew: whoever may not read any
-//! more, by policy, roles or deny-list, hears so and nothing else. The number of watches is bounded, and each holds one
-//! answer at most.
+//! A watch polls this member whenever an entry is applied or the member's status changes, and sends what is new. It
+//! does not poll while the member is idle, and polls a few times a second under load. A watch reports this member's
+//! state, which may lag behind the leader's but never goes backwards.
+//!
+//! Each poll is authorised again: a caller who has lost access through policy, roles or the deny-list receives an error
+//! and no more data. The number of watches is bounded, and each buffers at most one message.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -34,17 +35,17 @@ use crate::server::failure::unreadable;
 use crate::state::query;
 use crate::state::schedule::runs::{RUNS_KEPT, RunRow};
 
-/// Watches at once: some for each person, console and depot of a large installation.
+/// Maximum concurrent watches: enough for several per person, console and depot in a large cluster.
 const WATCHES_MAX: usize = 1_024;
-/// How long a watch rests after a look: all of them together take a fraction of the member's thread.
-const REST: Duration = Duration::from_millis(200);
-/// How long it rests while there is more to read.
-const REST_BETWEEN_PAGES: Duration = Duration::from_millis(10);
+/// Minimum interval between polls, so that all watches together use only a fraction of the member's thread.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Interval between polls while more pages remain.
+const PAGE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What a watch answers with.
+/// The response stream of a watch.
 pub(crate) type Follow<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// The watches that are open.
+/// Limits the number of open watches.
 #[derive(Clone)]
 pub(super) struct Watches(Arc<Semaphore>);
 
@@ -54,27 +55,27 @@ impl Default for Watches {
     }
 }
 
-/// What is new since the last look; nothing if all is as it was.
-trait Look: Send + 'static {
-    /// What it tells.
+/// The state of one watch, which finds the changes since its previous poll.
+trait Watcher: Send + 'static {
+    /// The message that the watch sends.
     type Seen: Send + 'static;
 
-    /// Looks at the member.
+    /// Polls the member. Returns `None` if nothing has changed.
     fn look(&mut self, member: &Member) -> Result<Option<Self::Seen>, Failure>;
 
-    /// The name or id of the source that it is about; empty for none.
+    /// The name or id of the watched source; empty if the watch concerns no source.
     fn source(&self) -> String {
         String::new()
     }
 
-    /// Whether the last look did not come to the end of what there is.
+    /// Whether the previous poll left more pages to read.
     fn has_more(&self) -> bool {
         false
     }
 }
 
 impl Watches {
-    /// Follows the deny-list from a version on.
+    /// Watches the deny-list after a version.
     pub(super) fn denials(
         &self,
         engine: Engine,
@@ -84,22 +85,22 @@ impl Watches {
         self.follow(engine, peer, "denial.watch", Denials { after_version, is_started: false, has_more: false })
     }
 
-    /// Follows the runs of a source.
+    /// Watches the runs of a source.
     pub(super) fn runs(&self, engine: Engine, peer: PeerIdentity, source: String) -> Result<Follow<RunsSeen>, Status> {
         self.follow(engine, peer, "run.watch", Runs { name: source, source: None, known: BTreeMap::new() })
     }
 
-    /// Follows the audit log from a place on.
+    /// Watches the audit log from a position.
     pub(super) fn events(&self, engine: Engine, peer: PeerIdentity, from: u64) -> Result<Follow<EventsSeen>, Status> {
         self.follow(engine, peer, "audit.list", Events { from, is_started: false, has_more: false })
     }
 
-    /// Follows what the member is.
+    /// Watches the member's Raft status.
     pub(super) fn standing(&self, engine: Engine, peer: PeerIdentity) -> Result<Follow<StandingMessage>, Status> {
-        self.follow(engine, peer, "status.show", Standings(None))
+        self.follow(engine, peer, "status.show", StatusWatcher(None))
     }
 
-    fn follow<L: Look>(
+    fn follow<L: Watcher>(
         &self,
         engine: Engine,
         peer: PeerIdentity,
@@ -108,18 +109,18 @@ impl Watches {
     ) -> Result<Follow<L::Seen>, Status> {
         let permit = Arc::clone(&self.0).try_acquire_owned();
         let permit = permit.map_err(|_| Status::resource_exhausted("too many watches are open"))?;
-        let (told, stream) = mpsc::channel(1);
-        tokio::spawn(tell(engine, peer, action, look, told, permit));
+        let (sender, stream) = mpsc::channel(1);
+        tokio::spawn(run_watch(engine, peer, action, look, sender, permit));
         Ok(Box::pin(ReceiverStream::new(stream)))
     }
 }
 
-async fn tell<L: Look>(
+async fn run_watch<L: Watcher>(
     engine: Engine,
     peer: PeerIdentity,
     action: &'static str,
     mut look: L,
-    told: mpsc::Sender<Result<L::Seen, Status>>,
+    sender: mpsc::Sender<Result<L::Seen, Status>>,
     _permit: OwnedSemaphorePermit,
 ) {
     let (mut standing, mut applied) = (engine.watch(), engine.applied());
@@ -138,30 +139,30 @@ async fn tell<L: Look>(
                 look = again;
                 seen
             }
-            // The look went with the order that was not taken. Whoever watches asks anew, from what it knows.
+            // The watch's state was dropped with the rejected request. The client resumes from its own position.
             Err(EngineError::Overloaded) => {
-                drop(told.send(Err(Status::unavailable("the member is overloaded"))).await);
+                drop(sender.send(Err(Status::unavailable("the member is overloaded"))).await);
                 return;
             }
             Err(EngineError::Ended) => return,
         };
-        let told_it = match seen {
+        let sent = match seen {
             Ok(None) => Ok(()),
-            Ok(Some(seen)) => told.send(Ok(seen)).await,
+            Ok(Some(seen)) => sender.send(Ok(seen)).await,
             Err(failure) => {
-                drop(told.send(Err(status(&failure))).await);
+                drop(sender.send(Err(status(&failure))).await);
                 return;
             }
         };
-        if told_it.is_err() {
+        if sent.is_err() {
             return;
         }
         if look.has_more() {
-            pause(REST_BETWEEN_PAGES).await;
+            pause(PAGE_INTERVAL).await;
             continue;
         }
         let changed = async {
-            pause(REST).await;
+            pause(POLL_INTERVAL).await;
             tokio::select! {
                 changed = applied.changed() => changed,
                 changed = standing.changed() => changed,
@@ -171,12 +172,12 @@ async fn tell<L: Look>(
             changed = changed => if changed.is_err() {
                 return;
             },
-            () = told.closed() => return,
+            () = sender.closed() => return,
         }
     }
 }
 
-/// The end of a stream, with the failure itself as its detail.
+/// The status that ends a stream, with the encoded failure as its details.
 fn status(failure: &Failure) -> Status {
     let code = match failure.code.as_str() {
         "forbidden" => Code::PermissionDenied,
@@ -186,10 +187,10 @@ fn status(failure: &Failure) -> Status {
     Status::with_details(code, &failure.message, failure.encode_to_vec().into())
 }
 
-/// What was told last.
-struct Standings(Option<Standing>);
+/// Watches the Raft status. Holds the last status sent.
+struct StatusWatcher(Option<Standing>);
 
-impl Look for Standings {
+impl Watcher for StatusWatcher {
     type Seen = StandingMessage;
 
     fn look(&mut self, member: &Member) -> Result<Option<StandingMessage>, Failure> {
@@ -205,7 +206,7 @@ struct Denials {
     has_more: bool,
 }
 
-impl Look for Denials {
+impl Watcher for Denials {
     type Seen = DenialsSeen;
 
     fn look(&mut self, member: &Member) -> Result<Option<DenialsSeen>, Failure> {
@@ -227,14 +228,14 @@ impl Look for Denials {
     }
 }
 
-/// The audit log from a place on.
+/// Watches the audit log from a position.
 struct Events {
     from: u64,
     is_started: bool,
     has_more: bool,
 }
 
-impl Look for Events {
+impl Watcher for Events {
     type Seen = EventsSeen;
 
     fn look(&mut self, member: &Member) -> Result<Option<EventsSeen>, Failure> {
@@ -260,7 +261,7 @@ struct Runs {
     known: BTreeMap<RunId, RunRow>,
 }
 
-impl Look for Runs {
+impl Watcher for Runs {
     type Seen = RunsSeen;
 
     fn source(&self) -> String {

@@ -1,6 +1,6 @@
-//! The words of the API for what the state has as variants, and ids out of bytes and digits.
+//! Converts between the state's enum variants and their API names, and parses binary ids.
 //!
-//! Owns both directions of each word, so that what is listed can be sent back.
+//! Both directions are defined together, so that any listed value can be sent back in a request.
 
 use strongroom_core::id::{AgentId, CertificateSerial, DepotId, DomainId, HostGroup, RunId, SourceId, TokenId};
 
@@ -11,9 +11,9 @@ use crate::state::registry::operators::OperatorRole;
 use crate::state::registry::sources::Engine;
 use crate::state::schedule::runs::{RunCause, RunOutcome, RunState};
 
-/// An id that is bytes on the wire.
+/// An id that is encoded as bytes on the wire.
 pub(super) trait Id: Sized {
-    /// The id of these bytes, if they are as many as it has.
+    /// Parses the id. Returns `None` if the length is wrong.
     fn of(bytes: &[u8]) -> Option<Self>;
 }
 
@@ -37,7 +37,7 @@ macro_rules! words {
                 match it { $($variant { .. } => $word,)* }
             }
 
-            /// What the word stands for.
+            /// Parses the API name.
             pub(super) fn $from(word: &str) -> Option<$kind> {
                 match word { $($word => Some($variant),)* _ => None }
             }
@@ -46,12 +46,12 @@ macro_rules! words {
 }
 
 words! {
-    /// What a token lets in.
+    /// The API name of the role that a token enrols.
     join_role_word, join_role: JoinRole {
         JoinRole::Agent = "agent", JoinRole::Depot = "depot", JoinRole::Member = "member",
         JoinRole::Operator = "operator",
     }
-    /// Whether a depot is trusted with copies.
+    /// The API name of a depot's state, which determines whether it is trusted with copies.
     depot_state_word, depot_state: DepotState {
         DepotState::Active = "active", DepotState::Draining = "draining", DepotState::Lost = "lost",
     }
@@ -62,17 +62,17 @@ pub(super) const fn engine_word(engine: Engine) -> &'static str {
     engine.word()
 }
 
-/// The engine with a name.
+/// Parses an engine's name.
 pub(super) fn engine(word: &str) -> Option<Engine> {
     Some(Engine::named(word)).filter(|engine| engine.word() == word)
 }
 
-/// The role of a word.
+/// Parses an operator role's name.
 pub(super) fn role(word: &str) -> Option<OperatorRole> {
     OperatorRole::named(word)
 }
 
-/// Whether an agent is part of the installation.
+/// The API name of an agent's state.
 pub(super) const fn agent_state_word(state: AgentState) -> &'static str {
     match state {
         AgentState::Active => "active",
@@ -80,7 +80,7 @@ pub(super) const fn agent_state_word(state: AgentState) -> &'static str {
     }
 }
 
-/// Whether a token can be spent at some time.
+/// The API name of a token's state at `now_ms`.
 pub(super) const fn token_state_word(state: TokenState, expires_ms: u64, now_ms: u64) -> &'static str {
     match state {
         TokenState::Open if expires_ms <= now_ms => "expired",
@@ -90,7 +90,7 @@ pub(super) const fn token_state_word(state: TokenState, expires_ms: u64, now_ms:
     }
 }
 
-/// Why a run was started.
+/// The API name of a run's cause.
 pub(super) const fn cause_word(cause: RunCause) -> &'static str {
     match cause {
         RunCause::Schedule => "schedule",
@@ -100,7 +100,7 @@ pub(super) const fn cause_word(cause: RunCause) -> &'static str {
     }
 }
 
-/// How far a run is.
+/// The API name of a run's state.
 pub(super) const fn run_state_word(state: RunState) -> &'static str {
     match state {
         RunState::Queued => "queued",

@@ -1,4 +1,4 @@
-//! Lists the sources that a depot is to hold, and the other depots from which it can copy what it lacks.
+//! Lists the sources assigned to a depot, and the peer depots from which it can replicate missing data.
 
 use std::collections::BTreeSet;
 
@@ -24,8 +24,8 @@ use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::registry::sources::SourceRow;
 use crate::state::{Rows, Unreadable, query, residency};
 
-/// Sources that are looked at for one page. Each costs some hundred rows.
-const SOURCES_A_PAGE: usize = 64;
+/// Sources examined per page. Each costs a few hundred row reads.
+const PAGE_SOURCES: usize = 64;
 
 /// A depot's request.
 struct Query {
@@ -33,7 +33,7 @@ struct Query {
     own: DepotRow,
     is_for_verification: bool,
     conditions: DepotConditions,
-    /// Where the sample of packs begins. It differs each time, so that all are looked at in the end.
+    /// The start of the sample of packs. It differs for each request, so that every pack is eventually checked.
     from: PackId,
 }
 
@@ -55,7 +55,7 @@ impl DepotService {
 
 impl Query {
     fn page(&self, rows: &Rows, after: Option<&SourceId>) -> Result<Charges, Unreadable> {
-        let page = query::sources(rows, after, SOURCES_A_PAGE)?;
+        let page = query::sources(rows, after, PAGE_SOURCES)?;
         let next = page.rows.last().filter(|_| page.has_more).map(|(source, _)| source.0.to_vec());
         let (depots, mut charges) = (ActiveDepots::read(rows)?, Vec::new());
         for (source, row) in page.rows {
@@ -73,7 +73,7 @@ impl Query {
         })
     }
 
-    /// A source of which the depot has confirmed manifests.
+    /// The entry for a source, if the depot has confirmed any of its manifests.
     fn stored(&self, rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Option<Charge>, Unreadable> {
         if !confirming(rows, source)?.contains(&self.depot) {
             return Ok(None);
@@ -82,8 +82,8 @@ impl Query {
         Ok(Some(Charge { confirmed: confirmed_by(rows, source, self.depot, charge.newest)?, ..charge }))
     }
 
-    /// A source that is assigned to the depot. If the cluster may have lost snapshots of a source, every depot that may
-    /// hold any gets it too.
+    /// The entry for a source, if it is assigned to the depot. If the cluster may have lost snapshots of the source,
+    /// every depot that may hold some gets the entry too.
     fn assigned(
         &self,
         depots: &ActiveDepots,
@@ -105,7 +105,7 @@ impl Query {
         let charge = describe(rows, source, row)?;
         Ok(Some(Charge {
             is_uncounted: is_chosen && lacks_receipts(rows, source, depot, own)?,
-            // One that was lost once signs for nothing that it has not read again.
+            // A depot that was once marked as lost only signs for packs that it has read again.
             unsigned: if own.generation == 0 { unsigned(rows, source, depot, self.from)? } else { Vec::new() },
             unconfirmed: if is_chosen { unconfirmed(rows, source, depot, charge.newest)? } else { Vec::new() },
             is_elsewhere: !is_chosen,

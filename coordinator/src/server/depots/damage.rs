@@ -8,7 +8,7 @@ use strongroom_proto::depots::v1::{Done, GetConfirmedRequest, Orders, SourceOrde
 use strongroom_retention::integrity::Extent;
 
 use super::{DepotService, done, welcome};
-use crate::server::asking::{ask, fixed, look, plain};
+use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::features;
 use crate::server::residency::report_of;
 use crate::state::catalog::damage::ReportDamage;
@@ -53,6 +53,6 @@ impl DepotService {
         features::ensure_implicitly(&self.engine, self.members.as_deref(), FeatureLevel::DAMAGE).await?;
         let (source, report) = report_of(&self.engine, request).await?;
         let command = ReportDamage { depot: DepotId(peer.id.subject.0), source, report };
-        Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(command.into(), peer)?).await?))
     }
 }

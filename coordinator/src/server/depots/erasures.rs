@@ -8,7 +8,7 @@ use strongroom_proto::depots::v1::Done;
 use strongroom_retention::erasures::ErasureEntry;
 
 use super::{DepotService, done};
-use crate::server::asking::{ask, fixed, look, plain};
+use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::features::ensure_implicitly;
 use crate::state::catalog::retention::erasures::ImportErasure;
@@ -31,7 +31,7 @@ impl DepotService {
         ensure_implicitly(&self.engine, self.members.as_deref(), FeatureLevel::GOVERNANCE).await?;
         let mut last = Done::default();
         for entry in entries {
-            last = done(ask(&self.engine, plain(ImportErasure { source, entry }.into(), peer)?).await?);
+            last = done(ask(&self.engine, sessionless(ImportErasure { source, entry }.into(), peer)?).await?);
         }
         Ok(last)
     }

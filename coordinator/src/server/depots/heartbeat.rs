@@ -1,4 +1,4 @@
-//! Records depots' heartbeats, and has a depot that was down verify its data before its copies count again.
+//! Records depots' heartbeats. A depot that was down must verify its data before its copies count again.
 
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{ClientSession, DepotId};
@@ -49,7 +49,7 @@ impl DepotService {
     }
 
     /// Starts a new generation of an active depot, which then signs again for each pack that it can read in full. The
-    /// session makes a repetition complete the same two steps. A depot in another state is left to the operator.
+    /// session makes the two steps idempotent on a retry. A depot in another state is left to the operator.
     async fn invalidate_receipts(&self, depot: DepotId, session: ClientSession) -> Result<(), Failure> {
         ask(&self.engine, of_the_group(OpenSession { session }.into())).await?;
         let steps = [(DepotState::Active, DepotState::Lost), (DepotState::Lost, DepotState::Active)];

@@ -7,7 +7,7 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::Done;
 
 use super::{DepotService, done};
-use crate::server::asking::{ask, look, plain};
+use crate::server::asking::{ask, look, sessionless};
 use crate::server::failure::rejected;
 use crate::state::keys::{self, KeySets, ReportKeys};
 use crate::state::{Rows, Unreadable};
@@ -37,6 +37,6 @@ impl DepotService {
         {
             return Ok(Done::default());
         }
-        Ok(done(ask(&self.engine, plain(ReportKeys { depot, report }.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(ReportKeys { depot, report }.into(), peer)?).await?))
     }
 }

@@ -1,4 +1,4 @@
-//! Tells a depot what to delete, and records what it reports.
+//! Sends a depot its deletion orders, and records its reports.
 
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_platform::tls::PeerIdentity;
@@ -8,7 +8,7 @@ use strongroom_retention::erasures::LIST_BYTES_MAX;
 use strongroom_retention::order::{Report, Role};
 
 use super::{DepotService, done, welcome};
-use crate::server::asking::{ask, fixed, look, plain};
+use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::liveness::conditions;
 use crate::server::retention::now;
@@ -16,7 +16,7 @@ use crate::state::catalog::retention::{RELEASED_MAX, ReleaseCopies, ReportCollec
 use crate::state::placement::is_replaced;
 use crate::state::{Refusal, Rows, Unreadable, query, residency, retention};
 
-/// Sources on one page. Each costs some hundred rows.
+/// Sources per page. Each costs a few hundred row reads.
 const PAGE_SOURCES: usize = 64;
 
 impl DepotService {
@@ -56,7 +56,7 @@ impl DepotService {
         let erasure = self.once_tracked(source, move |rows| retention::erasure(rows, source)).await?;
         let confirms_erasure = erasure.is_some_and(|version| report.completes(version));
         let command = ReportCollection { depot, source, report, confirms_erasure };
-        Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(command.into(), peer)?).await?))
     }
 
     pub(super) async fn release(&self, peer: &PeerIdentity, request: ReleaseCopiesRequest) -> Result<Done, Failure> {
@@ -66,7 +66,7 @@ impl DepotService {
         let ReleaseCopiesRequest { first, last, .. } = request;
         let may_release = look(&self.engine, move |rows| {
             Ok(Ok(if residency::may_remove(rows, source, depot, &conditions)? {
-                // The depot asks until the copies are complete, which must not fill the log with rejections.
+                // The depot retries until the copies are complete, which must not fill the log with rejections.
                 last.saturating_sub(first) < RELEASED_MAX && is_replaced(rows, source, first, last)?
             } else {
                 rows.get::<Tracked>(&source)?.is_some()
@@ -77,10 +77,11 @@ impl DepotService {
             return Err(rejected(Refusal::CopyNeeded.code(), &Refusal::CopyNeeded.to_string()));
         }
         let command = ReleaseCopies { depot, source, first, last };
-        Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(command.into(), peer)?).await?))
     }
 
-    /// Reads about a source whose retention was changed before, which proves that all members know these commands.
+    /// Performs a read only if the source's retention has been changed before, which proves that all members support
+    /// the retention commands.
     async fn once_tracked<T: Send + 'static>(
         &self,
         source: SourceId,

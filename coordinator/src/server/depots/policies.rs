@@ -8,7 +8,7 @@ use strongroom_proto::depots::v1::{Done, Orders, SourceOrder, Welcome};
 
 use super::{DepotService, done, welcome};
 use crate::server::agents::key_of;
-use crate::server::asking::{ask, fixed, look, plain};
+use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::liveness::conditions;
 use crate::server::residency::{policy_for, report_of};
@@ -19,12 +19,12 @@ use crate::state::registry::policies::ReportPolicy;
 use crate::state::registry::sources::SourceFacts;
 use crate::state::{Rows, Unreadable, query, residency};
 
-/// Sources on one page. A lock may have tens of kilobytes.
+/// Sources per page. A policy lock may be tens of kilobytes.
 const PAGE_SOURCES: usize = 16;
 /// The size of keyrings at which a page ends early. A depot accepts replies of 4 MiB.
 const PAGE_KEYRING_BYTES: usize = 2 << 20;
 
-/// The next registered and removed sources.
+/// The next page of registered and removed sources, merged in id order.
 fn sources(rows: &Rows, after: Option<&SourceId>) -> Result<Vec<(SourceId, SourceFacts)>, Unreadable> {
     let registered = query::sources(rows, after, PAGE_SOURCES)?.rows.into_iter().map(|(id, row)| (id, row.facts));
     let removed = query::retired_sources(rows, after, PAGE_SOURCES)?.rows.into_iter().map(|(id, row)| (id, row.facts));
@@ -79,13 +79,13 @@ impl DepotService {
         if !key_of(&row.facts.key).is_some_and(|(_, key)| command.signed.is_signed_by(&key, depot, source)) {
             return Err(rejected("bad-signature", "the depot's key did not sign this inventory"));
         }
-        Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(command.into(), peer)?).await?))
     }
 
     pub(super) async fn record_check(&self, peer: &PeerIdentity, request: &SourceReport) -> Result<Done, Failure> {
         self.registered(peer).await?;
         let (source, report) = report_of(&self.engine, request).await?;
         let command = ReportPolicy { source, host: Suspect::Depot(DepotId(peer.id.subject.0)), report };
-        Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
+        Ok(done(ask(&self.engine, sessionless(command.into(), peer)?).await?))
     }
 }

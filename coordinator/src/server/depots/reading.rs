@@ -1,8 +1,8 @@
-//! Who may read what a depot holds.
+//! Authorises reads from a depot.
 //!
-//! Owns the judgement of readers. An operator who may read packs is told of in the audit log when a reading begins, and so is
-//! one who may not. Another depot may read what the contract lets it hold: that is how copies are made and mended. Nobody
-//! else reads; an agent has no use for what it has brought.
+//! The start of an operator's read is recorded in the audit log, whether it is allowed or denied. Another depot may
+//! read the packs that the backup policy allows it to hold, which is how copies are replicated and repaired. No other
+//! peer may read: an agent has no need to read back its uploads.
 
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_platform::tls::{PeerIdentity, Role, SpiffeId};
@@ -13,7 +13,7 @@ use super::policies::with_policy;
 use super::{DepotService, is_denied, welcome};
 use crate::policy::{self, Caller};
 use crate::server::api::access;
-use crate::server::asking::{fixed, look, plain_of};
+use crate::server::asking::{fixed, look, sessionless_as};
 use crate::server::failure::rejected;
 use crate::server::features;
 use crate::state::access::query::covers;
@@ -60,15 +60,15 @@ impl DepotService {
                 ReadSource { source, depot }.into()
             };
             features::ensure(&self.engine, self.members.as_deref(), command.feature_level()).await?;
-            access::submit(&self.engine, plain_of(command, &reader)?, reader).await?;
+            access::submit(&self.engine, sessionless_as(command, &reader)?, reader).await?;
         }
         Ok(welcome)
     }
 }
 
-type Judged = Result<Result<Welcome, Failure>, Unreadable>;
+type CheckResult = Result<Result<Welcome, Failure>, Unreadable>;
 
-fn may_be_read(rows: &Rows, source: SourceId) -> Judged {
+fn may_be_read(rows: &Rows, source: SourceId) -> CheckResult {
     let facts = match query::source(rows, &source)? {
         Some(row) => Some(row.facts),
         None => query::retired_source(rows, &source)?.map(|row| row.facts),
@@ -78,7 +78,7 @@ fn may_be_read(rows: &Rows, source: SourceId) -> Judged {
 }
 
 /// Whether a depot may have copies of a source's packs.
-fn may_copy(rows: &Rows, source: SourceId, id: &SpiffeId) -> Judged {
+fn may_copy(rows: &Rows, source: SourceId, id: &SpiffeId) -> CheckResult {
     let depot = query::depot(rows, &DepotId(id.subject.0))?;
     let depot = depot.filter(|row| row.subject.as_str() == id.to_string() && row.state != DepotState::Lost);
     let Some(depot) = depot else {

@@ -1,7 +1,7 @@
-//! What the group gets back from its depots: heads that it has lost.
+//! Recovers manifest heads that the cluster has lost from its depots.
 //!
-//! Owns the checks before one is proposed: a depot that counts brings it, and the source's key has signed it. Whether it is
-//! wanted is for the state to say.
+//! A head is proposed only if its depot is not marked as lost and it is signed with the source's key. The state machine
+//! decides whether the head is needed.
 
 use strongroom_core::id::DepotId;
 use strongroom_core::manifest::ManifestHead;
@@ -11,7 +11,7 @@ use strongroom_proto::depots::v1::Done;
 
 use super::{DepotService, done};
 use crate::server::agents::{claimed_source, verify};
-use crate::server::asking::{ask, look, plain};
+use crate::server::asking::{ask, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::features::ensure_implicitly;
 use crate::state::catalog::retention::pruning::SkipCollected;
@@ -35,12 +35,13 @@ impl DepotService {
         let cut_age_ms = u64::try_from(cut_age / 1_000).unwrap_or_default();
         let command = RegainSnapshot::of_head(signed.head(), signed.manifest_bytes(), cut_age_ms);
         let snapshot = command.snapshot;
-        let done = done(ask(&self.engine, plain(command.into(), peer)?).await?);
+        let done = done(ask(&self.engine, sessionless(command.into(), peer)?).await?);
         tracing::info!(%source, %snapshot, depot = %DepotId(peer.id.subject.0), "a depot has brought a snapshot back");
         Ok(done)
     }
 
-    /// Skips the snapshots before a full one that is not the next. A depot brings such a head only if it has pruned them.
+    /// Skips the gap before a full snapshot that is not the next in sequence. A depot sends such a head only if it has
+    /// pruned the snapshots in the gap.
     async fn skip_gap(&self, peer: &PeerIdentity, next: &ManifestHead) -> Result<(), Failure> {
         let Some(skip) = SkipCollected::before(next, false).filter(|_| next.restarts_packs) else { return Ok(()) };
         let has_gap = look(&self.engine, move |rows| {
@@ -51,7 +52,7 @@ impl DepotService {
             // The lost state had this level, or nothing would have been pruned.
             let command = Command::from(skip);
             ensure_implicitly(&self.engine, self.members.as_deref(), command.feature_level()).await?;
-            ask(&self.engine, plain(command, peer)?).await?;
+            ask(&self.engine, sessionless(command, peer)?).await?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
-//! Runs as this member has brought them about, by source.
+//! Counts, per source, the runs that this member started and finished as leader.
 //!
-//! Owns what a request says of a run before it is proposed, since nothing but its outcome comes back. Whatever was agreed
-//! on while another member led is counted there: the sum over all members is that of the group.
+//! A request is classified before it is proposed, because only its outcome comes back. Each member counts only its own
+//! proposals, so the sum over all members is the cluster's total.
 
 use std::collections::BTreeMap;
 
@@ -11,19 +11,19 @@ use crate::state::registry::sources::SOURCES_MAX;
 use crate::state::schedule::runs::{RunOutcome, RunRow};
 use crate::state::{Command, Rows, query};
 
-/// What a request does to a run of a source, if it is agreed on.
+/// The effect of a request on a source's run, if the request is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Backup {
-    /// Starts it.
+    /// Starts the run.
     Attempt(SourceId),
-    /// Ends it with a complete snapshot.
+    /// Finishes the run with a complete snapshot.
     Success(SourceId),
-    /// Ends it without.
+    /// Finishes the run without a complete snapshot.
     Failure(SourceId),
 }
 
 impl Backup {
-    /// What a command does; nothing if it is about no run that is under way, or is to be.
+    /// Classifies a command. Returns `None` unless it starts a run or finishes a running one.
     pub(super) fn of(command: &Command, rows: &Rows) -> Option<Self> {
         match command {
             Command::StartRun(it) => Some(Self::Attempt(it.plan.source)),
@@ -39,25 +39,25 @@ impl Backup {
     }
 }
 
-/// Runs of one source since the member was opened.
+/// The run counts of one source since the member was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BackupCounts {
-    /// Started.
+    /// Runs started.
     pub attempts: u64,
-    /// Ended with a complete snapshot.
+    /// Runs finished with a complete snapshot.
     pub successes: u64,
-    /// Ended without.
+    /// Runs finished without a complete snapshot.
     pub failures: u64,
 }
 
-/// The same, of all sources.
+/// The run counts of all sources.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Backups(BTreeMap<SourceId, BackupCounts>);
 
 impl Backups {
     pub(super) fn note(&mut self, backup: Backup) {
         let (Backup::Attempt(source) | Backup::Success(source) | Backup::Failure(source)) = backup;
-        // Sources come and go: those beyond what an installation has at once are left out, not those that are counted.
+        // Sources are added and removed over time. At the cluster's source limit, ignore new ones and keep the counts.
         if self.0.len() as u64 >= SOURCES_MAX && !self.0.contains_key(&source) {
             return;
         }

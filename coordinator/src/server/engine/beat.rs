@@ -1,28 +1,29 @@
-//! When a tick is due.
+//! Determines when a tick is due.
 //!
-//! Owns the rate of ticks. Whoever wakes the thread does so once a tick, a little early or late, so a tick that was due
-//! lies on a grid and not one length after the last look: counted from the look, every second tick would be missed for
-//! a wake that is early by a hair, and elections would take half as long again.
+//! The thread is woken once per tick, slightly early or late. Ticks are therefore due on a fixed grid, not one interval
+//! after the previous tick. Otherwise a slightly early wake-up would miss every second tick, and elections would take
+//! half as long again.
 
 use std::time::Duration;
 
 use strongroom_platform::clock::MonotonicTime;
 
-/// The grid of ticks.
+/// A fixed-rate tick schedule.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Beat {
+pub(super) struct Ticker {
     length: Duration,
     next: MonotonicTime,
 }
 
-impl Beat {
-    /// Ticks of a length, the first of which is due at once.
+impl Ticker {
+    /// Creates a schedule with the given interval. The first tick is due immediately.
     pub(super) const fn new(length: Duration, now: MonotonicTime) -> Self {
         Self { length, next: now }
     }
 
-    /// Says whether a tick passes. Of those that were missed one is made up for; who missed more stood still.
-    pub(super) fn passes(&mut self, now: MonotonicTime) -> bool {
+    /// Consumes a tick if one is due. One missed tick is made up; if more were missed, the thread stalled and the grid
+    /// restarts.
+    pub(super) fn take_due_tick(&mut self, now: MonotonicTime) -> bool {
         if now < self.next {
             return false;
         }
@@ -47,29 +48,29 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ticks_pass_as_often_as_the_thread_is_woken(
+        fn one_wake_up_per_interval_yields_one_tick_each(
             phase in 0..50_000_u64,
             late in proptest::collection::vec(0..3_000_u64, 400),
         ) {
-            let mut beat = Beat::new(LENGTH, at(0));
+            let mut beat = Ticker::new(LENGTH, at(0));
             let wakes = late.iter().zip(0..).map(|(late, number): (_, u64)| at(phase + number * 50_000 + late));
-            let passed = wakes.filter(|now| beat.passes(*now)).count();
+            let passed = wakes.filter(|now| beat.take_due_tick(*now)).count();
             prop_assert!((late.len() - 1..=late.len()).contains(&passed), "{passed}");
         }
     }
 
     #[test]
-    fn who_stood_still_for_a_minute_has_one_tick() {
-        let mut beat = Beat::new(LENGTH, at(0));
-        assert!(beat.passes(at(0)));
-        let passed = (0..40).filter(|number| beat.passes(at(60_000_000 + number * 1_000))).count();
+    fn a_stall_of_a_minute_yields_one_tick() {
+        let mut beat = Ticker::new(LENGTH, at(0));
+        assert!(beat.take_due_tick(at(0)));
+        let passed = (0..40).filter(|number| beat.take_due_tick(at(60_000_000 + number * 1_000))).count();
         assert_eq!(passed, 1);
     }
 
     #[test]
-    fn who_is_woken_all_the_time_has_no_more_ticks_than_there_are() {
-        let mut beat = Beat::new(LENGTH, at(0));
-        let passed = (0..10_000).filter(|number| beat.passes(at(number * 100))).count();
+    fn frequent_wake_ups_yield_no_extra_ticks() {
+        let mut beat = Ticker::new(LENGTH, at(0));
+        let passed = (0..10_000).filter(|number| beat.take_due_tick(at(number * 100))).count();
         assert_eq!(passed, 20);
     }
 }

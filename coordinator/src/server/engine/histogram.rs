@@ -1,12 +1,12 @@
-//! How long things took, in a few classes.
+//! A latency histogram with a few fixed buckets.
 //!
-//! Owns the borders of the classes, which fit a local disk as well as a commit across continents. A histogram is a few
-//! numbers, however much is put into it, and is never read for a decision.
+//! The buckets cover everything from a local disk write to a commit across continents. A histogram has a constant size,
+//! and is used only for monitoring.
 
 use std::time::Duration;
 
-/// The upper borders, as the page writes them and as they are.
-const BORDERS: [(&str, Duration); 13] = [
+/// The upper bounds of the buckets, as metric labels and as durations.
+const BUCKETS: [(&str, Duration); 13] = [
     ("0.001", Duration::from_millis(1)),
     ("0.0025", Duration::from_micros(2_500)),
     ("0.005", Duration::from_millis(5)),
@@ -22,35 +22,35 @@ const BORDERS: [(&str, Duration); 13] = [
     ("10", Duration::from_secs(10)),
 ];
 
-/// How often something took how long.
+/// A histogram of durations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Histogram {
-    within: [u64; BORDERS.len()],
+    within: [u64; BUCKETS.len()],
     number: u64,
     sum: Duration,
 }
 
 impl Histogram {
-    /// Counts one more.
+    /// Records a duration.
     pub fn note(&mut self, took: Duration) {
-        for ((_, border), number) in BORDERS.iter().zip(&mut self.within) {
-            *number += u64::from(took <= *border);
+        for ((_, bound), number) in BUCKETS.iter().zip(&mut self.within) {
+            *number += u64::from(took <= *bound);
         }
         self.number += 1;
         self.sum = self.sum.saturating_add(took);
     }
 
-    /// How many took no longer than each border.
+    /// The cumulative count for each upper bound.
     pub fn classes(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        BORDERS.iter().zip(self.within).map(|((border, _), number)| (*border, number))
+        BUCKETS.iter().zip(self.within).map(|((bound, _), number)| (*bound, number))
     }
 
-    /// How many there were.
+    /// The number of recorded durations.
     pub const fn number(&self) -> u64 {
         self.number
     }
 
-    /// How long they took together.
+    /// The sum of the recorded durations.
     pub const fn sum(&self) -> Duration {
         self.sum
     }
@@ -61,21 +61,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_border_counts_all_that_is_not_above_it() {
+    fn buckets_are_cumulative() {
         let mut histogram = Histogram::default();
         for millis in [1, 2, 30, 60_000] {
             histogram.note(Duration::from_millis(millis));
         }
-        let at = |wanted| histogram.classes().find(|(border, _)| *border == wanted).unwrap().1;
+        let at = |wanted| histogram.classes().find(|(bound, _)| *bound == wanted).unwrap().1;
         assert_eq!([at("0.001"), at("0.0025"), at("0.025"), at("0.05"), at("10")], [1, 2, 2, 3, 3]);
         assert_eq!((histogram.number(), histogram.sum()), (4, Duration::from_millis(60_033)));
     }
 
     #[test]
-    fn the_borders_are_what_is_written_and_ascend() {
-        for (text, border) in BORDERS {
-            assert!((text.parse::<f64>().unwrap() - border.as_secs_f64()).abs() < 1e-9);
+    fn bounds_match_their_labels_and_ascend() {
+        for (text, bound) in BUCKETS {
+            assert!((text.parse::<f64>().unwrap() - bound.as_secs_f64()).abs() < 1e-9);
         }
-        assert!(BORDERS.is_sorted_by_key(|(_, border)| border));
+        assert!(BUCKETS.is_sorted_by_key(|(_, bound)| bound));
     }
 }

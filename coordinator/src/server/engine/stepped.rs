@@ -1,4 +1,4 @@
-//! An engine without threads, which a simulation advances one turn at a time.
+//! An engine without threads, which a simulation advances one iteration at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,37 +6,37 @@ use std::time::Duration;
 use strongroom_platform::clock::Clock;
 use tokio::sync::mpsc;
 
-use super::{Desk, Engine, JOBS_MAX, Network, ORDERS_MAX, Order};
+use super::{EventLoop, Engine, JOBS_MAX, Network, INPUTS_MAX, Input};
 use crate::member::{Job, Member, MemberError};
 
-/// The member behind an [`Engine`], with the work of its threads.
+/// Runs the member behind an [`Engine`], and does the work of its threads on the caller's thread.
 pub struct Stepped {
-    desk: Desk,
+    event_loop: EventLoop,
     member: Member,
-    queue: mpsc::Receiver<Order>,
+    queue: mpsc::Receiver<Input>,
     jobs: crossbeam_channel::Receiver<Job>,
 }
 
 impl Stepped {
-    /// An engine whose orders wait until [`Self::step`] is called.
+    /// Creates an engine whose inputs stay queued until [`Self::step`] is called.
     pub fn new(member: Member, network: Arc<dyn Network>, clock: Arc<dyn Clock>, tick: Duration) -> (Engine, Self) {
-        let (orders, queue) = mpsc::channel(ORDERS_MAX);
+        let (inputs, queue) = mpsc::channel(INPUTS_MAX);
         let (work, jobs) = crossbeam_channel::bounded(2 * JOBS_MAX);
-        let (engine, desk) = Engine::with_desk(&member, orders, [work.clone(), work], network, (clock, tick));
-        (engine, Self { desk, member, queue, jobs })
+        let (engine, event_loop) = Engine::with_event_loop(&member, inputs, [work.clone(), work], network, (clock, tick));
+        (engine, Self { event_loop, member, queue, jobs })
     }
 
-    /// Runs the waiting jobs and orders. Returns whether there were any.
+    /// Runs the queued jobs and inputs. Returns whether there were any.
     pub fn step(&mut self) -> Result<bool, MemberError> {
-        let mut orders: Vec<Order> = self.jobs.try_iter().map(|job| Order::Event(job.run())).collect();
-        orders.extend(std::iter::from_fn(|| self.queue.try_recv().ok()));
-        if orders.is_empty() {
+        let mut inputs: Vec<Input> = self.jobs.try_iter().map(|job| Input::Event(job.run())).collect();
+        inputs.extend(std::iter::from_fn(|| self.queue.try_recv().ok()));
+        if inputs.is_empty() {
             return Ok(false);
         }
-        for order in orders {
-            self.desk.take(order, &mut self.member)?;
+        for input in inputs {
+            self.event_loop.take(input, &mut self.member)?;
         }
-        self.desk.turn(&mut self.member).map(|()| true)
+        self.event_loop.turn(&mut self.member).map(|()| true)
     }
 
     /// The member.

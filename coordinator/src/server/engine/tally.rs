@@ -1,8 +1,8 @@
-//! What a member's thread has done, in numbers.
+//! Counters for the work of a member's thread.
 //!
-//! Owns counts that begin with the process: what became of proposals, by the family of their commands, and how long they
-//! took; runs by source; who leads; snapshots of the state; and when that was flushed last. Families and results are few,
-//! and so the counts are bounded. Nothing is decided by them.
+//! They start with the process, and cover proposal outcomes by command family, commit latency, runs by source, leader
+//! changes, state snapshots and the last flush. There are few families and results, so the counters are bounded. They
+//! are used only for monitoring.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -17,7 +17,7 @@ use crate::id::MemberId;
 use crate::member::Answer;
 use crate::state::Outcome;
 
-/// Counts since the member was opened.
+/// The counters since the member was opened.
 pub struct Tally(Mutex<Counts>);
 
 struct Counts {
@@ -30,11 +30,11 @@ struct Counts {
     flushed: MonotonicTime,
 }
 
-/// Members that snapshots are counted of: more than a group ever has at once.
+/// Limit on the per-member snapshot counters. A cluster never has this many members at once.
 const MEMBERS_COUNTED_MAX: usize = 256;
 
 impl Tally {
-    /// Nothing was done before now.
+    /// Creates empty counters.
     pub(super) fn new(now: MonotonicTime) -> Self {
         Self(Mutex::new(Counts {
             proposals: BTreeMap::new(),
@@ -59,18 +59,18 @@ impl Tally {
         *self.counts().proposals.entry((family, result_word(answer))).or_default() += 1;
     }
 
-    /// A proposal was agreed on and applied so long after it had come in.
+    /// Records the time from a proposal's submission until it was committed and applied.
     pub(super) fn committed(&self, took: Duration) {
         self.counts().commits.note(took);
     }
 
-    /// What a request was to do to a run was done.
+    /// Counts the start or end of a run.
     pub(super) fn backed_up(&self, backup: Backup) {
         self.counts().backups.note(backup);
     }
 
-    /// Who leads now, as far as is known.
-    pub(super) fn led_by(&self, leader: Option<MemberId>) {
+    /// Records the current leader, if one is known.
+    pub(super) fn record_leader(&self, leader: Option<MemberId>) {
         let mut counts = self.counts();
         if let Some(leader) = leader
             && counts.leader != Some(leader)
@@ -80,7 +80,7 @@ impl Tally {
         }
     }
 
-    /// A snapshot was sent to a member, or was not.
+    /// Counts a completed or failed snapshot transfer to a member.
     pub(super) fn sent(&self, to: MemberId, is_done: bool) {
         let result = if is_done { "done" } else { "failed" };
         let mut counts = self.counts();
@@ -89,27 +89,27 @@ impl Tally {
         }
     }
 
-    /// How long proposals took until they were agreed on and applied here.
+    /// The latency of proposals, until they were committed and applied on this member.
     pub fn commits(&self) -> Histogram {
         self.counts().commits
     }
 
-    /// Runs by source, as this member has brought them about.
+    /// The runs that this member started and finished, by source.
     pub fn backups(&self) -> BTreeMap<SourceId, BackupCounts> {
         self.counts().backups.all()
     }
 
-    /// How often another member began to lead, or the first one.
+    /// The number of leader changes, including the first leader.
     pub fn leader_changes(&self) -> u64 {
         self.counts().leader_changes
     }
 
-    /// Snapshots of the state that were sent, by member and result.
+    /// The number of state snapshots sent, by member and result.
     pub fn snapshots(&self) -> BTreeMap<(MemberId, &'static str), u64> {
         self.counts().snapshots.clone()
     }
 
-    /// How often proposals of a family of commands had a result.
+    /// The number of proposals, by command family and result.
     pub fn proposals(&self) -> BTreeMap<(&'static str, &'static str), u64> {
         self.counts().proposals.clone()
     }
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_whose_fate_is_not_known_is_counted_as_that() {
+    fn a_write_with_unknown_outcome_is_counted_as_unknown() {
         let tally = Tally::new(MonotonicTime::ORIGIN);
         tally.answered(family("run.start"), &Answer::Unknown);
         tally.answered(family("run.finish"), &Answer::Unknown);
@@ -151,17 +151,17 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_is_lost_and_found_again_has_not_changed() {
+    fn regaining_the_same_leader_is_not_a_leader_change() {
         let tally = Tally::new(MonotonicTime::ORIGIN);
         let [one, two] = [1, 2].map(MemberId::from_number);
         for leader in [None, one, None, one, two, None, one] {
-            tally.led_by(leader);
+            tally.record_leader(leader);
         }
         assert_eq!(tally.leader_changes(), 3);
     }
 
     #[test]
-    fn runs_and_snapshots_are_counted_by_whom_they_are_about() {
+    fn runs_are_counted_by_source_and_snapshots_by_member() {
         let tally = Tally::new(MonotonicTime::ORIGIN);
         let [one, two] = [SourceId([1; 16]), SourceId([2; 16])];
         for backup in [Backup::Attempt(one), Backup::Success(one), Backup::Attempt(two), Backup::Failure(two)] {
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_makes_the_state_young() {
+    fn a_flush_resets_the_flush_age() {
         let tally = Tally::new(MonotonicTime::ORIGIN);
         let at = |s: u64| MonotonicTime::from_nanos(s * 1_000_000_000);
         assert_eq!(tally.flush_age_s(at(9)), 9);

@@ -1,4 +1,4 @@
-//! The thread that has a member, when something in it panics.
+//! Tests panics on the member's thread and in its jobs.
 
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{Disk, SimDisk};
@@ -21,7 +21,7 @@ fn links(member: &Member, disk: &Arc<dyn Disk>) -> Arc<Links> {
 }
 
 #[tokio::test]
-async fn a_panic_ends_the_member_with_an_error_and_frees_its_folder() {
+async fn a_panic_stops_the_member_with_an_error_and_releases_its_directory() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SimEntropy::from_seed(1)).unwrap();
     let member = open(&disk).unwrap();
@@ -36,8 +36,8 @@ async fn a_panic_ends_the_member_with_an_error_and_frees_its_folder() {
 }
 
 #[test]
-fn a_job_that_panics_is_known_to_be_lost() {
-    let lost = unless_it_panics(|| -> Result<(), MemberError> { panic!("in a job") });
+fn a_panic_in_a_job_becomes_an_error() {
+    let lost = catch_panic(|| -> Result<(), MemberError> { panic!("in a job") });
     assert!(matches!(lost, Err(MemberError::Panicked)));
-    assert!(unless_it_panics(|| Ok(())).is_ok());
+    assert!(catch_panic(|| Ok(())).is_ok());
 }

@@ -1,7 +1,8 @@
-//! Who joins, from the wire to the state's own form.
+//! Converts the details of an enrolment from their wire form into their state form.
 //!
-//! Owns the name that follows from a token and from who joins, and the refusal of what a token is not for. An operator,
-//! and whoever comes back, gets the name that is registered; all others one with the number that they bring.
+//! Derives the new identity from the token and the request, and rejects a request that does not match the token's
+//! purpose. An operator or a re-enrolling host gets its registered identity. Every other identity is built from the id
+//! in the request.
 
 use strongroom_core::id::{AgentId, DepotId};
 use strongroom_platform::tls::{Role, SpiffeId, SubjectId, TrustDomain};
@@ -11,7 +12,7 @@ use strongroom_proto::enrolment::v1::enrol_request::Joins;
 
 use super::super::engine::subject_of;
 use super::super::renewal::refused;
-use super::Borne;
+use super::VerifiedToken;
 use crate::id::MemberId;
 use crate::state::base::bytes::PublicKey;
 use crate::state::base::text::{Address, Name, Subject};
@@ -20,7 +21,7 @@ use crate::state::registry::agents::NewAgent;
 use crate::state::registry::depots::{DepotFacts, NewDepot};
 use crate::state::registry::members::MemberDetails;
 
-/// The word for what a token lets in.
+/// The API name of the role that a token enrols.
 pub(super) const fn role_word(role: JoinRole) -> &'static str {
     match role {
         JoinRole::Agent => "agent",
@@ -30,8 +31,8 @@ pub(super) const fn role_word(role: JoinRole) -> &'static str {
     }
 }
 
-/// The name that whoever joins will bear.
-pub(super) fn name_of(joins: &Joins, borne: &Borne, trust_domain: &TrustDomain) -> Result<SpiffeId, Failure> {
+/// The identity that the enrolling peer will get.
+pub(super) fn name_of(joins: &Joins, verified: &VerifiedToken, trust_domain: &TrustDomain) -> Result<SpiffeId, Failure> {
     let fixed = |bytes: &[u8]| bytes.try_into().map_err(|_| refused("malformed", "an id must be 16 bytes"));
     let (role, subject) = match joins {
         Joins::Member(it) => (Role::Coordinator, Some(subject_of(member_id(&it.member)?))),
@@ -40,28 +41,28 @@ pub(super) fn name_of(joins: &Joins, borne: &Borne, trust_domain: &TrustDomain) 
         Joins::Operator(_) => (Role::Operator, None),
     };
     let mismatch = || refused("token-mismatch", "the token was created for a different purpose");
-    if let Some(identity) = &borne.identity {
+    if let Some(identity) = &verified.identity {
         let id: SpiffeId =
             identity.as_str().parse().map_err(|_| refused("malformed", "the name is not a SPIFFE id"))?;
         let is_meant = id.role == role && subject.is_none_or(|subject| id.subject.0 == subject);
         return if is_meant && id.trust_domain == *trust_domain { Ok(id) } else { Err(mismatch()) };
     }
     let subject = SubjectId(subject.ok_or_else(mismatch)?);
-    let region = borne.terms.region.as_str().parse();
+    let region = verified.terms.region.as_str().parse();
     let region = region.map_err(|_| refused("malformed", "the token's region is not valid in a certificate"))?;
     Ok(SpiffeId { trust_domain: trust_domain.clone(), region, role, subject })
 }
 
-/// Who joins, if the token is for that.
-pub(super) fn enrolment_of(joins: Joins, borne: &Borne, name: &SpiffeId) -> Result<Enrolment, Failure> {
+/// Builds the enrolment, if the token is for the requested role.
+pub(super) fn enrolment_of(joins: Joins, verified: &VerifiedToken, name: &SpiffeId) -> Result<Enrolment, Failure> {
     let subject = Subject::new(&name.to_string());
     let subject = subject.map_err(|error| refused("malformed", &error.to_string()))?;
-    Ok(match (joins, borne.terms.role) {
+    Ok(match (joins, verified.terms.role) {
         (Joins::Member(it), JoinRole::Member) => Enrolment::Member {
             member: member_id(&it.member)?,
             details: MemberDetails {
                 name: word(&it.name)?,
-                region: borne.terms.region.clone(),
+                region: verified.terms.region.clone(),
                 peer_address: address(&it.peer_address)?,
                 api_address: address(&it.api_address)?,
             },
@@ -71,7 +72,7 @@ pub(super) fn enrolment_of(joins: Joins, borne: &Borne, name: &SpiffeId) -> Resu
         }
         (Joins::Depot(it), JoinRole::Depot) => Enrolment::Depot(depot(&it, name, subject)?),
         (Joins::Operator(_), JoinRole::Operator) => {
-            let name = borne.terms.name_hint.clone();
+            let name = verified.terms.name_hint.clone();
             Enrolment::Operator {
                 name: name.ok_or_else(|| refused("malformed", "the token does not name an identity"))?,
                 subject,

@@ -1,4 +1,4 @@
-//! What a stranger with a token gets from a member that can sign, and from one that can't.
+//! Tests enrolment with a valid token, on members whose issuer can and can't sign.
 
 use std::net::IpAddr;
 
@@ -33,7 +33,7 @@ fn name(role: Role, number: u8) -> SpiffeId {
     format!("spiffe://test.example/here/{role}/{}", hex::encode([number; 16])).parse().unwrap()
 }
 
-/// A group of one with a place, where a token lets an agent in.
+/// A single-member cluster with a site, and a join token for an agent.
 struct World {
     it: Installation,
     sequence: u64,
@@ -61,7 +61,7 @@ impl World {
         world
     }
 
-    /// Asks as the group itself, in the session that the installation has opened.
+    /// Commits a command as the system actor, in the fixture's session.
     async fn done(&mut self, command: impl Into<Command>) {
         self.sequence += 1;
         let session = strongroom_core::id::ClientSession([7; 16]);
@@ -76,7 +76,7 @@ impl World {
         row.unwrap().unwrap().unwrap().state
     }
 
-    /// The service of a member whose issuer was certified at some time before now.
+    /// The service of a member whose issuer was certified `certified_before` ago.
     fn service(&self, certified_before: std::time::Duration) -> EnrolmentService {
         let at = WallTime(NOON.0 - i64::try_from(certified_before.as_micros()).unwrap());
         let root = RootAuthority::found(&"test.example".parse().unwrap(), at, &SimEntropy::from_seed(1)).unwrap();
@@ -95,7 +95,7 @@ impl World {
     }
 }
 
-/// Agent 5, with one key.
+/// Agent 5, with a new key.
 fn host() -> PendingIdentity {
     PendingIdentity::new(name(Role::Agent, 5)).unwrap()
 }
@@ -117,8 +117,8 @@ async fn enrol(service: &EnrolmentService, host: &PendingIdentity) -> Result<Nam
     }
 }
 
-/// The member says that another one is to be asked.
-fn is_elsewhere(result: &Result<NamedCertificate, Failure>) -> bool {
+/// Whether the failure tells the host to retry on another member.
+fn is_retry_elsewhere(result: &Result<NamedCertificate, Failure>) -> bool {
     result.as_ref().is_err_and(|failure| failure.class() == Class::Retry && failure.code == "issuer")
 }
 
@@ -126,18 +126,18 @@ fn is_elsewhere(result: &Result<NamedCertificate, Failure>) -> bool {
 async fn a_member_that_can_not_sign_spends_no_token() {
     let mut world = World::with_token().await;
     let host = host();
-    // It has ended; it ends too soon for somebody new.
+    // One issuer has expired, and the other expires too soon for an enrolment.
     for certified_before in [LIFE * 2, LIFE.checked_sub(LEFT_FOR_NEWCOMERS_MIN / 2).unwrap()] {
         for _ in 0..3 {
             let refused = enrol(&world.service(certified_before), &host).await;
-            assert!(is_elsewhere(&refused), "{refused:?}");
+            assert!(is_retry_elsewhere(&refused), "{refused:?}");
         }
     }
     assert_eq!(world.token().await, TokenState::Open);
     let issuer = Subject::new(&name(Role::Issuer, 1).to_string()).unwrap();
     world.done(Deny { denial: Denial::Identity(issuer) }).await;
     let refused = enrol(&world.service(LIFE / 2), &host).await;
-    assert!(is_elsewhere(&refused), "what it signs would be taken by nobody: {refused:?}");
+    assert!(is_retry_elsewhere(&refused), "what it signs would be taken by nobody: {refused:?}");
     assert_eq!(world.token().await, TokenState::Open);
 }
 
@@ -147,14 +147,14 @@ async fn a_member_that_can_sign_takes_the_token_that_another_could_not_use() {
     let host = host();
     let ended = world.service(LIFE * 2);
     for _ in 0..20 {
-        assert!(is_elsewhere(&enrol(&ended, &host).await));
+        assert!(is_retry_elsewhere(&enrol(&ended, &host).await));
     }
     let certificate = enrol(&world.service(LIFE / 2), &host).await.unwrap();
     assert_eq!(certificate.id, *host.id());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_that_was_spent_without_a_certificate_is_answered_to_the_same_key_and_not_spent_again() {
+async fn a_token_spent_without_a_certificate_serves_the_same_key_and_is_not_spent_again() {
     let mut world = World::with_token().await;
     let host = host();
     let checked = host.request().check(host.id()).unwrap();
@@ -162,7 +162,7 @@ async fn a_token_that_was_spent_without_a_certificate_is_answered_to_the_same_ke
     let agent = strongroom_core::id::AgentId([5; 16]);
     let enrolment = Enters::Agent(NewAgent { agent, name: Name::new("web-1").unwrap(), subject });
     let key = KeyDigest(checked.key_digest());
-    // The member that spent it ended before it had the certificate noted.
+    // The member that spent the token stopped before it committed the certificate.
     world.done(SpendToken { token: TOKEN, secret_hash: SecretHash(secret_hash(&SECRET)), key, enrolment }).await;
     let service = world.service(LIFE / 2);
     let (first, second) = (enrol(&service, &host).await.unwrap(), enrol(&service, &host).await.unwrap());

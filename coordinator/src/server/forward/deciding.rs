@@ -1,7 +1,7 @@
-//! The decision upon what a member asks for, by the leader and from its rows.
+//! Authorises a member's own request against the leader's rows.
 //!
-//! Owns the moment: on the member's thread, right before the proposal. A member that does not lead decides nothing, and
-//! what it would propose is marked as denied, so that it is rejected if it were to get into the log all the same.
+//! The decision is made on the member's thread, immediately before the proposal. A non-leader makes no decision. It
+//! marks the request as denied, so that the request is rejected if it somehow reaches the log.
 
 use strongroom_core::id::PolicyHash;
 
@@ -11,15 +11,15 @@ use crate::raft::Role;
 use crate::state::audit::refused;
 use crate::state::{Actor, Decision, Refusal, Request, Verdict};
 
-/// The request as it is to be proposed, or the answer to one that is not. What the group asks for itself needs no
-/// decision.
-pub(crate) fn decided(member: &Member, request: Request) -> Result<Request, Answer> {
+/// Returns the request to propose, or the answer if it is not to be proposed. A request of the system actor needs no
+/// authorisation.
+pub(crate) fn authorise(member: &Member, request: Request) -> Result<Request, Answer> {
     let Actor::Identity(subject) = &request.actor else { return Ok(request) };
     if member.standing().role != Role::Leader {
         let decision = Decision { verdict: Verdict::Denied, policy_hash: PolicyHash([0; PolicyHash::LEN]) };
         return Ok(Request { decision, ..request });
     }
-    // Rows that can't be read end the member elsewhere.
+    // Other code stops the member if the rows are unreadable.
     let caller = Caller::member(member.machine().rows(), subject).map_err(|_| Answer::Busy)?;
     let decision = policy::decide(&caller, request.command.action());
     if decision.verdict == Verdict::Denied {

@@ -1,8 +1,8 @@
-//! What members ask the leader for of their own accord: the whole of it, as a type.
+//! The closed set of commands that a member may send to the leader on its own behalf.
 //!
-//! Owns the list, and who may ask for what on it. A member speaks for itself alone. What operators, agents and depots
-//! ask for is never handed on by a member: they are told who leads, and are decided upon there by the name that their
-//! own connection has proven. So the word of a member is never taken for that of anybody else.
+//! Also defines which members may send each command. A member never forwards requests from operators, agents or depots.
+//! They are redirected to the leader, which authorises them by the identity on their own connection. So a member can
+//! never act as another peer.
 
 use crate::id::MemberId;
 use crate::state::audit::incidents::ReportIncident;
@@ -12,25 +12,25 @@ use crate::state::enrolment::tokens::SpendToken;
 use crate::state::registry::members::{MemberBooted, PutMember};
 use crate::state::{Command, Configuration};
 
-/// A command that a member may ask the leader for.
+/// A command that a member may send to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Housekeeping {
-    /// A session, for the others.
+    /// Opens a session for the other commands.
     OpenSession(OpenSession),
-    /// A certificate that the member's issuer has signed is to be noted.
+    /// Records a certificate that the member's issuer has signed.
     IssueCertificate(IssueCertificate),
-    /// Somebody has shown the member the secret of a token.
+    /// Spends a token whose secret was presented to the member.
     SpendToken(SpendToken),
-    /// The member has started.
+    /// Records that the member has started.
     MemberBooted(MemberBooted),
-    /// The member is reached elsewhere now.
+    /// Records the member's new addresses.
     PutMember(PutMember),
-    /// The member has seen a host do what it must not.
+    /// Records a host's misbehaviour that the member has observed.
     ReportIncident(ReportIncident),
 }
 
 impl Housekeeping {
-    /// The command as housekeeping; nothing if members do not ask for it.
+    /// Converts a command. Returns `None` if members may not send it.
     pub fn of(command: Command) -> Option<Self> {
         Some(match command {
             Command::OpenSession(it) => Self::OpenSession(it),
@@ -43,8 +43,8 @@ impl Housekeeping {
         })
     }
 
-    /// Whether a member may ask for it, as the group is. One that left or has not come yet may ask for nothing, one that
-    /// only listens lets nobody in, and nobody starts or moves but itself.
+    /// Whether a member may send the command in this configuration. A non-member may send nothing, a learner may not
+    /// enrol peers or issue certificates, and a member may only report its own start or addresses.
     pub fn may_come_from(&self, member: MemberId, configuration: &Configuration) -> bool {
         match self {
             Self::OpenSession(_) | Self::ReportIncident(_) => configuration.has(member),
@@ -92,7 +92,7 @@ mod tests {
         MemberId::from_number(number).unwrap()
     }
 
-    /// 1 votes, 2 listens, 3 is being left.
+    /// Member 1 is a voter, 2 a learner, and 3 an outgoing voter.
     fn configuration() -> Configuration {
         Configuration {
             learners: BTreeSet::from([id(2)]),
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_asks_for_what_its_part_in_the_group_is_good_for() {
+    fn allowed_commands_depend_on_the_members_role() {
         let group = configuration();
         let session = Housekeeping::from(OpenSession { session: ClientSession([1; 16]) });
         let mut samples = crate::state::sample_commands().into_iter().filter_map(Housekeeping::of);

@@ -1,8 +1,8 @@
-//! The numbers of one session: given out one after the other, and known until their outcome is.
+//! Allocates the sequence numbers of one session, and tracks them while their requests are in flight.
 //!
-//! Owns what is under way. A request says below which number no outcome will be asked for again: below the oldest that is
-//! still under way. So requests may be under way side by side, and reach the leader in any order. A number is given once,
-//! whatever becomes of its request. No lock is held while anybody waits.
+//! Each request acknowledges all numbers below the oldest one in flight: those outcomes will not be requested again. So
+//! requests may run concurrently and reach the leader in any order. A number is never reused, whatever its request's
+//! outcome. No lock is held across a wait.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,20 +11,20 @@ use strongroom_core::id::ClientSession;
 
 use crate::state::Sequence;
 
-/// The session of this process, and the requests in it.
+/// The session of this process, and its requests in flight.
 #[derive(Default)]
-pub(super) struct Numbers(Mutex<Own>);
+pub(super) struct Numbers(Mutex<SessionState>);
 
 #[derive(Default)]
-struct Own {
+struct SessionState {
     session: Option<ClientSession>,
-    /// The group has said that it knows the session.
+    /// Whether the cluster has confirmed that the session is open.
     is_open: bool,
     last: u64,
-    under_way: BTreeSet<u64>,
+    in_flight: BTreeSet<u64>,
 }
 
-/// A number, as long as its request is under way.
+/// A sequence number, which counts as in flight until it is dropped.
 pub(super) struct Number<'a> {
     numbers: &'a Numbers,
     session: ClientSession,
@@ -33,7 +33,7 @@ pub(super) struct Number<'a> {
 }
 
 impl Numbers {
-    /// The session, and whether it is open; one that `draw` gives, if there is none.
+    /// Returns the session, and whether it is open. If there is none, creates it with `draw`.
     pub(super) fn session<E>(
         &self,
         draw: impl FnOnce() -> Result<ClientSession, E>,
@@ -43,17 +43,17 @@ impl Numbers {
             return Ok((session, own.is_open));
         }
         let session = draw()?;
-        *own = Own { session: Some(session), ..Own::default() };
+        *own = SessionState { session: Some(session), ..SessionState::default() };
         Ok((session, false))
     }
 
-    /// Notes that the group knows a session.
+    /// Records that the cluster has opened a session.
     pub(super) fn opened(&self, session: ClientSession) {
         let mut own = self.lock();
         own.is_open |= own.session == Some(session);
     }
 
-    /// The next number of a session; nothing if another one has taken its place.
+    /// Allocates the next sequence number. Returns `None` if the session has been replaced.
     pub(super) fn next(&self, session: ClientSession) -> Option<Number<'_>> {
         let mut own = self.lock();
         if own.session != Some(session) {
@@ -61,31 +61,31 @@ impl Numbers {
         }
         own.last += 1;
         let sequence = own.last;
-        own.under_way.insert(sequence);
-        let acknowledged_below = own.under_way.first().copied().unwrap_or(sequence);
+        own.in_flight.insert(sequence);
+        let acknowledged_below = own.in_flight.first().copied().unwrap_or(sequence);
         Some(Number { numbers: self, session, sequence, acknowledged_below })
     }
 
-    /// Gives up a session that the group has forgotten.
+    /// Discards a session that the cluster has forgotten.
     pub(super) fn forget(&self, session: ClientSession) {
         let mut own = self.lock();
         if own.session == Some(session) {
-            *own = Own::default();
+            *own = SessionState::default();
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Own> {
+    fn lock(&self) -> MutexGuard<'_, SessionState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Number<'_> {
-    /// The number in its session.
+    /// The session and the sequence number.
     pub(super) const fn of_session(&self) -> (ClientSession, Sequence) {
         (self.session, Sequence(self.sequence))
     }
 
-    /// No outcome below will be asked for again.
+    /// No outcome below this number will be requested again.
     pub(super) const fn acknowledged_below(&self) -> Sequence {
         Sequence(self.acknowledged_below)
     }
@@ -95,7 +95,7 @@ impl Drop for Number<'_> {
     fn drop(&mut self) {
         let mut own = self.numbers.lock();
         if own.session == Some(self.session) {
-            own.under_way.remove(&self.sequence);
+            own.in_flight.remove(&self.sequence);
         }
     }
 }
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_under_way_is_not_acknowledged_by_what_comes_after() {
+    fn a_request_in_flight_is_not_acknowledged_by_later_ones() {
         let numbers = numbers(1);
         let (first, second) = (numbers.next(session(1)).unwrap(), numbers.next(session(1)).unwrap());
         assert_eq!((first.of_session().1, second.of_session().1), (Sequence(1), Sequence(2)));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_that_was_forgotten_gives_no_numbers_and_takes_none_back() {
+    fn a_forgotten_session_allocates_no_numbers_and_does_not_affect_the_next() {
         let numbers = numbers(1);
         let old = numbers.next(session(1)).unwrap();
         numbers.opened(session(1));

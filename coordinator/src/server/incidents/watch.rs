@@ -1,7 +1,7 @@
-//! The calls of hosts, watched for those that no honest one makes.
+//! Middleware that detects calls that no honest host makes.
 //!
-//! Owns which refusals are incidents. It lies around all services, so that one which is added is watched without knowing of it.
-//! What the state machine refuses of privileged commands is in the audit log anyway.
+//! Defines which refusals are incidents. It wraps all services, so a new service is covered automatically. Privileged
+//! commands that the state machine refuses are already in the audit log.
 
 use std::task::{Context, Poll};
 
@@ -16,8 +16,8 @@ use tower::Service;
 use super::IncidentService;
 use crate::state::base::text::Reason;
 
-/// Refusals that no accident leads to.
-const TELLING: [&str; 9] = [
+/// The refusal codes that can't result from an accident.
+const SUSPICIOUS_CODES: [&str; 9] = [
     "not-yours",
     "bad-head",
     "bad-signature",
@@ -29,21 +29,21 @@ const TELLING: [&str; 9] = [
     "too-long",
 ];
 
-/// What a service has noticed of a call, and the word for it. It goes with the answer as far as [`Watched`].
+/// The kind and reason of an incident that a service detected. A response extension carries it to [`Watched`].
 #[derive(Clone, Copy)]
-pub(crate) struct Noticed(pub IncidentKind, pub &'static str);
+pub(crate) struct DetectedIncident(pub IncidentKind, pub &'static str);
 
-/// The answer to a host, with what is to be noticed of its refusal.
+/// Builds the response to a host, and marks a suspicious refusal as an incident.
 pub(crate) fn answer<T, R>(result: Result<T, Failure>, reply: impl FnOnce(Result<T, Failure>) -> R) -> Response<R> {
-    let word = result.as_ref().err().and_then(|failure| TELLING.into_iter().find(|word| *word == failure.code));
+    let word = result.as_ref().err().and_then(|failure| SUSPICIOUS_CODES.into_iter().find(|word| *word == failure.code));
     let mut response = Response::new(reply(result));
     if let Some(word) = word {
-        response.extensions_mut().insert(Noticed(IncidentKind::RefusedCall, word));
+        response.extensions_mut().insert(DetectedIncident(IncidentKind::RefusedCall, word));
     }
     response
 }
 
-/// Services whose incidents are written down before they answer.
+/// Wraps services so that their incidents are recorded before the response is sent.
 #[derive(Clone)]
 pub(crate) struct Watched<S>(pub S, pub IncidentService);
 
@@ -66,7 +66,7 @@ where
         Box::pin(async move {
             let response = answering.await?;
             if let Some((suspect, (kind, reason))) = suspect.zip(noticed(uri.path(), &response)) {
-                // In a task of its own, since whoever hangs up at once ends this one.
+                // Use a separate task, because this future is dropped if the caller disconnects.
                 drop(tokio::spawn(async move { incidents.witness(kind, suspect, reason).await }).await);
             }
             Ok(response)
@@ -74,11 +74,12 @@ where
     }
 }
 
-/// The incident that an answer stands for. Only calls that exist get such answers, so the reason holds no word of the caller's.
+/// The incident that a response indicates. Only existing methods give such responses, so the reason contains no text
+/// chosen by the caller.
 fn noticed<B>(path: &str, response: &http::Response<B>) -> Option<(IncidentKind, Reason)> {
     let is_denied = Status::from_header_map(response.headers()).is_some_and(|it| it.code() == Code::PermissionDenied);
-    let denied = is_denied.then_some(Noticed(IncidentKind::RefusedCall, "wrong-role"));
-    let Noticed(kind, word) = denied.or_else(|| response.extensions().get().copied())?;
+    let denied = is_denied.then_some(DetectedIncident(IncidentKind::RefusedCall, "wrong-role"));
+    let DetectedIncident(kind, word) = denied.or_else(|| response.extensions().get().copied())?;
     let (_, call) = path.rsplit_once('.')?;
     Some((kind, Reason::new(&format!("{call}/{word}")).ok()?))
 }

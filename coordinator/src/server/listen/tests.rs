@@ -1,4 +1,4 @@
-//! Doors on real sockets: who is let in, and who is told to come back.
+//! Tests on real sockets of which connections the listeners accept and refuse.
 
 use strongroom_core::time::WallTime;
 use strongroom_host::Transport;
@@ -17,10 +17,10 @@ use tonic::Code;
 use super::*;
 use crate::daemon::doors::door;
 
-/// Longer than any step takes.
+/// Longer than any step of a test takes.
 const LIMIT: Duration = Duration::from_mins(1);
 
-/// An authority, and what it certifies.
+/// A certificate authority that issues the tests' identities.
 struct World {
     root: RootAuthority,
     issuer: Issuer,
@@ -64,7 +64,7 @@ async fn in_time<T>(step: impl Future<Output = T>) -> T {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_connection_too_many_is_told_to_come_back_and_may() {
+async fn a_connection_over_the_limit_is_refused_and_can_retry() {
     let world = World::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -75,7 +75,7 @@ async fn one_connection_too_many_is_told_to_come_back_and_may() {
         there.push(in_time(connect(address.clone(), Arc::clone(&agent))).await.unwrap());
         here.push(in_time(hosts.next()).await.unwrap().unwrap());
     }
-    // A request that the goodbye has overtaken is cancelled before it is sent; one that it meets is told why.
+    // If the `GOAWAY` arrives first, the request is cancelled unsent. Only a request in flight gets the reason.
     let refused = wait::poll_async(LIMIT, async || {
         let channel = in_time(dial(&address, Arc::clone(&agent))).await.unwrap();
         let refused = in_time(OperatorsClient::new(channel).status(StatusRequest {})).await.unwrap_err();
@@ -85,7 +85,7 @@ async fn one_connection_too_many_is_told_to_come_back_and_may() {
     assert_eq!(refused.code(), Code::ResourceExhausted, "{refused:?}");
     let chain = format!("{refused:?}");
     assert!(chain.contains("limit of 16 connections for this certificate"), "{chain}");
-    // Others are let in meanwhile, and the same again when one of theirs has ended.
+    // Other peers can still connect, and so can the agent once one of its connections has closed.
     let operator = world.transport(Role::Operator).to_members().unwrap();
     there.push(in_time(connect(address.clone(), operator)).await.unwrap());
     drop(in_time(main.next()).await.unwrap().unwrap());
@@ -95,13 +95,13 @@ async fn one_connection_too_many_is_told_to_come_back_and_may() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_has_proven_who_it_is_is_no_handshake_any_more() {
+async fn an_authenticated_peer_releases_its_handshake_slot() {
     let world = World::new();
     let (main, _nobody_reads) = mpsc::channel(1);
     let (hosts, _nobody_reads_these) = mpsc::channel(1);
     let (renewal, enrolment) = (mpsc::channel(1).0, mpsc::channel(1).0);
     let open = open();
-    let ways = Ways {
+    let dispatcher = Dispatcher {
         doors: world.doors(),
         open: Arc::clone(&open),
         strangers: Arc::default(),
@@ -111,7 +111,7 @@ async fn whoever_has_proven_who_it_is_is_no_handshake_any_more() {
         renewal,
         enrolment,
     };
-    let ways = Arc::new(ways);
+    let dispatcher = Arc::new(dispatcher);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let agent = world.transport(Role::Agent).to_members().unwrap();
@@ -119,16 +119,16 @@ async fn whoever_has_proven_who_it_is_is_no_handshake_any_more() {
     for number in 1..=4 {
         let coming = tokio::spawn(connect(address.clone(), Arc::clone(&agent)));
         let (stream, from) = in_time(listener.accept()).await.unwrap();
-        let welcomed = Arc::clone(&ways).welcome(stream, Origin::of(from.ip()));
-        // Less than a connection waits to be served.
-        tokio::time::timeout(HAND_ON_TIME_MAX / 2, welcomed).await.expect("a handshake lasts until its end is served");
+        let welcomed = Arc::clone(&dispatcher).handle_connection(stream, Origin::of(from.ip()));
+        // Shorter than the time for which a connection waits to be served.
+        tokio::time::timeout(DELIVERY_TIMEOUT / 2, welcomed).await.expect("a handshake lasts until its end is served");
         there.push(in_time(coming).await.unwrap().unwrap());
         assert_eq!(open.count(), number);
     }
 }
 
 #[test]
-fn a_machine_without_descriptors_is_asked_ever_more_seldom_and_one_bad_connection_at_once() {
+fn accept_backs_off_on_descriptor_exhaustion_but_not_on_a_bad_connection() {
     let clock = SimClock::starting_at(WallTime(0));
     let mut exhaustion = Exhaustion::default();
     let aborted = io::Error::from(io::ErrorKind::ConnectionAborted);
@@ -137,7 +137,7 @@ fn a_machine_without_descriptors_is_asked_ever_more_seldom_and_one_bad_connectio
     let lengths: Vec<_> = (0..8).filter_map(|_| exhaustion.after(&none_left, &clock)).collect();
     let millis: Vec<_> = lengths.iter().map(Duration::as_millis).collect();
     assert_eq!(millis, [25, 50, 100, 200, 400, 800, 800, 800]);
-    exhaustion.is_over();
+    exhaustion.reset();
     clock.advance(Duration::from_millis(10));
     assert_eq!(exhaustion.after(&none_left, &clock), Some(Duration::from_millis(35)), "spread by the clock");
 }

@@ -43,23 +43,23 @@ use crate::server::engine::Engine;
 use crate::server::peers::Links;
 use crate::server::run::beat;
 
-/// The one address that there is.
+/// The placeholder address of the in-process service.
 pub const LOCAL_ADDRESS: &str = "local:0";
-/// Bytes that may wait in a pipe, each way: some messages of a listing.
+/// The buffer size of a pipe in each direction: enough for a few messages of a listing.
 const PIPE_BYTES: usize = 64 * 1024;
-/// Pipes that may wait to be served.
+/// Maximum pipes waiting to be served.
 const PIPES_MAX: usize = 4;
-/// The length of a tick: time is accrued, and nobody is waited for.
+/// The tick interval. Ticks only advance cluster time, since there are no peers to time out.
 const TICK: Duration = Duration::from_millis(50);
 
-/// A member that is alone and serves its own process.
+/// Serves a single member to clients in the same process.
 pub struct LocalService {
     engine: Engine,
     thread: JoinHandle<Result<(), MemberError>>,
     door: LocalDoor,
 }
 
-/// The way to the service.
+/// Connects a client to the service.
 #[derive(Clone)]
 pub struct LocalDoor {
     caller: PeerIdentity,
@@ -73,7 +73,7 @@ struct Pipe {
 }
 
 impl LocalService {
-    /// Serves a member that may change, to one caller. What the audit log has so far is signed first.
+    /// Serves a writable member to one caller, after signing the existing audit log.
     pub async fn start(
         mut member: LocalMember,
         disk: Arc<dyn Disk>,
@@ -82,7 +82,7 @@ impl LocalService {
     ) -> Result<Self, LocalError> {
         let signer = member.signer.take();
         let service = Self::serve(member, disk, clock, caller)?;
-        // Not being able to sign keeps nobody from asking for other things.
+        // A signing failure must not block other requests.
         if let Some(signer) = signer
             && let Err(error) = signer.sign(&service.engine).await
         {
@@ -91,7 +91,7 @@ impl LocalService {
         Ok(service)
     }
 
-    /// Serves what a view shows, to one caller. Whatever is changed is forgotten, so nothing must be asked to change.
+    /// Serves a read-only view to one caller. The caller must not request changes, because they are discarded.
     pub fn show(
         view: LocalView,
         disk: Arc<dyn Disk>,
@@ -101,7 +101,7 @@ impl LocalService {
         Self::serve(view.into_member(), disk, clock, caller)
     }
 
-    /// Serves a member that may change, without signing the audit log first.
+    /// Serves a writable member, without signing the audit log first.
     pub fn serve(
         member: LocalMember,
         disk: Arc<dyn Disk>,
@@ -110,7 +110,7 @@ impl LocalService {
     ) -> Result<Self, LocalError> {
         let member = member.member;
         let me = member.identity().member;
-        let links = Links::new(me, nobody_to_dial()?, disk, tokio::runtime::Handle::current());
+        let links = Links::new(me, trustless_tls_config()?, disk, tokio::runtime::Handle::current());
         let (engine, thread) = Engine::start(member, Arc::new(links), Arc::clone(&clock), TICK);
         tokio::spawn(beat(engine.clone(), TICK));
         let (pipes, waiting) = mpsc::channel(PIPES_MAX);
@@ -126,31 +126,31 @@ impl LocalService {
         Ok(Self { engine, thread, door })
     }
 
-    /// The way to it.
+    /// A connector for the service's own caller.
     pub fn door(&self) -> LocalDoor {
         self.door.clone()
     }
 
-    /// The way to it for another caller in this process, such as the room's agent.
+    /// A connector for another caller in this process, such as the room's agent.
     pub fn door_for(&self, caller: SpiffeId) -> LocalDoor {
         LocalDoor { caller: PeerIdentity::of_this_process(caller), ..self.door() }
     }
 
-    /// Completes when the member has ended, for example on a full volume. [`Self::finish`] returns the cause.
+    /// Completes when the member has stopped, for example on a full volume. [`Self::finish`] returns the cause.
     pub fn ended(&self) -> impl Future<Output = ()> + use<> {
         let engine = self.engine.clone();
         async move { engine.ended().await }
     }
 
-    /// Ends the service. The folder is free when this returns.
+    /// Stops the service. The directory can be opened again when this returns.
     pub async fn stop(self) {
         drop(self.finish().await.inspect_err(|error| tracing::warn!(%error, "the member ended with an error")));
     }
 
-    /// The same, returning the error with which the member has ended by itself.
+    /// Like [`Self::stop`], but returns the error if the member had stopped by itself.
     pub async fn finish(self) -> Result<(), LocalError> {
         self.engine.stop().await;
-        // The thread has taken its last order: what is left to do is a job of the worker's, at most.
+        // Blocking is brief: the thread has its last input, and waits for at most one worker job.
         Ok(self.thread.join().unwrap_or(Err(MemberError::Panicked))?)
     }
 }
@@ -166,13 +166,13 @@ impl Dial for LocalDoor {
     }
 
     async fn dial_member(&self, address: &str, _: &str) -> Result<Channel, DialFailed> {
-        // There is no other member at the end of a pipe.
+        // A pipe always leads to the only member.
         self.dial(address).await
     }
 }
 
 impl LocalDoor {
-    /// A new pipe; the client's end.
+    /// Opens a new pipe, and returns the client's end.
     async fn pipe(&self) -> io::Result<DuplexStream> {
         let (ours, theirs) = duplex(PIPE_BYTES);
         let pipe = Pipe { stream: theirs, caller: self.caller.clone() };
@@ -181,8 +181,8 @@ impl LocalDoor {
     }
 }
 
-/// Trusts nobody: a member that is alone never connects to another one.
-fn nobody_to_dial() -> Result<Arc<ClientConfig>, LocalError> {
+/// A TLS configuration that trusts no server: a single member never connects to another.
+fn trustless_tls_config() -> Result<Arc<ClientConfig>, LocalError> {
     let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(LocalError::Tls)?;
     Ok(Arc::new(builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth()))

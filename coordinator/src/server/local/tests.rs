@@ -1,4 +1,4 @@
-//! A member alone in its folder, on simulated disks.
+//! Tests a single in-process member on simulated disks.
 
 use std::collections::BTreeSet;
 
@@ -30,12 +30,12 @@ fn created() -> Arc<dyn Disk> {
     disk
 }
 
-fn law(number: usize) -> JurisdictionName {
+fn zone(number: usize) -> JurisdictionName {
     JurisdictionName::new(&format!("zone-{number}")).unwrap()
 }
 
 fn put(number: usize) -> PutJurisdiction {
-    PutJurisdiction { name: law(number), codes: [CountryCode::new("DE").unwrap()].into() }
+    PutJurisdiction { name: zone(number), codes: [CountryCode::new("DE").unwrap()].into() }
 }
 
 fn names(local: &LocalMember) -> BTreeSet<JurisdictionName> {
@@ -44,35 +44,35 @@ fn names(local: &LocalMember) -> BTreeSet<JurisdictionName> {
 }
 
 #[test]
-fn it_leads_at_once_and_remembers_what_it_answered() {
+fn the_member_leads_immediately_and_keeps_acknowledged_changes() {
     let disk = created();
     let mut local = open(&disk).unwrap();
     local.submit(put(1)).unwrap();
-    assert_eq!(names(&local), [law(1)].into());
+    assert_eq!(names(&local), [zone(1)].into());
     drop(local);
     let mut local = open(&disk).unwrap();
-    assert_eq!((names(&local), local.boot()), ([law(1)].into(), 2));
+    assert_eq!((names(&local), local.boot()), ([zone(1)].into(), 2));
     assert!(local.is_digest_right().unwrap());
-    local.submit(RemoveJurisdiction { name: law(1) }).unwrap();
+    local.submit(RemoveJurisdiction { name: zone(1) }).unwrap();
     drop(local);
     assert_eq!(names(&open(&disk).unwrap()), BTreeSet::new());
 }
 
 #[test]
-fn what_the_rules_reject_is_told_and_what_goes_with_it_has_its_own_outcome() {
+fn a_rejection_is_returned_and_the_rest_of_the_batch_is_applied() {
     let mut local = open(&created()).unwrap();
-    let commands = vec![put(1).into(), RemoveJurisdiction { name: law(9) }.into(), put(2).into()];
+    let commands = vec![put(1).into(), RemoveJurisdiction { name: zone(9) }.into(), put(2).into()];
     let refused = local.submit_all(commands);
     assert!(matches!(refused, Err(LocalError::Rejected(Refusal::Missing(Thing::Jurisdiction)))), "{refused:?}");
-    assert_eq!(names(&local), [law(1), law(2)].into());
-    // Answers of the call before are not taken for answers to the next one.
-    let refused = local.submit_all(vec![put(3).into(), put(4).into(), RemoveJurisdiction { name: law(9) }.into()]);
+    assert_eq!(names(&local), [zone(1), zone(2)].into());
+    // Answers to the previous call are not mistaken for answers to the next.
+    let refused = local.submit_all(vec![put(3).into(), put(4).into(), RemoveJurisdiction { name: zone(9) }.into()]);
     assert!(matches!(refused, Err(LocalError::Rejected(_))), "{refused:?}");
     local.submit_all(vec![put(5).into(), put(6).into(), put(7).into()]).unwrap();
 }
 
 #[test]
-fn more_requests_than_a_session_remembers_are_agreed_on_in_parts() {
+fn more_requests_than_a_session_remembers_are_committed_in_batches() {
     let mut local = open(&created()).unwrap();
     let commands = (0..2_500).map(|number| put(number % 600).into()).collect();
     assert_eq!(local.submit_all(commands).unwrap().len(), 2_500);
@@ -80,7 +80,7 @@ fn more_requests_than_a_session_remembers_are_agreed_on_in_parts() {
 }
 
 #[test]
-fn slow_openings_that_only_read_let_nothing_grow() {
+fn slow_reopening_without_writes_does_not_grow_the_log() {
     let disk = created();
     let bytes = || disk.list("log").unwrap().iter().map(|entry| entry.len).sum::<u64>();
     for number in 0..2_000 {
@@ -95,7 +95,7 @@ fn slow_openings_that_only_read_let_nothing_grow() {
 }
 
 #[test]
-fn a_member_that_waits_for_a_group_does_not_lead() {
+fn a_member_that_is_joining_a_cluster_is_refused() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     let founder = MemberId::from_number(1).unwrap();
     let group = GroupIdentity { cluster: ClusterId([1; 16]), epoch: ClusterEpoch(1), founder };
@@ -103,8 +103,8 @@ fn a_member_that_waits_for_a_group_does_not_lead() {
     assert!(matches!(open(&disk), Err(LocalError::NotAlone)));
 }
 
-/// A life with several openings; the numbers that were acknowledged.
-fn live(disk: &Arc<dyn Disk>) -> BTreeSet<JurisdictionName> {
+/// Runs a workload that opens the member twice. Returns the jurisdictions whose creation was acknowledged.
+fn run_workload(disk: &Arc<dyn Disk>) -> BTreeSet<JurisdictionName> {
     let mut acknowledged = BTreeSet::new();
     let mut life = || -> Result<(), LocalError> {
         create(disk)?;
@@ -114,11 +114,11 @@ fn live(disk: &Arc<dyn Disk>) -> BTreeSet<JurisdictionName> {
                 let number = opening * 1_000 + number;
                 if number % 16 < 14 {
                     local.submit(put(number))?;
-                    acknowledged.insert(law(number));
+                    acknowledged.insert(zone(number));
                 }
             }
             local.submit_all(vec![put(opening * 1_000 + 500).into(), put(opening * 1_000 + 501).into()])?;
-            acknowledged.extend([law(opening * 1_000 + 500), law(opening * 1_000 + 501)]);
+            acknowledged.extend([zone(opening * 1_000 + 500), zone(opening * 1_000 + 501)]);
         }
         Ok(())
     };
@@ -127,20 +127,20 @@ fn live(disk: &Arc<dyn Disk>) -> BTreeSet<JurisdictionName> {
 }
 
 #[test]
-fn slow_whatever_fails_and_wherever_what_was_answered_is_there_and_work_goes_on() {
+fn slow_acknowledged_changes_survive_any_disk_fault_and_the_member_reopens() {
     let counting = Arc::new(FailpointDisk::counting(Arc::new(SimDisk::from_seed(0))));
     let disk: Arc<dyn Disk> = Arc::<FailpointDisk>::clone(&counting);
-    assert_eq!(live(&disk).len(), 2 * (56 + 2));
+    assert_eq!(run_workload(&disk).len(), 2 * (56 + 2));
     let operations = counting.log().len();
     let faults = [Fault::Kill, Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails];
     for (at, fault) in (0..operations).flat_map(|at| faults.map(|fault| (at, fault))) {
-        // Most operations are those of one write after the other, which are all alike.
+        // Sample the later operations, which are mostly identical writes.
         if at > 120 && at % 7 != 0 {
             continue;
         }
         let sim = SimDisk::from_seed(at as u64);
         let failing: Arc<dyn Disk> = Arc::new(FailpointDisk::failing(Arc::new(sim.clone()), at, fault));
-        let acknowledged = live(&failing);
+        let acknowledged = run_workload(&failing);
         sim.crash_with(if at.is_multiple_of(2) { Unsynced::BySeed } else { Unsynced::Kept });
         let disk: Arc<dyn Disk> = Arc::new(sim);
         if !LocalMember::exists(disk.as_ref()).unwrap() {
@@ -154,7 +154,7 @@ fn slow_whatever_fails_and_wherever_what_was_answered_is_there_and_work_goes_on(
 }
 
 #[test]
-fn a_view_shows_all_that_was_answered_and_does_nothing_to_the_disk() {
+fn a_view_shows_all_acknowledged_changes_and_never_writes() {
     let counting = Arc::new(FailpointDisk::counting(created()));
     let disk: Arc<dyn Disk> = Arc::<FailpointDisk>::clone(&counting);
     let mut local = open(&disk).unwrap();
@@ -162,25 +162,25 @@ fn a_view_shows_all_that_was_answered_and_does_nothing_to_the_disk() {
     drop(local);
     open(&disk).unwrap().submit(put(2)).unwrap();
     let before = counting.log().len();
-    // Several at a time, whoever has the lock below.
+    // Several views can be open at once, regardless of the lock on the underlying disk.
     let look =
         || LocalView::look(Arc::clone(&disk), Arc::new(SimClock::starting_at(WallTime(1))), &SimEntropy::from_seed(1));
     let views = [look().unwrap(), look().unwrap()];
     for view in &views {
         let page = query::jurisdictions(view.rows(), None, 1_000).unwrap();
         let shown: BTreeSet<_> = page.rows.into_iter().map(|(name, _)| name).collect();
-        assert_eq!((shown, view.boot()), ([law(1), law(2)].into(), 2));
+        assert_eq!((shown, view.boot()), ([zone(1), zone(2)].into(), 2));
         assert!(view.is_digest_right().unwrap());
     }
     let reads = [DiskOp::OpenRead, DiskOp::Len, DiskOp::ReadAt, DiskOp::List, DiskOp::Exists, DiskOp::FreeSpace];
     let others: Vec<_> = counting.log().into_iter().skip(before).filter(|op| !reads.contains(&op.op)).collect();
     assert!(others.is_empty(), "{others:?}");
     drop(views);
-    assert_eq!(names(&open(&disk).unwrap()), [law(1), law(2)].into());
+    assert_eq!(names(&open(&disk).unwrap()), [zone(1), zone(2)].into());
 }
 
 #[test]
-fn every_opening_signs_what_those_before_it_did() {
+fn each_open_signs_the_events_of_earlier_ones() {
     let disk = created();
     for number in 0..3 {
         open(&disk).unwrap().submit(put(number)).unwrap();
@@ -188,17 +188,17 @@ fn every_opening_signs_what_those_before_it_did() {
     let local = open(&disk).unwrap();
     let checkpoint = newest_checkpoint(local.rows()).unwrap().unwrap();
     let trusted = TrustedKeys::new(audit_keys(local.rows()).unwrap().into_iter().map(|row| row.key)).unwrap();
-    let promised = checkpoint.verify(&trusted).unwrap().checkpoint().head().size;
-    // The key's registration and two changes; the third was made together with the promise.
-    assert_eq!((promised, audit::head(local.rows()).unwrap().size), (TreeSize(3), TreeSize(4)));
+    let covered = checkpoint.verify(&trusted).unwrap().checkpoint().head().size;
+    // The key's registration and two changes are covered; the third change was submitted with the checkpoint.
+    assert_eq!((covered, audit::head(local.rows()).unwrap().size), (TreeSize(3), TreeSize(4)));
 }
 
 #[test]
-fn a_key_that_cannot_be_used_keeps_nothing_from_being_done() {
+fn an_unusable_audit_key_does_not_block_requests() {
     let disk = created();
     open(&disk).unwrap().submit(put(1)).unwrap();
     durable_replace(&disk, "audit.key", b"no key").unwrap();
     let mut local = open(&disk).unwrap();
     local.submit(put(2)).unwrap();
-    assert_eq!(names(&local), [law(1), law(2)].into());
+    assert_eq!(names(&local), [zone(1), zone(2)].into());
 }

@@ -1,8 +1,8 @@
-//! The rows of a member that is alone, for whoever only reads them.
+//! A read-only view of a single member's state.
 //!
-//! Owns an opening that changes nothing: all of it happens over the folder, in memory, and is forgotten with the view. So
-//! it needs no sync, and works where nothing can be written. The lock on the folder is the caller's: nobody may write
-//! there while the view lives, or it would show a mixture.
+//! The member is opened on an in-memory overlay of its directory, which is discarded with the view. So a view needs no
+//! sync and works on a read-only volume. The caller must lock the directory: a write while the view exists would make
+//! the view inconsistent.
 
 use std::sync::Arc;
 
@@ -14,22 +14,22 @@ use super::{LocalError, LocalMember};
 use crate::id::MemberId;
 use crate::state::{Actor, Rows};
 
-/// A member that is looked at.
+/// A member that is open for reading only.
 pub struct LocalView(LocalMember);
 
 impl LocalView {
-    /// Looks at the member in a folder.
+    /// Opens a view of the member in a directory.
     pub fn look(disk: Arc<dyn Disk>, clock: Arc<dyn Clock>, entropy: &dyn Entropy) -> Result<Self, LocalError> {
         let overlay: Arc<dyn Disk> = Arc::new(OverlayDisk::with_own_locks(disk));
-        LocalMember::leading(&overlay, clock, entropy, Actor::System).map(Self)
+        LocalMember::open_as_leader(&overlay, clock, entropy, Actor::System).map(Self)
     }
 
-    /// Who it is.
+    /// The member's id.
     pub const fn member(&self) -> MemberId {
         self.0.member()
     }
 
-    /// How often the member was opened to be written, as far as it counts that.
+    /// The member's boot count, excluding this view: the number of times it was opened for writing.
     pub const fn boot(&self) -> u64 {
         self.0.boot().saturating_sub(1)
     }
@@ -39,12 +39,12 @@ impl LocalView {
         self.0.accrued_ms()
     }
 
-    /// The state as it is.
+    /// The current state.
     pub fn rows(&self) -> &Rows {
         self.0.rows()
     }
 
-    /// Whether all rows together have the digest that the state keeps of them. Reads every row.
+    /// Whether the digest of all rows matches the stored digest. Reads every row.
     pub fn is_digest_right(&self) -> Result<bool, LocalError> {
         self.0.is_digest_right()
     }

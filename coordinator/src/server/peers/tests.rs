@@ -1,4 +1,4 @@
-//! What a member takes from others, and what it does not.
+//! Tests which peers and snapshots a member accepts.
 
 use std::io;
 
@@ -26,13 +26,13 @@ use crate::state::registry::members::{PutMember, RetireMember};
 use crate::store;
 
 const DEADLINE: Duration = Duration::from_secs(30);
-/// The kind of a message by which a leader says that it leads.
+/// The Raft message type of a leader's heartbeat.
 const HEARTBEAT: u32 = 6;
-/// Bytes before the rows of a state.
+/// The size of a snapshot's header, which precedes its rows.
 const START_BYTES: usize = 17;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_was_removed_is_not_listened_to() {
+async fn a_removed_member_is_refused() {
     let it = Installation::start().await;
     let request = |number| {
         let mut request = Request::new(());
@@ -50,8 +50,8 @@ async fn a_member_that_was_removed_is_not_listened_to() {
     admit(&it.engine, &request(1)).await.unwrap();
 }
 
-/// A newcomer, and the state that its leader sends it.
-struct Receipt {
+/// A new member, and the snapshot that its leader sends it.
+struct SnapshotFixture {
     engine: Engine,
     sim: SimDisk,
     disk: Arc<dyn Disk>,
@@ -61,22 +61,22 @@ struct Receipt {
     bytes: Vec<u8>,
 }
 
-impl Receipt {
-    /// One that has heard its leader.
+impl SnapshotFixture {
+    /// Creates a member that has received a heartbeat from its leader.
     async fn new() -> Self {
-        let receipt = Self::unheard().await;
-        let Some(Content::Log(sent)) = &receipt.envelope.content else { panic!("{:?}", receipt.envelope) };
+        let fixture = Self::without_leader().await;
+        let Some(Content::Log(sent)) = &fixture.envelope.content else { panic!("{:?}", fixture.envelope) };
         let heartbeat = LogMessage { kind: HEARTBEAT, term: sent.term, ..LogMessage::default() };
-        let heartbeat = Envelope { content: Some(Content::Log(heartbeat)), ..receipt.envelope.clone() };
-        receipt.engine.envelope(heartbeat).await.unwrap();
-        let (mut standing, leader) = (receipt.engine.watch(), Some(receipt.leader));
+        let heartbeat = Envelope { content: Some(Content::Log(heartbeat)), ..fixture.envelope.clone() };
+        fixture.engine.envelope(heartbeat).await.unwrap();
+        let (mut standing, leader) = (fixture.engine.watch(), Some(fixture.leader));
         let heard = standing.wait_for(|standing| standing.leader == leader);
         tokio::time::timeout(DEADLINE, heard).await.expect("it hears its leader").unwrap();
-        receipt
+        fixture
     }
 
-    /// One that knows of no leader yet.
-    async fn unheard() -> Self {
+    /// Creates a member that knows no leader yet.
+    async fn without_leader() -> Self {
         let group = Group::of(2);
         let identity = group.member(0).identity().group();
         let (envelope, bytes) = group.carried();
@@ -92,7 +92,7 @@ impl Receipt {
         Self { engine, sim, disk, leader, client, envelope, bytes }
     }
 
-    /// Sends an envelope and bytes in parts, and says how that ended.
+    /// Sends an envelope and then the bytes in parts, and returns the result.
     async fn send(&mut self, envelope: Envelope, bytes: &[u8]) -> Result<(), Code> {
         let pieces = bytes.chunks(1_000).map(|piece| Part::Bytes(piece.to_vec().into()));
         let parts: Vec<_> = std::iter::once(Part::Envelope(envelope)).chain(pieces).collect();
@@ -113,28 +113,28 @@ impl Receipt {
         }
     }
 
-    /// Bytes of all files.
+    /// The total size of all files.
     fn used(&self) -> u64 {
         let dirs = ["", "log", store::DIR];
         dirs.iter().flat_map(|dir| self.disk.list(dir).unwrap()).map(|entry| entry.len).sum()
     }
 
-    /// Waits until the member's folder has nothing but its own state.
-    async fn left_nothing(&self) {
+    /// Waits until the member's directory holds only its own state.
+    async fn wait_for_cleanup(&self) {
         wait::until_async("the removal of the partial state", async || self.disk.list(store::DIR).unwrap().len() <= 1)
             .await;
     }
 
-    /// Waits until the member stands where the state does that was sent.
-    async fn is_installed(&self) {
+    /// Waits until the member has installed the snapshot.
+    async fn wait_until_installed(&self) {
         let (mut applied, index) = (self.engine.applied(), LogIndex(self.facts().index));
         let installed = applied.wait_for(|applied| *applied == index);
         tokio::time::timeout(DEADLINE, installed).await.expect("it takes the state's place").unwrap();
-        self.left_nothing().await;
+        self.wait_for_cleanup().await;
     }
 }
 
-/// A way to a member's service for another one.
+/// A client of a member's peer service, authenticated as the member `from`.
 async fn client(engine: &Engine, disk: &Arc<dyn Disk>, from: MemberId) -> PeersClient<Channel> {
     let folder = engine.inspect(Member::folder).await.unwrap();
     let service = PeerService::new(engine.clone(), Arc::clone(disk), folder);
@@ -157,101 +157,101 @@ async fn client(engine: &Engine, disk: &Arc<dyn Disk>, from: MemberId) -> PeersC
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_is_taken_as_it_was_sent_or_leaves_nothing() {
-    let mut receipt = Receipt::new().await;
-    let (envelope, bytes) = (receipt.envelope.clone(), receipt.bytes.clone());
+async fn a_snapshot_is_installed_intact_or_leaves_no_files() {
+    let mut fixture = SnapshotFixture::new().await;
+    let (envelope, bytes) = (fixture.envelope.clone(), fixture.bytes.clone());
     let (half, _) = bytes.split_at(bytes.len() / 2);
     let longer = [bytes.as_slice(), &[0]].concat();
     let mut changed = bytes.clone();
     changed[half.len()] ^= 1;
     for spoilt in [half, &longer, &changed, &[]] {
-        assert_eq!(receipt.send(envelope.clone(), spoilt).await, Err(Code::InvalidArgument));
-        receipt.left_nothing().await;
+        assert_eq!(fixture.send(envelope.clone(), spoilt).await, Err(Code::InvalidArgument));
+        fixture.wait_for_cleanup().await;
     }
-    assert_eq!(receipt.send(envelope, &bytes).await, Ok(()));
-    receipt.is_installed().await;
+    assert_eq!(fixture.send(envelope, &bytes).await, Ok(()));
+    fixture.wait_until_installed().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_that_another_sender_claims_is_not_taken() {
-    let mut receipt = Receipt::new().await;
-    let (envelope, bytes) = (receipt.envelope.clone(), receipt.bytes.clone());
+async fn a_snapshot_with_a_wrong_sender_or_envelope_is_refused() {
+    let mut fixture = SnapshotFixture::new().await;
+    let (envelope, bytes) = (fixture.envelope.clone(), fixture.bytes.clone());
     let claimed = Envelope { from: 3, ..envelope.clone() };
-    assert_eq!(receipt.send(claimed, &bytes).await, Err(Code::PermissionDenied));
+    assert_eq!(fixture.send(claimed, &bytes).await, Err(Code::PermissionDenied));
     let empty = Envelope { content: None, ..envelope.clone() };
-    assert_eq!(receipt.send(empty, &bytes).await, Err(Code::InvalidArgument));
+    assert_eq!(fixture.send(empty, &bytes).await, Err(Code::InvalidArgument));
     let twice = vec![Part::Envelope(envelope.clone()), Part::Envelope(envelope)];
-    assert_eq!(receipt.send_parts(twice).await, Err(Code::InvalidArgument));
-    assert_eq!(receipt.send_parts(vec![Part::Bytes(bytes.into())]).await, Err(Code::InvalidArgument));
-    receipt.left_nothing().await;
+    assert_eq!(fixture.send_parts(twice).await, Err(Code::InvalidArgument));
+    assert_eq!(fixture.send_parts(vec![Part::Bytes(bytes.into())]).await, Err(Code::InvalidArgument));
+    fixture.wait_for_cleanup().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_is_taken_from_the_leader_alone() {
-    let mut unheard = Receipt::unheard().await;
-    let (envelope, bytes) = (unheard.envelope.clone(), unheard.bytes.clone());
-    assert_eq!(unheard.send(envelope.clone(), &bytes).await, Err(Code::Unavailable), "nobody leads yet");
-    let mut receipt = Receipt::new().await;
+async fn a_snapshot_is_accepted_only_from_the_leader() {
+    let mut without_leader = SnapshotFixture::without_leader().await;
+    let (envelope, bytes) = (without_leader.envelope.clone(), without_leader.bytes.clone());
+    assert_eq!(without_leader.send(envelope.clone(), &bytes).await, Err(Code::Unavailable), "nobody leads yet");
+    let mut fixture = SnapshotFixture::new().await;
     let other = MemberId::from_number(3).unwrap();
-    receipt.client = client(&receipt.engine, &receipt.disk, other).await;
+    fixture.client = client(&fixture.engine, &fixture.disk, other).await;
     let own = Envelope { from: other.number(), ..envelope };
-    assert_eq!(receipt.send(own, &bytes).await, Err(Code::PermissionDenied));
-    receipt.left_nothing().await;
+    assert_eq!(fixture.send(own, &bytes).await, Err(Code::PermissionDenied));
+    fixture.wait_for_cleanup().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_that_unpacks_without_end_is_given_up() {
-    let receipt = Receipt::new().await;
-    let mut bytes = receipt.bytes[..START_BYTES].to_vec();
+async fn a_snapshot_that_expands_into_the_spare_space_is_abandoned() {
+    let fixture = SnapshotFixture::new().await;
+    let mut bytes = fixture.bytes[..START_BYTES].to_vec();
     let mut rows = RowsWriter::new(&mut bytes).unwrap();
     for number in 0..24 {
         rows.write(&vec![(vec![200, number], vec![0; 1024 * 1024])]).unwrap();
     }
     rows.finish().unwrap();
     let digest = blake3::hash(&bytes).as_bytes().to_vec();
-    let facts = SnapshotFacts { file_bytes: bytes.len() as u64, file_digest: digest.into(), ..receipt.facts() };
+    let facts = SnapshotFacts { file_bytes: bytes.len() as u64, file_digest: digest.into(), ..fixture.facts() };
     let content = Some(Content::Log(LogMessage { snapshot: Some(facts), ..LogMessage::default() }));
-    let share = receipt.engine.inspect(Member::folder).await.unwrap().take().unwrap();
-    let envelope = Envelope { content, ..receipt.envelope.clone() };
-    let mut incoming = Incoming::begin(&receipt.disk, share, envelope, 0).unwrap();
+    let share = fixture.engine.inspect(Member::folder).await.unwrap().take().unwrap();
+    let envelope = Envelope { content, ..fixture.envelope.clone() };
+    let mut incoming = Incoming::begin(&fixture.disk, share, envelope, 0).unwrap();
     incoming.take(&bytes).unwrap();
-    // All of it would fit.
-    receipt.sim.set_capacity(receipt.used() + SPARE_BYTES + 8 * 1024 * 1024);
+    // The rows would fit on the disk, but not without using the reserved spare space.
+    fixture.sim.set_capacity(fixture.used() + SPARE_BYTES + 8 * 1024 * 1024);
     assert!(matches!(incoming.stage(), Err(StageError::Disk(DiskError::NoSpace { .. }))));
-    receipt.left_nothing().await;
+    fixture.wait_for_cleanup().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_that_breaks_midway_leaves_nothing_and_keeps_nobody_out() {
-    let mut receipt = Receipt::new().await;
-    let (envelope, bytes) = (receipt.envelope.clone(), receipt.bytes.clone());
+async fn a_broken_transfer_leaves_no_files_and_does_not_block_the_next() {
+    let mut fixture = SnapshotFixture::new().await;
+    let (envelope, bytes) = (fixture.envelope.clone(), fixture.bytes.clone());
     let (parts, sent) = mpsc::channel(1);
-    let mut client = receipt.client.clone();
+    let mut client = fixture.client.clone();
     let sending = tokio::spawn(async move { client.install(ReceiverStream::new(sent)).await.map(|_| ()) });
     for part in [Part::Envelope(envelope.clone()), Part::Bytes(bytes[..100].to_vec().into())] {
         parts.send(SnapshotPart { part: Some(part) }).await.unwrap();
     }
-    wait::until_async("the start of the transfer", async || receipt.disk.list(store::DIR).unwrap().len() >= 2).await;
-    assert_eq!(receipt.send(envelope.clone(), &bytes).await, Err(Code::ResourceExhausted));
+    wait::until_async("the start of the transfer", async || fixture.disk.list(store::DIR).unwrap().len() >= 2).await;
+    assert_eq!(fixture.send(envelope.clone(), &bytes).await, Err(Code::ResourceExhausted));
     sending.abort();
-    // The thread that wrote the first one may be about to end.
-    let is_accepted = async || receipt.send(envelope.clone(), &bytes).await != Err(Code::ResourceExhausted);
+    // The writer thread of the first transfer may still be finishing.
+    let is_accepted = async || fixture.send(envelope.clone(), &bytes).await != Err(Code::ResourceExhausted);
     wait::until_async("the next transfer", is_accepted).await;
-    receipt.is_installed().await;
+    fixture.wait_until_installed().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_state_for_which_there_is_no_space_is_taken_later() {
-    let mut receipt = Receipt::new().await;
-    let (envelope, bytes) = (receipt.envelope.clone(), receipt.bytes.clone());
-    let used = receipt.used();
-    // None for the bytes; enough for these, and not for the rows.
+async fn a_snapshot_refused_for_lack_of_space_is_accepted_later() {
+    let mut fixture = SnapshotFixture::new().await;
+    let (envelope, bytes) = (fixture.envelope.clone(), fixture.bytes.clone());
+    let used = fixture.used();
+    // First no space for the received bytes; then enough for them, but not for the unpacked rows.
     for spare in [0, bytes.len() as u64 + 4_096] {
-        receipt.sim.set_capacity(used + spare);
-        assert_eq!(receipt.send(envelope.clone(), &bytes).await, Err(Code::Unavailable), "{spare} bytes to spare");
-        receipt.left_nothing().await;
+        fixture.sim.set_capacity(used + spare);
+        assert_eq!(fixture.send(envelope.clone(), &bytes).await, Err(Code::Unavailable), "{spare} bytes to spare");
+        fixture.wait_for_cleanup().await;
     }
-    receipt.sim.set_capacity(u64::MAX);
-    assert_eq!(receipt.send(envelope, &bytes).await, Ok(()));
-    receipt.is_installed().await;
+    fixture.sim.set_capacity(u64::MAX);
+    assert_eq!(fixture.send(envelope, &bytes).await, Ok(()));
+    fixture.wait_until_installed().await;
 }

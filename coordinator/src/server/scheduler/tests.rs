@@ -1,4 +1,4 @@
-//! Turns that have to wait.
+//! Tests scheduler iterations on an overloaded member.
 
 use strongroom_platform::clock::SystemClock;
 
@@ -8,11 +8,11 @@ use crate::member::Event;
 use crate::server::api::tests::installation::Installation;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_turn_that_has_to_wait_ends_no_reign() {
+async fn a_skipped_iteration_keeps_the_state_of_the_leader_term() {
     let it = Installation::start().await;
     let mut scheduler = SchedulerLoop::new(it.engine.clone(), Arc::default(), Arc::new(SystemClock));
     assert!(scheduler.turn().await);
-    let is_whole = |scheduler: &SchedulerLoop| scheduler.reign.as_ref().is_some_and(|it| it.scheduler.roll.is_whole());
+    let is_whole = |scheduler: &SchedulerLoop| scheduler.leader_term.as_ref().is_some_and(|it| it.scheduler.roll.is_whole());
     assert!(is_whole(&scheduler));
 
     let (begun, begins) = tokio::sync::oneshot::channel();

@@ -1,4 +1,4 @@
-//! Copies, and what becomes of them when nobody wants them any more.
+//! Tests that state copies are removed when their client stalls or disconnects.
 
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::Disk;
@@ -9,10 +9,10 @@ use crate::server::api::tests::installation::Installation;
 use crate::store;
 
 const DEADLINE: Duration = Duration::from_secs(30);
-/// Short, so that a test need not wait; nobody reads at all.
+/// A short timeout keeps the test fast; the client never reads.
 const STALL: Duration = Duration::from_millis(50);
 
-/// Files in the folder of the state beside the state itself.
+/// The number of staged copies in the state directory.
 fn copies(disk: &dyn Disk) -> usize {
     disk.list(store::DIR).unwrap().iter().filter(|entry| entry.name.ends_with(".staged")).count()
 }
@@ -21,36 +21,36 @@ fn clock() -> Arc<dyn Clock> {
     Arc::new(SystemClock)
 }
 
-/// Somewhere that takes nothing: one message waits there already.
-fn stuck() -> (Parts, mpsc::Receiver<Result<BackupPart, Status>>) {
+/// A sender whose channel is already full.
+fn stuck() -> (PartSender, mpsc::Receiver<Result<BackupPart, Status>>) {
     let (to, stream) = mpsc::channel(1);
     to.try_send(Ok(BackupPart { part: None })).unwrap();
-    (Parts { to, stall_max: STALL }, stream)
+    (PartSender { to, stall_max: STALL }, stream)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_does_not_read_is_cut_off_and_leaves_no_copy() {
+async fn a_stalled_client_is_disconnected_and_leaves_no_copy() {
     let it = Installation::start().await;
     let state = it.engine.copy().await.unwrap().unwrap_or_else(|answer| panic!("{answer:?}"));
     assert_eq!(copies(it.disk.as_ref()), 1);
     let identity = it.engine.inspect(|member| *member.identity()).await.unwrap();
-    let alone = Arc::new(Semaphore::new(1));
-    let permit = Arc::clone(&alone).try_acquire_owned().unwrap();
-    let copy = Copy { state, identity, clock: clock(), _alone: permit };
+    let exclusive = Arc::new(Semaphore::new(1));
+    let permit = Arc::clone(&exclusive).try_acquire_owned().unwrap();
+    let copy = Copy { state, identity, clock: clock(), _permit: permit };
     let (parts, _stream) = stuck();
     let runtime = Handle::current();
     let writing = tokio::task::spawn_blocking(move || copy.write(parts, runtime));
     let written = tokio::time::timeout(DEADLINE, writing).await.expect("it is cut off").unwrap();
     assert_eq!(written.unwrap_err().code, "stalled");
-    assert_eq!((copies(it.disk.as_ref()), alone.available_permits()), (0, 1));
+    assert_eq!((copies(it.disk.as_ref()), exclusive.available_permits()), (0, 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_that_nobody_waits_for_any_more_is_removed() {
+async fn an_abandoned_copy_is_removed() {
     let it = Installation::start().await;
-    // Hardly ever is it there at once.
+    // The copy is almost never ready at once, so this abandons it.
     drop(tokio::time::timeout(Duration::ZERO, it.engine.copy()).await);
-    // Copies are made one after the other: when this one is there, the one before is gone.
+    // Copies are made sequentially: when this one is ready, the previous one has been removed.
     let copy = tokio::time::timeout(DEADLINE, it.engine.copy()).await.expect("in time").unwrap();
     let copy = copy.unwrap_or_else(|answer| panic!("{answer:?}"));
     assert_eq!(copies(it.disk.as_ref()), 1);
@@ -59,7 +59,7 @@ async fn a_copy_that_nobody_waits_for_any_more_is_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_goes_away_leaves_no_copy_and_keeps_nobody_out() {
+async fn a_disconnected_client_leaves_no_copy_and_does_not_block_others() {
     let (it, operator, _) = Installation::founded().await;
     let backups = Backups::new(clock());
     drop(backups.clone().follow(it.engine.clone(), operator.clone()));
@@ -71,7 +71,7 @@ async fn a_client_that_goes_away_leaves_no_copy_and_keeps_nobody_out() {
             while let Some(part) = stream.next().await {
                 match part.unwrap().part.unwrap() {
                     Part::Piece(piece) => bytes += piece.len(),
-                    // The one before is not noticed to be gone yet.
+                    // The server has not yet noticed that the previous client disconnected.
                     Part::Failure(failure) if failure.code == "busy" => is_busy = true,
                     Part::Failure(failure) => panic!("{failure:?}"),
                 }
@@ -82,7 +82,7 @@ async fn a_client_that_goes_away_leaves_no_copy_and_keeps_nobody_out() {
         }
     };
     assert!(tokio::time::timeout(DEADLINE, kept).await.expect("in time") > 0);
-    let is_free = async { drop(Arc::clone(&backups.alone).acquire_owned().await) };
+    let is_free = async { drop(Arc::clone(&backups.exclusive).acquire_owned().await) };
     tokio::time::timeout(DEADLINE, is_free).await.expect("in time");
     assert_eq!(copies(it.disk.as_ref()), 0);
 }

@@ -1,6 +1,6 @@
-//! Commands about sources and their contracts.
+//! Converts the commands about sources and their backup policies.
 //!
-//! Owns the bounds of a contract at the door: one that is too long is refused before it is read.
+//! A backup policy that exceeds the size limit is rejected before it is parsed.
 
 use strongroom_core::manifest::ClassTags;
 use strongroom_proto::operators::v1::{

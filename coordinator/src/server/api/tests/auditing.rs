@@ -1,4 +1,4 @@
-//! What was asked for is in the audit log, signed, and proven with nothing else at hand.
+//! Tests that requests are recorded in the audit log, signed, and verifiable offline.
 
 use strongroom_core::audit::{
     AuditEvent, Decision, EventProof, ExportLines, ExportWriter, KeyName, SignedCheckpoint, TrustedKeys, VerifierKey,
@@ -47,12 +47,12 @@ fn keys(standing: &AuditStanding) -> Vec<VerifierKey> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn decision_and_policy_stand_in_the_log_the_denied_ones_too() {
+async fn the_audit_log_records_decision_and_policy_including_denials() {
     let (mut it, operator, auditor) = Installation::founded().await;
     it.next(&auditor, put("FR", &["FR"])).await.unwrap_err();
     let remove = || Wire::RemoveJurisdiction(RemoveJurisdiction { name: "IT".to_owned() });
     it.ask(&auditor, None, remove()).await.unwrap_err();
-    // What is repeated is counted, and told when the hour is over.
+    // Repeated denials are only counted, and recorded at the end of the hour.
     it.next(&auditor, put("ES", &["ES"])).await.unwrap_err();
     it.ask(&auditor, None, remove()).await.unwrap_err();
     let events = events(&it, &operator, 2).await;
@@ -86,7 +86,7 @@ async fn a_checkpoint_is_signed_once_and_shown_with_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_exported_and_proven_verifies_offline() {
+async fn exports_and_proofs_verify_offline() {
     let (mut it, operator, auditor) = Installation::founded().await;
     signer(&it).sign(&it.engine).await.unwrap();
     let earlier = SignedCheckpoint::parse(&standing(&it, &auditor).await.checkpoint).unwrap();

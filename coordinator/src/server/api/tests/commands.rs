@@ -1,4 +1,4 @@
-//! Who may command what, hostile requests, and requests that are asked again.
+//! Tests authorisation of commands, malformed requests, and retries.
 
 use strongroom_platform::tls::Role;
 use strongroom_proto::common::v1::Class;
@@ -28,7 +28,7 @@ async fn a_member_adds_the_first_operator_who_does_the_rest() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_loses_the_role_loses_the_right() {
+async fn losing_a_role_revokes_its_permissions() {
     let (mut it, operator, auditor) = Installation::founded().await;
     let failure = it.next(&auditor, put("FR", &["FR"])).await.unwrap_err();
     assert_eq!((failure.class(), failure.code.as_str()), (Class::Rejected, "forbidden"));
@@ -40,7 +40,7 @@ async fn whoever_loses_the_role_loses_the_right() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_is_denied_may_nothing_whatever_the_role() {
+async fn a_denied_identity_is_refused_regardless_of_role() {
     let (mut it, operator, auditor) = Installation::founded().await;
     let denied = Some(deny::Denied::Identity(auditor.id.to_string()));
     it.done(&operator, Wire::Deny(Deny { denied })).await;
@@ -50,7 +50,7 @@ async fn whoever_is_denied_may_nothing_whatever_the_role() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn agents_and_strangers_are_turned_away_at_the_door() {
+async fn agents_depots_and_unauthenticated_peers_are_refused() {
     let it = Installation::start().await;
     let request = || ExecuteRequest { session: None, command: None };
     let nobody = it.service.execute(tonic::Request::new(request())).await.unwrap_err();
@@ -105,7 +105,7 @@ fn hostile() -> Vec<Wire> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hostile_commands_are_refused_with_what_is_wrong() {
+async fn malformed_commands_are_rejected_with_a_reason() {
     let (mut it, operator, _) = Installation::founded().await;
     for command in hostile() {
         let failure = it.next(&operator, command.clone()).await.unwrap_err();
@@ -120,7 +120,7 @@ async fn hostile_commands_are_refused_with_what_is_wrong() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_that_is_asked_again_takes_effect_once() {
+async fn a_retried_request_takes_effect_once() {
     let (mut it, operator, _) = Installation::founded().await;
     let friend = it.peer(Role::Operator, 5);
     let session = it.session();
@@ -134,7 +134,7 @@ async fn a_request_that_is_asked_again_takes_effect_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_whose_fate_is_not_known_is_never_called_failed() {
+async fn a_write_with_unknown_outcome_is_not_reported_as_failed() {
     let (mut it, operator, _) = Installation::founded().await;
     it.engine.stop().await;
     let failure = it.next(&operator, put("FR", &["FR"])).await.unwrap_err();
@@ -144,7 +144,7 @@ async fn a_write_whose_fate_is_not_known_is_never_called_failed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_token_lives_from_when_it_is_minted() {
+async fn a_token_lifetime_starts_when_it_is_minted() {
     let (mut it, operator, _) = Installation::founded().await;
     let site = PutSite { name: "berlin-1".into(), region: "berlin".into() };
     it.done(&operator, Wire::PutSite(site)).await;
@@ -167,7 +167,7 @@ async fn a_token_lives_from_when_it_is_minted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_auditor_changes_no_members() {
+async fn an_auditor_cannot_change_membership() {
     let (it, _, auditor) = Installation::founded().await;
     let promote = PromoteMember { member: it.identity.member.to_string(), replaces: String::new() };
     let change = Some(change_members_request::Change::Promote(promote));

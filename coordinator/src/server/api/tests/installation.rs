@@ -1,4 +1,4 @@
-//! A member on a simulated disk, its thread and its service.
+//! Test fixture: one member on a simulated disk, with its engine thread and operator service.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,10 +35,10 @@ use crate::state::{Command, Outcome};
 const TICK: Duration = Duration::from_millis(5);
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// The session of all commands that name none of their own.
+/// The default session for commands.
 pub(super) const SESSION: [u8; 16] = [7; 16];
 
-/// One member that leads, and people who ask it.
+/// A single-member cluster, with an issuer for client certificates.
 pub(crate) struct Installation {
     pub(super) service: OperatorService,
     pub(in crate::server) engine: Engine,
@@ -49,7 +49,7 @@ pub(crate) struct Installation {
 }
 
 impl Installation {
-    /// A member that leads and knows nothing besides itself and the place that it lies in.
+    /// Starts a leader whose state holds only the member itself, its region and its jurisdiction.
     pub(in crate::server) async fn start() -> Self {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
         let identity = Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SystemEntropy).unwrap();
@@ -77,7 +77,7 @@ impl Installation {
         installation
     }
 
-    /// Registers the member, as its founding does.
+    /// Registers the member, as bootstrap does.
     async fn register(&self) {
         let law = JurisdictionName::new("DE").unwrap();
         let codes = [CountryCode::new("DE").unwrap()].into();
@@ -86,7 +86,7 @@ impl Installation {
         self.agree(1, vec![places::PutJurisdiction { name: law, codes }.into(), region.into(), put.into()]).await;
     }
 
-    /// Lets the group agree on what it asks for itself, in a session of its own.
+    /// Commits commands as the system actor, in a new session.
     pub(in crate::server) async fn agree(&self, session: u8, mut commands: Vec<Command>) {
         let session = ClientSession([session; 16]);
         commands.insert(0, crate::state::cluster::session::OpenSession { session }.into());
@@ -105,7 +105,7 @@ impl Installation {
         }
     }
 
-    /// One with an operator, an auditor, a jurisdiction and a region.
+    /// Starts a cluster with an operator, an auditor, a jurisdiction and a region.
     pub(in crate::server) async fn founded() -> (Self, PeerIdentity, PeerIdentity) {
         let mut it = Self::start().await;
         let (operator, auditor) = (it.peer(Role::Operator, 1), it.peer(Role::Operator, 2));
@@ -118,7 +118,7 @@ impl Installation {
         (it, operator, auditor)
     }
 
-    /// Somebody with a certificate; number 1 of the members is this one.
+    /// Issues a certificate and returns its identity. Coordinator number 1 is this member.
     pub(in crate::server) fn peer(&self, role: Role, number: u8) -> PeerIdentity {
         let mut name = spiffe(role, number);
         if role == Role::Coordinator {
@@ -134,7 +134,7 @@ impl Installation {
         PeerIdentity::of_connection(&certificates).unwrap()
     }
 
-    /// Asks for a command in a session, or in none.
+    /// Executes a command, optionally in a session.
     pub(super) async fn ask(
         &self,
         peer: &PeerIdentity,
@@ -148,7 +148,7 @@ impl Installation {
         }
     }
 
-    /// Asks for a command under a number that was not used yet.
+    /// Executes a command with the next unused sequence number.
     pub(super) async fn next(&mut self, peer: &PeerIdentity, command: Wire) -> Result<u64, Failure> {
         let session = self.session();
         self.ask(peer, Some(session), command).await
@@ -176,14 +176,14 @@ pub(super) fn list(listing: Listing, after: &str, limit: u32) -> ListRequest {
     ListRequest { listing: listing.into(), after: after.into(), limit, source: String::new() }
 }
 
-/// A member in the region that there is.
+/// The details of a member in the fixture's region.
 pub(crate) fn member_details(name: &str) -> MemberDetails {
     let address = Address::new("here:1").unwrap();
     let (name, region) = (Name::new(name).unwrap(), Name::new("here").unwrap());
     MemberDetails { name, region, peer_address: address.clone(), api_address: address }
 }
 
-/// A request of somebody.
+/// A request from `peer`.
 pub(super) fn of<T>(peer: &PeerIdentity, message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.extensions_mut().insert(peer.clone());
@@ -218,7 +218,7 @@ fn issuer() -> Issuer {
     pending.into_issuer(&certificate).unwrap()
 }
 
-/// How a member without others shows itself to them.
+/// A TLS client configuration without certificates, for a member that has no peers.
 pub(crate) fn nobody() -> Arc<rustls::ClientConfig> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider);

@@ -1,4 +1,4 @@
-//! Pages, hostile readings, and watches.
+//! Tests pagination, malformed reads, and watches.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use super::installation::{Installation, list, of, put};
 const DEADLINE: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_listing_goes_on_where_the_page_ended() {
+async fn a_listing_resumes_after_the_previous_page() {
     let (mut it, operator, auditor) = Installation::founded().await;
     for code in ["AT", "BE", "FR", "IT"] {
         it.done(&operator, put(code, &[code])).await;
@@ -43,7 +43,7 @@ async fn a_listing_goes_on_where_the_page_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_listing_is_read_by_an_auditor_and_by_no_stranger() {
+async fn every_listing_is_readable_by_an_auditor_but_not_by_an_unknown_operator() {
     let (it, _, auditor) = Installation::founded().await;
     let stranger = it.peer(Role::Operator, 9);
     for number in 1..=13 {
@@ -59,7 +59,7 @@ async fn every_listing_is_read_by_an_auditor_and_by_no_stranger() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hostile_readings_are_refused_with_what_is_wrong() {
+async fn malformed_reads_are_rejected_with_a_reason() {
     let (it, _, auditor) = Installation::founded().await;
     let long = "x".repeat(70_000);
     let requests = [
@@ -94,7 +94,7 @@ fn deny(serial: u8) -> Wire {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_tells_what_is_and_then_what_changes() {
+async fn a_watch_sends_the_current_state_and_then_changes() {
     let (mut it, operator, auditor) = Installation::founded().await;
     it.done(&operator, deny(1)).await;
     let request = of(&auditor, WatchDenialsRequest { after_version: 0 });
@@ -115,7 +115,7 @@ async fn a_watch_tells_what_is_and_then_what_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_on_the_standing_ends_when_its_reader_is_no_operator_any_more() {
+async fn a_status_watch_ends_when_its_operator_is_removed() {
     let (mut it, operator, auditor) = Installation::founded().await;
     let mut watch = it.service.watch_standing(of(&auditor, StatusRequest {})).await.unwrap().into_inner();
     let mut next = async || tokio::time::timeout(DEADLINE, watch.next()).await.expect("in time");
@@ -131,7 +131,7 @@ async fn a_watch_on_the_standing_ends_when_its_reader_is_no_operator_any_more() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_on_the_runs_of_no_source_ends_at_once() {
+async fn a_run_watch_on_an_unknown_source_ends_immediately() {
     let (it, _, auditor) = Installation::founded().await;
     let request = of(&auditor, WatchRunsRequest { source: "nothing".into() });
     let mut watch = it.service.watch_runs(request).await.unwrap().into_inner();
@@ -140,7 +140,7 @@ async fn a_watch_on_the_runs_of_no_source_ends_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_of_events_misses_none_wherever_it_goes_on() {
+async fn an_event_watch_misses_no_events_from_any_start_position() {
     let (mut it, operator, auditor) = Installation::founded().await;
     let watch = async |it: &Installation, from| {
         it.service.watch_events(of(&auditor, WatchEventsRequest { from })).await.unwrap().into_inner()
@@ -161,11 +161,11 @@ async fn a_watch_of_events_misses_none_wherever_it_goes_on() {
         actions.extend(seen.events.iter().map(|bytes| AuditEvent::decode(bytes).unwrap().action.to_string()));
     }
     assert_eq!(actions, ["jurisdiction.put"; 3]);
-    // Another watch goes on where this one was before the last two.
+    // A second watch resumes before the last two events.
     let from = heard as u64 - 2;
     let again = watch(&it, from).await.next().await.unwrap().unwrap();
     assert_eq!((again.from, again.events.len()), (from, 2));
-    // One that is ahead of this member hears nothing before it has caught up.
+    // A watch that starts ahead of this member receives no events until the member catches up.
     let mut ahead = watch(&it, heard as u64 + 1).await;
     assert!(ahead.next().await.unwrap().unwrap().events.is_empty());
     it.done(&operator, put("IT", &["IT"])).await;
@@ -175,7 +175,7 @@ async fn a_watch_of_events_misses_none_wherever_it_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_watch_too_many_is_refused_and_one_that_ends_makes_room() {
+async fn watches_are_limited_and_a_closed_watch_frees_its_slot() {
     let (it, _, auditor) = Installation::founded().await;
     let mut open = Vec::new();
     let refused = loop {

@@ -1,4 +1,4 @@
-//! A member that is alone, asked over a pipe in memory.
+//! Tests a single member that is served over an in-memory pipe.
 
 use std::time::Duration;
 
@@ -23,15 +23,15 @@ use crate::state::registry::operators::{AddOperator, OperatorRole};
 use crate::state::registry::places::Jurisdictions;
 use crate::state::{Actor, Rows};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const OWNER: &str = "spiffe://local/local/operator/01010101010101010101010101010101";
-const STRANGER: &str = "spiffe://local/local/operator/02020202020202020202020202020202";
+const UNKNOWN_OPERATOR: &str = "spiffe://local/local/operator/02020202020202020202020202020202";
 
 fn clock() -> Arc<dyn Clock> {
     Arc::new(SimClock::starting_at(WallTime(1)))
 }
 
-/// A member that knows the owner.
+/// Creates a member with the owner as an operator.
 fn created() -> Arc<dyn Disk> {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     LocalMember::create(&disk, &SimEntropy::from_seed(2)).unwrap();
@@ -51,12 +51,12 @@ async fn serve(disk: &Arc<dyn Disk>, caller: &str) -> (LocalService, Client<Loca
     (service, client)
 }
 
-fn law(number: u8) -> Command {
+fn put_jurisdiction(number: u8) -> Command {
     let codes = vec!["DE".to_owned()];
     Command::PutJurisdiction(PutJurisdiction { name: format!("zone-{number}"), codes })
 }
 
-fn has_law(rows: &Rows, number: u8) -> bool {
+fn has_jurisdiction(rows: &Rows, number: u8) -> bool {
     rows.get::<Jurisdictions>(&JurisdictionName::new(&format!("zone-{number}")).unwrap()).unwrap().is_some()
 }
 
@@ -77,56 +77,56 @@ async fn proof(mut client: OperatorsClient<Channel>) -> Said<String> {
 }
 
 #[tokio::test]
-async fn what_was_asked_over_the_pipe_is_there_at_the_next_opening() {
+async fn a_command_sent_over_the_pipe_survives_reopening() {
     let disk = created();
     let (service, mut client) = serve(&disk, OWNER).await;
-    client.execute(law(1), PATIENCE).await.unwrap();
+    client.execute(put_jurisdiction(1), TIMEOUT).await.unwrap();
     service.stop().await;
-    assert!(has_law(open(&disk).rows(), 1));
+    assert!(has_jurisdiction(open(&disk).rows(), 1));
     let (service, _) = serve(&disk, OWNER).await;
     service.stop().await;
 }
 
 #[tokio::test]
-async fn policy_decides_upon_the_caller() {
+async fn the_access_policy_applies_to_the_caller() {
     let disk = created();
-    let (service, mut client) = serve(&disk, STRANGER).await;
-    let refused = client.execute(law(1), PATIENCE).await.unwrap_err();
+    let (service, mut client) = serve(&disk, UNKNOWN_OPERATOR).await;
+    let refused = client.execute(put_jurisdiction(1), TIMEOUT).await.unwrap_err();
     assert!(matches!(&refused, AskError::Rejected(failure) if failure.code == "forbidden"), "{refused:?}");
-    let refused = client.read(PATIENCE, standing).await.unwrap_err();
+    let refused = client.read(TIMEOUT, standing).await.unwrap_err();
     assert!(matches!(refused, AskError::Rejected(_)), "{refused:?}");
     service.stop().await;
-    assert!(!has_law(open(&disk).rows(), 1));
+    assert!(!has_jurisdiction(open(&disk).rows(), 1));
 }
 
 #[tokio::test]
-async fn it_takes_no_other_member_in() {
+async fn membership_changes_are_refused() {
     let disk = created();
     let (service, mut client) = serve(&disk, OWNER).await;
     let change = Change::Remove(RemoveMember { member: "0000000000000001".to_owned() });
-    let refused = client.change(change, PATIENCE).await.unwrap_err();
+    let refused = client.change(change, TIMEOUT).await.unwrap_err();
     assert!(matches!(&refused, AskError::Rejected(failure) if failure.code == "alone"), "{refused:?}");
     service.stop().await;
 }
 
 #[tokio::test]
-async fn its_audit_log_is_signed_and_its_events_are_proven() {
+async fn the_audit_log_is_signed_and_its_events_have_proofs() {
     let disk = created();
     let (service, mut client) = serve(&disk, OWNER).await;
-    let keys = client.read(PATIENCE, standing).await.unwrap().keys;
+    let keys = client.read(TIMEOUT, standing).await.unwrap().keys;
     let trusted = TrustedKeys::new(keys.iter().map(|key| key.parse::<VerifierKey>().unwrap())).unwrap();
-    let proof = client.read(PATIENCE, proof).await.unwrap();
+    let proof = client.read(TIMEOUT, proof).await.unwrap();
     EventProof::parse(&proof).unwrap().verify(&trusted).unwrap();
     service.stop().await;
 }
 
 #[tokio::test]
-async fn what_is_only_shown_changes_nothing_below() {
+async fn a_served_view_does_not_change_the_disk() {
     let disk = created();
     let view = LocalView::look(Arc::clone(&disk), clock(), &SimEntropy::from_seed(1)).unwrap();
     let service = LocalService::show(view, Arc::clone(&disk), clock(), OWNER.parse().unwrap()).unwrap();
     let mut client = Client::new(service.door(), vec![LOCAL_ADDRESS.to_owned()], [7; 16]);
-    client.execute(law(1), PATIENCE).await.unwrap();
+    client.execute(put_jurisdiction(1), TIMEOUT).await.unwrap();
     service.stop().await;
-    assert!(!has_law(open(&disk).rows(), 1));
+    assert!(!has_jurisdiction(open(&disk).rows(), 1));
 }
