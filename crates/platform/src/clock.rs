@@ -1,12 +1,12 @@
-//! The clocks of one machine.
+//! The wall clock and the monotonic clock of a machine.
 //!
-//! Owns the only calls that read a clock of the operating system. The wall clock says what people call the time: it may
-//! be wrong, and may jump either way. The monotonic clock only says how much time has passed on this machine since it
-//! was started; it never goes back, and counts while the machine sleeps. They are different types, so that neither can
-//! be taken for the other, and neither is the corrected time that a snapshot publishes.
+//! Only this module reads the operating system's clocks. The wall clock gives the time of day: it may be wrong, and may
+//! jump in either direction. The monotonic clock gives the time since boot: it never goes back, and keeps counting
+//! during suspend. They have different types so that they can't be confused. Neither is the corrected time that a
+//! snapshot publishes.
 //!
-//! No safety property may rest on [`WallTime`]. Nothing here survives a restart of the machine: a [`MonotonicTime`]
-//! kept across one means nothing without the boot it belongs to.
+//! No safety property may depend on [`WallTime`]. A [`MonotonicTime`] that is kept across a reboot is meaningless
+//! without the id of the boot in which it was read.
 
 mod sim;
 mod system;
@@ -18,27 +18,27 @@ pub use strongroom_core::clock::Reading;
 pub use strongroom_core::time::{MonotonicTime, WallTime};
 pub use system::{SystemClock, boot_id};
 
-/// How often the clocks are read to find what they say at one moment.
+/// Number of attempts to read all clocks at the same instant. The fastest attempt is used.
 const READINGS: u32 = 3;
 
-/// Reads the clocks of the machine that this process runs on, or of a simulated one.
+/// The clocks of the local machine, or of a simulated one.
 pub trait Clock: Send + Sync {
-    /// What this machine believes the time of day to be.
+    /// The time of day according to this machine.
     fn wall(&self) -> WallTime;
 
-    /// How long this machine has been running.
+    /// The time since boot.
     fn monotonic(&self) -> MonotonicTime;
 
-    /// How long this machine has slept since it was started.
+    /// The total time that this machine has been suspended since boot.
     fn asleep(&self) -> Duration;
 
-    /// What all clocks say at one moment.
+    /// Reads all clocks at the same instant.
     fn reading(&self) -> Reading {
         let read = |_| {
             let reading = Reading { monotonic: self.monotonic(), asleep: self.asleep(), wall: self.wall() };
             (self.monotonic().since(reading.monotonic), reading)
         };
-        // A thread that is held up between two clocks would see one of them leap.
+        // If the thread is preempted between two reads, one clock would appear to jump.
         let (mut took, mut reading) = read(0);
         for (now_took, now_read) in (1..READINGS).map(read) {
             if now_took < took {
@@ -49,7 +49,7 @@ pub trait Clock: Send + Sync {
     }
 }
 
-/// A wait of a given length, for loops that try again. Nothing may depend on how long it took.
+/// Sleeps for `length`, in retry loops. Callers must not depend on the actual duration.
 pub async fn pause(length: Duration) {
     drop(tokio::time::timeout(length, std::future::pending::<()>()).await);
 }

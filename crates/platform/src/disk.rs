@@ -1,30 +1,30 @@
-//! The disk, as far as Strongroom needs one.
+//! The file system interface.
 //!
-//! A [`Disk`] is one volume under one root. It owns every call that touches a file of a depot, a spool, a cache or a
-//! coordinator, and knows nothing of what the files mean. Most files are written once, from start to end, under a name
-//! that did not exist; afterwards they are read, renamed or removed. Two kinds are changed in place, through
-//! [`DiskUpdate`]: the replicated log and the database behind a state machine, each with a format that can bear it.
+//! A [`Disk`] is one volume under one root directory. All file access by a depot, a spool, a cache or a coordinator
+//! goes through it, and it does not interpret file contents. Most files are written once, sequentially, under a new
+//! name, and are afterwards only read, renamed or removed. Two kinds are updated in place, through [`DiskUpdate`]: the
+//! replicated log and the state store. The formats of both are designed for that.
 //!
-//! **Paths** are relative to the root: names joined by `/`, none of them empty, `.` or `..`; the empty path is the root
-//! itself. Anything else is refused with [`DiskError::InvalidPath`], so that no id or name that came from outside can
-//! lead out of the root. New files are readable and writable by their owner alone (0600), new folders likewise (0700).
+//! **Paths** are relative to the root: names joined by `/`, none of them empty, `.` or `..`. The empty path is the root
+//! itself. Anything else is rejected with [`DiskError::InvalidPath`], so that no untrusted id or name can escape the
+//! root. New files (0600) and directories (0700) are accessible only to their owner.
 //!
-//! **What survives a crash**: the bytes of a file that was synced, under a name in a folder that was synced after the
-//! name was given, in folders of which the same is true. Anything else may be there, may be gone, or may be there in
-//! part. [`durable`] has the one order of steps that holds to this.
+//! **Durability.** A file's bytes survive a crash if the file was synced, its directory was synced after the file got
+//! its name, and the same holds for every parent directory. Anything else may be present, missing or incomplete after a
+//! crash. [`durable`] implements the required sequence of steps.
 //!
 //! ```text
 //!   create_new ──► write_all … ──► sync ──► rename_no_replace ──► sync_dir      durable
 //!                      │             │                               │
 //!                      ▼             └───────────────┬───────────────┘
 //!                  the file is                       ▼ a sync fails
-//!                  unfinished            the volume is condemned: each later
-//!                                        change answers `Poisoned`; reads go on
+//!                  unfinished            the volume is poisoned: each later
+//!                                        change returns `Poisoned`; reads still work
 //! ```
 //!
-//! **A failed sync condemns the volume.** The kernel may have dropped the pages that it could not write, and says so
-//! only once: a second sync that succeeds proves nothing. So there is no second sync. A process that starts anew may be
-//! shown what was never written, and writes again what it means to rely on.
+//! **A failed sync poisons the volume.** The kernel may have dropped the pages that it could not write, and reports
+//! that only once, so a second sync that succeeds proves nothing. A sync is therefore never retried. A restarted
+//! process may read data that never reached the disk, so it rewrites whatever it needs to rely on.
 
 pub mod durable;
 mod error;
@@ -48,56 +48,56 @@ pub use pieces::Pieces;
 pub use real::RealDisk;
 pub use sim::{SimDisk, Unsynced};
 
-/// One volume under one root; see the [module](self) for paths, durability and condemnation.
+/// One volume under one root directory. See the [module](self) for paths, durability and poisoning.
 ///
 /// Implementations are handles: they can be shared between threads, and a file stays open when its disk is dropped.
 pub trait Disk: Send + Sync {
-    /// Makes an empty file for writing; [`DiskError::AlreadyExists`] if the name is taken, whatever by.
+    /// Creates an empty file for writing. Returns [`DiskError::AlreadyExists`] if anything has that name.
     fn create_new(&self, path: &str) -> Result<Box<dyn DiskFile>, DiskError>;
 
     /// Opens a file for reading.
     fn open_read(&self, path: &str) -> Result<Box<dyn DiskRead>, DiskError>;
 
-    /// Opens a file that is to be changed in place.
+    /// Opens a file for in-place updates.
     fn open_update(&self, path: &str) -> Result<Box<dyn DiskUpdate>, DiskError>;
 
-    /// Gives a file another name in one step; [`DiskError::AlreadyExists`], and nothing done, if that name is taken.
+    /// Renames a file atomically. Returns [`DiskError::AlreadyExists`] and changes nothing if `to` exists.
     fn rename_no_replace(&self, from: &str, to: &str) -> Result<(), DiskError>;
 
-    /// Gives a file another name in one step; a file that had the name is gone once the folder is synced.
+    /// Renames a file atomically, replacing any file at `to`. The replacement is durable once the directory is synced.
     fn rename_replace(&self, from: &str, to: &str) -> Result<(), DiskError>;
 
-    /// Gives a synced file of this machine a second name here. Returns `false` if that is not possible, as from another
-    /// volume. The name is durable once its folder is synced.
+    /// Hard-links a synced local file into this volume. Returns `false` if that is not possible, for example across
+    /// volumes. The link is durable once its directory is synced.
     fn hard_link(&self, _from: &std::path::Path, _to: &str) -> bool {
         false
     }
 
-    /// Makes the names in a folder durable, as they are now.
+    /// Makes a directory's current entries durable.
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError>;
 
-    /// Names what lies in a folder, in byte order of the names.
+    /// Lists a directory's entries, in byte order of their names.
     fn list(&self, dir: &str) -> Result<Vec<DirEntry>, DiskError>;
 
-    /// Names the files in a folder, in any order. Unlike [`Self::list`] it need not look at each of them.
+    /// Lists the names of a directory's files, in any order. Unlike [`Self::list`], this need not stat each file.
     fn file_names(&self, dir: &str) -> Result<Vec<String>, DiskError> {
         Ok(self.list(dir)?.into_iter().filter(|entry| !entry.is_dir).map(|entry| entry.name).collect())
     }
 
-    /// Makes a folder and those above it where they are missing, and makes all of their names durable.
+    /// Creates a directory and any missing parents, and makes all of them durable.
     ///
-    /// Names of folders that were there already are made durable too: whoever made them may have died before that.
+    /// Existing directories are made durable too, because their creator may have crashed before syncing them.
     fn create_dir_all(&self, dir: &str) -> Result<(), DiskError>;
 
-    /// Removes a file. The name may come back after a crash until its folder is synced.
+    /// Removes a file. Until its directory is synced, the file may reappear after a crash.
     fn remove(&self, path: &str) -> Result<(), DiskError>;
 
-    /// Says whether a file or folder has this name now, durable or not.
+    /// Whether a file or directory exists at `path`, durably or not.
     fn exists(&self, path: &str) -> Result<bool, DiskError>;
 
-    /// Takes the lock of this name, without waiting; [`DiskError::Locked`] if anybody has it, in this process too.
+    /// Takes the lock at `path` without waiting. Returns [`DiskError::Locked`] if it is held, even by this process.
     ///
-    /// A file of the name is made where there is none, and stays when the lock is given back.
+    /// The lock file is created if it is missing, and remains after the lock is released.
     fn lock(&self, path: &str) -> Result<DiskLock, DiskError>;
 
     /// Bytes that can still be written.
@@ -108,7 +108,7 @@ pub trait Disk: Send + Sync {
         None
     }
 
-    /// Reads a whole file; [`DiskError::TooLarge`] if it is longer than the caller is willing to hold.
+    /// Reads a whole file. Returns [`DiskError::TooLarge`] if it is longer than `max_len`.
     fn read(&self, path: &str, max_len: u64) -> Result<Vec<u8>, DiskError> {
         let file = self.open_read(path)?;
         let len = file.len()?;
@@ -121,7 +121,7 @@ pub trait Disk: Send + Sync {
         Ok(bytes)
     }
 
-    /// Reads a whole file as [`Self::read`] does; nothing if no file has the name.
+    /// Like [`Self::read`], but returns `None` if the file does not exist.
     fn read_if_there(&self, path: &str, max_len: u64) -> Result<Option<Vec<u8>>, DiskError> {
         match self.read(path, max_len) {
             Ok(bytes) => Ok(Some(bytes)),
@@ -131,32 +131,32 @@ pub trait Disk: Send + Sync {
     }
 }
 
-/// A file that is being written, from start to end.
+/// A file that is being written sequentially.
 pub trait DiskFile: Send {
     /// Appends all of `bytes`. After an error, any part of them may have been written.
     fn write_all(&mut self, bytes: &[u8]) -> Result<(), DiskError>;
 
-    /// Makes everything written so far durable. The file's name is another matter: see [`Disk::sync_dir`].
+    /// Makes everything written so far durable. The directory entry needs a separate [`Disk::sync_dir`].
     fn sync(&mut self) -> Result<(), DiskError>;
 }
 
-/// A file that is changed in place, at any offset and from any thread.
+/// A file that is updated in place, at any offset and from any thread.
 ///
-/// What was written since the last sync may survive a crash sector by sector: each sector of 512 bytes is as it was
-/// before or as it was written, and what lies past the length of the last sync may be anything.
+/// Writes since the last sync survive a crash sector by sector: each 512-byte sector has either its old or its new
+/// content. Bytes beyond the last synced length are undefined.
 pub trait DiskUpdate: DiskRead {
-    /// Writes all of `bytes` from `offset` on, past the end too: what lies between reads as zero.
+    /// Writes all of `bytes` at `offset`. Writing past the end of the file fills the gap with zeros.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;
 
-    /// Cuts the file, or lets it grow by zeros.
+    /// Truncates the file, or extends it with zeros.
     fn set_len(&self, len: u64) -> Result<(), DiskError>;
 
-    /// Makes everything written so far durable, and the length. The file's name is another matter: see
+    /// Makes everything written so far durable, including the length. The directory entry needs a separate
     /// [`Disk::sync_dir`].
     fn sync_data(&self) -> Result<(), DiskError>;
 
-    /// Says that a part of the file is as it will stay, and will not be read soon: the disk may begin with it, so that a sync
-    /// has less to wait for, and memory need not hold it. Promises nothing.
+    /// Hints that a range of the file is final and will not be read soon. The system may start writing it back, which
+    /// shortens the next sync, and may evict it from the page cache. Guarantees nothing.
     fn release(&self, _offset: u64, _len: u64) {}
 }
 
@@ -165,25 +165,26 @@ pub trait DiskRead: Send + Sync {
     /// The file's length in bytes.
     fn len(&self) -> Result<u64, DiskError>;
 
-    /// Says whether the file has no bytes.
+    /// Whether the file is empty.
     fn is_empty(&self) -> Result<bool, DiskError> {
         Ok(self.len()? == 0)
     }
 
-    /// Fills `bytes` from `offset` on; [`DiskError::UnexpectedEnd`] if the file ends before that.
+    /// Fills `bytes` from `offset`. Returns [`DiskError::UnexpectedEnd`] if the file is too short.
     fn read_at(&self, offset: u64, bytes: &mut [u8]) -> Result<(), DiskError>;
 
-    /// Has the system forget what it remembers of the file, so that it is read from the disk. A hint, without an outcome.
+    /// Asks the system to evict the file from the page cache, so that the next read comes from the disk. This is only a
+    /// hint.
     fn forget(&self) {}
 }
 
-/// One name in a folder.
+/// An entry of a directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirEntry {
-    /// The name, without the folder's path. Bytes that are no UTF-8 are shown as U+FFFD, and can't be opened.
+    /// The name, without the directory's path. Invalid UTF-8 is replaced by U+FFFD, and such an entry can't be opened.
     pub name: String,
-    /// The file's length in bytes; zero for a folder.
+    /// The file's length in bytes; zero for a directory.
     pub len: u64,
-    /// Says whether this is a folder.
+    /// Whether this is a directory.
     pub is_dir: bool,
 }

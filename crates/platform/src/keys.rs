@@ -1,7 +1,8 @@
-//! Key services: where the keys lie that wrap the keys of a home domain.
+//! Key services, which hold the keys that wrap a home domain's keys.
 //!
-//! Each implements the core's [`KeyService`]: wrap a short secret, unwrap it again. So far there is the key file; a
-//! token or a cloud's key management differs in where the key is and in what can go wrong, not in what is asked of it.
+//! Each implements the core's [`KeyService`], which wraps and unwraps a short secret. This module provides the key
+//! file. A hardware token or a cloud KMS has the same interface, and differs only in where the key is stored and how it
+//! can fail.
 
 mod file;
 

@@ -1,25 +1,25 @@
-//! The seams between Strongroom and the world: time, randomness, the disk, the keepers of keys, and who is who.
+//! Strongroom's interfaces to its environment: time, randomness, the disk, key services, identity and transport.
 //!
-//! Everything that a machine decides and that could differ between two runs enters through a trait of this package, and
-//! each trait has a simulated twin that is a function of its seed. Code above it never asks the operating system itself
-//! (`clippy.toml` bans the calls), so that a failing case can be replayed from one number.
+//! Everything that could differ between two runs enters through a trait of this crate, and each trait has a simulated
+//! implementation that is determined by its seed. Higher layers never call the operating system directly (`clippy.toml`
+//! bans the calls), so a failing case can be replayed from its seed.
 //!
 //! ```text
 //!        depot, agent, coordinator, cli
 //!      ┌───────────┬──────────────┬─────────────────────────┐
 //!      │   Clock   │   Entropy    │          Disk           │   traits
 //!      ├───────────┼──────────────┼─────────────────────────┤
-//!      │  system   │   system     │  real      (a folder)   │   the machine
-//!      │  sim      │   sim(seed)  │  sim(seed) (in memory)  │   its twin
+//!      │  system   │   system     │  real      (directory)  │   production
+//!      │  sim      │   sim(seed)  │  sim(seed) (in memory)  │   simulation
 //!      │           │              │  failpoint (over both)  │   fault at the N-th operation
 //!      └───────────┴──────────────┴─────────────────────────┘
 //! ```
 //!
-//! Who is at the other end of a connection is settled by certificates ([`tls`]). Their keys come from the cryptographic
-//! library's own generator, which no seed steers; nothing that is decided depends on a key's bytes. What carries bulk
-//! between hosts is [`transport`]; its twin is a pipe in memory. What keeps a thread busy goes through [`threads`].
+//! Peers are authenticated by certificates ([`tls`]). Their keys come from the cryptographic library's own unseeded
+//! generator, but no decision depends on a key's bytes. [`transport`] carries bulk data between hosts, and is simulated
+//! by an in-memory pipe. Blocking work goes through [`threads`].
 //!
-//! This package holds no policy: it does not know what a pack, a snapshot or a depot is.
+//! This crate holds no policy: it does not know what a pack, a snapshot or a depot is.
 
 pub mod clock;
 pub mod disk;

@@ -1,85 +1,85 @@
-//! Seeded mutants: defects that the simulation must find.
+//! Mutants: deliberate defects that the simulation must detect.
 //!
-//! Owns their list and the switch. A mutant breaks one rule that the product keeps, at the place where it keeps it. The
-//! simulation runs each of them until an invariant breaks; one that survives shows that the simulation is too gentle.
-//! Without the feature `mutants` there is no switch: [`is_active`] is a constant, and the compiler leaves nothing of a
-//! mutant. With it a mutant is active on one thread, for as long as its [`Guard`] lives.
+//! This module lists them and provides the switch. Each mutant breaks one rule of the product, at the place that
+//! enforces the rule. The simulation runs each mutant until an invariant is violated; a mutant that survives shows that
+//! the simulation is too weak. Without the feature `mutants`, [`is_active`] is a constant and the compiler removes all
+//! mutant code. With it, a mutant is active on one thread while its [`Guard`] lives.
 
-/// A rule that is broken.
+/// A deliberate defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutant {
-    /// Votes and acknowledgements leave before the log has what they promise.
+    /// Votes and acknowledgements are sent before the log has persisted them.
     PromiseBeforeLog,
-    /// Frames of the log are written and not synced.
+    /// Log frames are written but not synced.
     LogUnsynced,
-    /// Term and vote are not written.
+    /// The term and the vote are not persisted.
     HardStateForgotten,
-    /// Frames are taken for whole at recovery, whatever their checksum says.
+    /// Recovery accepts frames without verifying their checksums.
     FramesUnverified,
-    /// A damaged frame that was acknowledged is taken for torn, and the log ends there.
+    /// A corrupt frame that was acknowledged is treated as a torn write, and the log is truncated there.
     DamageTakenForTorn,
-    /// A leader serves reads without asking the others whether it still leads.
+    /// A leader serves reads without confirming that it is still the leader.
     ReadsUnasked,
     /// A retried request takes effect again.
     RetriesRepeated,
-    /// The log forgets entries that are applied and not flushed.
+    /// The log is compacted past entries that are applied but not flushed.
     FloorPastFlush,
-    /// The state is flushed past what the log knows to be agreed on.
+    /// The state is flushed past the commit index that the log has persisted.
     CommitUnsettled,
-    /// A configuration is acted on before it is durable that it was agreed on.
+    /// A configuration change takes effect before its commit is durable.
     ConfigurationUnsettled,
-    /// A received snapshot is installed as it came.
+    /// A received snapshot is installed without verification.
     SnapshotUnverified,
-    /// A snapshot takes the place of the state, and the log is not told.
+    /// A snapshot replaces the state, but the log is not reset.
     LogKeptAtInstall,
-    /// A proposal whose fate is not known is answered as one that was never made.
+    /// A proposal with an unknown outcome is reported as rejected.
     LossTakenForRefusal,
-    /// A folder whose log is gone gets a new one under the old id.
+    /// A data directory that has lost its log gets a new log under the old member id.
     IdReused,
-    /// A member puts its own time into what it applies.
+    /// A member uses its own clock when it applies an entry.
     ApplyReadsClock,
     /// A joint configuration is never left.
     JointForgotten,
-    /// A member that found its promises gone leaves no note of it.
+    /// A member that finds it has lost acknowledged data does not record the reason for its quarantine.
     QuarantineUnnoted,
-    /// A leader agrees by a majority alone, wherever its members lie.
+    /// A leader commits with a simple majority, even if it is all in one region.
     CommitInOneRegion,
-    /// An order that turns the rule of two regions off holds as soon as it is proposed.
+    /// A command that disables the two-region rule takes effect as soon as it is proposed.
     WaiverBeforeMajority,
-    /// An order that turns the rule of two regions off holds while it waits, whatever will come of it.
+    /// A pending command that disables the two-region rule takes effect even if applying it would fail.
     WaiverUnforeseen,
-    /// A leader hands over to the preferred region whenever it can, without patience.
+    /// A leader hands over to the preferred region as soon as it can, without waiting.
     PreferenceImpatient,
-    /// A file gets its name before its bytes are on the disk.
+    /// A file is renamed to its final name without being synced.
     FileUnsynced,
-    /// A depot names a pack before its bytes are on the disk.
+    /// A depot gives a pack its final name without syncing it.
     PackUnsynced,
-    /// A depot calls a pack kept whose name may be gone after a power cut.
+    /// A depot reports a pack as stored without syncing its directory.
     PackNameUnsynced,
-    /// A depot gives an agent its word for packs, and the group none.
+    /// A depot gives a receipt to the agent, but does not report it to the coordinator.
     ReceiptKeptBack,
-    /// An agent has a snapshot committed whose packs no depot has signed for.
+    /// An agent commits a snapshot whose packs no depot has signed for.
     CommitUnsigned,
-    /// An agent forgets a snapshot as soon as one depot has all of it.
+    /// An agent drops a snapshot from its spool as soon as one depot has all of it.
     DeliveredToOne,
-    /// An agent takes packs of all but its newest snapshot for those of backups that failed.
+    /// An agent treats the packs of all but its newest snapshot as leftovers of failed backups.
     PacksTakenForStrays,
-    /// Whoever has the secret of a token joins with it, however often it was spent.
+    /// A join token is accepted however often it has been used.
     TokenSpentAgain,
     /// A fenced writer commits.
     FenceIgnored,
-    /// One copy of a pack is enough, whatever the contract says.
+    /// One copy of a pack is enough, whatever the backup policy requires.
     OneCopyEnough,
     /// Garbage collection does not wait for reads in progress.
     ReadFenceIgnored,
-    /// Garbage collection takes the packs of uploads in progress for orphans.
+    /// Garbage collection treats the packs of uploads in progress as orphans.
     UploadFenceIgnored,
     /// Holds are stored, but do not prevent deletion.
     HoldsIgnored,
 }
 
 impl Mutant {
-    /// All of them.
+    /// All mutants.
     pub const ALL: &'static [Self] = &[
         Self::PromiseBeforeLog,
         Self::LogUnsynced,
@@ -120,11 +120,11 @@ impl Mutant {
 
 #[cfg(not(feature = "mutants"))]
 mod switch {
-    //! The switch that is not there.
+    //! The stub for builds without mutants.
 
     use super::Mutant;
 
-    /// Never: this build has no mutants.
+    /// Always `false`: this build has no mutants.
     pub const fn is_active(_mutant: Mutant) -> bool {
         false
     }
@@ -132,7 +132,7 @@ mod switch {
 
 #[cfg(feature = "mutants")]
 mod switch {
-    //! The switch of a thread.
+    //! The thread-local switch.
 
     use std::cell::Cell;
 
@@ -142,17 +142,17 @@ mod switch {
         static ACTIVE: Cell<Option<Mutant>> = const { Cell::new(None) };
     }
 
-    /// Says whether the rule is broken on this thread.
+    /// Whether `mutant` is active on this thread.
     pub fn is_active(mutant: Mutant) -> bool {
         ACTIVE.get() == Some(mutant)
     }
 
-    /// Breaks a rule on this thread until it is dropped.
+    /// Keeps a mutant active on this thread until it is dropped.
     #[derive(Debug)]
     pub struct Guard(());
 
     impl Guard {
-        /// Makes a mutant the active one of this thread.
+        /// Activates `mutant` on this thread.
         pub fn of(mutant: Mutant) -> Self {
             ACTIVE.set(Some(mutant));
             Self(())

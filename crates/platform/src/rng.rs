@@ -1,7 +1,7 @@
-//! Where random bytes come from.
+//! Sources of random bytes.
 //!
-//! Owns the only call that asks the operating system for randomness. Keys, nonces, ids and jitter are drawn through the
-//! core's [`Entropy`], so that a simulation is a function of its seed. Nothing here is stored, logged or printed.
+//! Only this module requests randomness from the operating system. Keys, nonces, ids and jitter are drawn through the
+//! core's [`Entropy`], so that a simulation is determined by its seed. Nothing here is stored, logged or printed.
 
 mod sim;
 mod system;

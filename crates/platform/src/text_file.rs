@@ -24,7 +24,7 @@ pub enum TextError {
     /// This line, counted from 1, is not UTF-8.
     #[error("line {0} is not UTF-8; the file seems to be in Windows-1252 or another legacy encoding")]
     Legacy(usize),
-    /// This line of a UTF-16 file has half a character.
+    /// This line of a UTF-16 file has an incomplete character.
     #[error("line {0} is not valid UTF-16; the file is truncated or mixes encodings")]
     InvalidUtf16(usize),
     /// The file is not text in any encoding.
@@ -46,7 +46,7 @@ impl TextError {
         error.get_ref()?.downcast_ref().copied()
     }
 
-    /// The next step.
+    /// The next step to suggest to the user.
     pub const fn advice(self) -> &'static str {
         match self {
             Self::TooLarge(_) => "Check that this is the intended file, or shorten it.",
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn other_content_is_named() {
+    fn unsupported_encodings_are_identified() {
         assert_eq!(decode(b"\n# K\xf6ln\n"), Err(TextError::Legacy(2)));
         assert_eq!(decode(b"\xff\xfe\n\0a"), Err(TextError::InvalidUtf16(2)));
         assert_eq!(decode(b"\xff\xfe\x3d\xd8a\0"), Err(TextError::InvalidUtf16(1)));

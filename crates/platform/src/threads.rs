@@ -1,8 +1,8 @@
-//! Where work is done that keeps a thread busy.
+//! Runs blocking work outside the async runtime's worker threads.
 //!
-//! A process has threads for what waits for a disk, and for what lasts as long as an upload. A simulation has one for
-//! everything, so that a seed always gives the same run: while its `OneThread` lives, such work is a task of the runtime like
-//! any other, done at once and in its turn. That switch is there with the feature `mutants` alone.
+//! A real process uses separate threads for disk I/O and for long-running work such as uploads. A simulation uses one
+//! thread for everything, so that a seed always gives the same run: while its `OneThread` guard lives, such work runs
+//! inline or as an ordinary task. That switch exists only with the feature `mutants`.
 
 use std::future::Future;
 use std::io;
@@ -12,12 +12,12 @@ use std::task::{Context, Poll, Waker};
 use tokio::runtime::Handle;
 use tokio::task::{JoinError, JoinHandle};
 
-/// Does what waits for a disk, and leaves the runtime's own threads to others. Fails if it panicked.
+/// Runs blocking work, such as disk I/O, on the blocking thread pool. Fails if the work panics.
 pub async fn beside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     if are_one() { Ok(work()) } else { tokio::task::spawn_blocking(work).await }
 }
 
-/// Begins something that waits for a disk and for others in turn, on a thread that it may keep.
+/// Spawns a future that mixes blocking I/O with awaits, on a thread of the blocking pool.
 pub fn begin_beside<T: Send + 'static>(
     runtime: &Handle,
     work: impl Future<Output = T> + Send + 'static,
@@ -29,7 +29,7 @@ pub fn begin_beside<T: Send + 'static>(
     runtime.spawn_blocking(move || within.block_on(work))
 }
 
-/// The same, on a thread of its own, for what may last for hours.
+/// Like [`begin_beside`], but on a dedicated thread, for futures that may run for hours.
 pub fn live(name: String, runtime: &Handle, life: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
     if are_one() {
         drop(runtime.spawn(life));
@@ -39,7 +39,7 @@ pub fn live(name: String, runtime: &Handle, life: impl Future<Output = ()> + Sen
     std::thread::Builder::new().name(name).spawn(move || within.block_on(life)).map(drop)
 }
 
-/// Gives work a thread of its own. It may [`wait_for`] answers.
+/// Runs `work` on a dedicated thread, where it may call [`wait_for`].
 pub fn toil(name: String, runtime: &Handle, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     if are_one() {
         drop(runtime.spawn(async move { work() }));
@@ -48,7 +48,7 @@ pub fn toil(name: String, runtime: &Handle, work: impl FnOnce() + Send + 'static
     std::thread::Builder::new().name(name).spawn(work).map(drop)
 }
 
-/// Waits for an answer, on a thread that has nothing else to do. In a simulation it must be there at once.
+/// Blocks a dedicated thread until `answer` is ready. In a simulation, the future must not depend on another task.
 pub fn wait_for<T>(runtime: &Handle, answer: impl Future<Output = T>) -> T {
     if !are_one() {
         return runtime.block_on(answer);
@@ -65,9 +65,9 @@ pub use switch::*;
 
 #[cfg(not(feature = "mutants"))]
 mod switch {
-    //! The switch that is not there.
+    //! The stub for builds without simulation support.
 
-    /// Never: this build has threads.
+    /// Always `false`: this build uses real threads.
     pub const fn are_one() -> bool {
         false
     }
@@ -75,7 +75,7 @@ mod switch {
 
 #[cfg(feature = "mutants")]
 mod switch {
-    //! The switch of a thread.
+    //! The thread-local switch.
 
     use std::cell::Cell;
 
@@ -83,17 +83,17 @@ mod switch {
         static ONE: Cell<bool> = const { Cell::new(false) };
     }
 
-    /// Whether everything is done on this thread.
+    /// Whether all work runs on this thread.
     pub fn are_one() -> bool {
         ONE.get()
     }
 
-    /// Has everything that begins on this thread done there, until it is dropped.
+    /// Keeps all work that starts on this thread on this thread, until it is dropped.
     #[derive(Debug)]
     pub struct OneThread(());
 
     impl OneThread {
-        /// Makes this thread the only one.
+        /// Switches this thread to single-threaded mode.
         pub fn here() -> Self {
             ONE.set(true);
             Self(())

@@ -1,10 +1,9 @@
-//! Who is who, and the TLS that proves it.
+//! Identities, certificates and mutual TLS.
 //!
-//! Owns the names of subjects (SPIFFE ids), the authorities that certify them, the files and requests by which
-//! certificates come to be, and the check of both ends of a connection. It never decides who may join, who is denied or
-//! what a role may do: that is the coordinator's, whose lists come in from outside. It opens no socket and reads no
-//! clock; what it makes are configurations of rustls, for QUIC and TCP alike. Servers of others, which know nothing of
-//! all this, are believed by rules of their own ([`foreign`]).
+//! Covers the names of subjects (SPIFFE ids), the authorities that certify them, certificate requests and files, and
+//! the verification of both ends of a connection. It never decides who may join, who is denied or what a role may do:
+//! the coordinator decides that and supplies the lists. It opens no socket and reads no clock, and only produces rustls
+//! configurations, for both QUIC and TCP. Third-party servers are verified by separate rules ([`foreign`]).
 //!
 //! ```text
 //!   root (offline) ──signs──► issuer (a member's) ──signs──► leaf (on the host)      authority · request
@@ -15,10 +14,14 @@
 //!                                                     TrustBundles ─┘     └─ DenyWatch               denylist
 //! ```
 //!
-//! Invariants: a private key never leaves the machine that made it, unless its owner writes the file; a certificate
-//! names one subject; a peer is believed only after its chain was verified against the roots of a trust domain that was
-//! chosen before; nobody is let in on a clock's word alone, since whoever is denied stays denied whatever the time.
-//! Nothing here is kept over a restart but what the caller writes to files.
+//! Invariants:
+//!
+//! - A private key never leaves the machine that generated it, unless its owner exports the file.
+//! - A certificate names one subject.
+//! - A peer is trusted only after its chain is verified against the roots of a trust domain chosen in advance.
+//! - Admission never depends on the clock alone: a denied peer stays denied whatever the time.
+//!
+//! Nothing here survives a restart, except what the caller writes to files.
 
 pub mod authority;
 pub mod config;

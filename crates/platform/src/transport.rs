@@ -1,21 +1,22 @@
-//! Connections between hosts, over which one end brings the other more than a message.
+//! Connections for bulk data transfer between hosts.
 //!
 //! ```text
 //!   Dialer ──┬─ QUIC ─────────────────────────────────┬──► Listener
-//!            └─ TLS over TCP, where UDP does not pass ─┘
-//!                 either way a Connection: bytes both ways, in order, between ends that are proven
+//!            └─ TLS over TCP, where UDP is blocked ───┘
+//!                 either way a Connection: an ordered byte stream each way, between authenticated peers
 //! ```
 //!
-//! Owns sockets, windows, and the limits on those who have proven nothing yet. It knows nothing of what the bytes mean,
-//! and closes no connection for what was said on it. One connection carries one stream each way: whoever wants several
-//! side by side opens as many connections, and each has a window and a congestion controller of its own.
+//! This module manages sockets, flow-control windows, and the limits on unauthenticated peers. It does not interpret
+//! the data, and never closes a connection because of it. A connection carries one stream in each direction. For
+//! parallel streams, open several connections; each has its own window and congestion controller.
 //!
-//! **Windows.** How much a peer may have on the way depends on how far away it is: as much as 1 Gbit/s brings in one round
-//! trip, within [`WINDOW_BYTES`]. More than that only fills buffers, and a datagram that finds one full is lost. All windows
-//! of a listener come out of [`WINDOWS_BYTES`]. Data before the end of a handshake (0-RTT) is never taken: it could be replayed.
+//! **Windows.** The data that a peer may have in flight depends on its round-trip time: as much as 1 Gbit/s delivers in
+//! one round trip, within [`WINDOW_BYTES`]. More would only fill buffers, and a datagram that arrives at a full buffer
+//! is lost. All windows of a listener share the budget [`WINDOWS_BYTES`]. Early data (0-RTT) is never accepted, because
+//! it could be replayed.
 //!
-//! **Migration.** An agent's connection follows it to another address, since hosts stand behind NATs that forget. Anybody else
-//! has to prove anew who it is.
+//! **Migration.** An agent's connection may migrate to another address, because hosts are behind NATs whose mappings
+//! expire. Any other peer must reconnect and authenticate again.
 
 mod dialer;
 mod handshakes;
@@ -41,49 +42,50 @@ pub use listener::Listener;
 pub use origin::Origin;
 pub use quic::{ResetSecret, SOCKET_BUFFER_BYTES, socket_buffers, socket_buffers_of_services};
 
-/// What may be on its way to an end that does not read, for a near peer and for one that is 100 ms away.
+/// The range of the receive window: for a nearby peer, and for one with a round-trip time of 100 ms.
 pub const WINDOW_BYTES: (u32, u32) = (1_250_000, 12_500_000);
-/// What a listener shares among those who are connected.
+/// The total window budget that a listener shares among its connections.
 pub const WINDOWS_BYTES: u32 = 256 << 20;
 
-/// How long it may take until both ends are proven and the first byte has come.
-const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
+/// The time limit for authenticating both ends and receiving the first byte.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// After how long without a sign of life a connection is given up.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// How often a silent one is asked for it.
-const ALIVE_EVERY: Duration = Duration::from_secs(8);
+/// How long a connection may be silent before it is closed.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval between keep-alive probes on an idle connection.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(8);
 
-/// Bytes that come in.
+/// The receiving half of a connection.
 pub type Incoming = Box<dyn AsyncRead + Send + Unpin>;
-/// Bytes that go out.
+/// The sending half of a connection.
 pub type Outgoing = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// By which way a connection goes.
+/// The transport that a connection uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
     /// QUIC.
     Quic,
     /// TLS over TCP.
     Tcp,
-    /// Within this process.
+    /// An in-memory pipe within this process.
     Memory,
 }
 
-/// A connection whose ends are proven.
+/// A mutually authenticated connection.
 pub struct Connection {
-    /// Who is at the other end.
+    /// The peer's identity.
     pub peer: PeerIdentity,
-    /// By which way it goes.
+    /// The transport in use.
     pub way: Way,
-    /// What the other end says.
+    /// The bytes from the peer.
     pub incoming: Incoming,
-    /// What is said to the other end.
+    /// The bytes to the peer.
     pub outgoing: Outgoing,
 }
 
 impl Connection {
-    /// Two ends within this process, with room for so many bytes each way. Each sees who the other one is said to be.
+    /// Creates both ends of an in-memory connection that buffers `room` bytes in each direction. Each end sees the
+    /// other's given identity as its peer.
     pub fn pair((one, other): (PeerIdentity, PeerIdentity), room: usize) -> (Self, Self) {
         let (a, b) = tokio::io::duplex(room);
         let end = |peer, stream| {
@@ -94,28 +96,28 @@ impl Connection {
     }
 }
 
-/// Ends a connection after what was written last: waits until the other end has closed it too, as long as that takes no
-/// longer than a handshake. Closed at once, it might take with it what the other end has not read.
+/// Closes a connection gracefully: finishes sending, then waits up to the handshake timeout for the peer to close too.
+/// An immediate close could discard data that the peer has not read.
 pub async fn close_in_order(mut incoming: Incoming, mut outgoing: Outgoing) {
     let closing = async {
         outgoing.shutdown().await?;
         tokio::io::copy(&mut incoming, &mut tokio::io::sink()).await
     };
-    drop(tokio::time::timeout(HANDSHAKE_TIME_MAX, closing).await);
+    drop(tokio::time::timeout(HANDSHAKE_TIMEOUT, closing).await);
 }
 
-/// Lets a connection over TCP end as soon as one over QUIC when its other end is gone without a word.
-fn ready_tcp(stream: &TcpStream) -> io::Result<()> {
+/// Configures a TCP connection to detect a dead peer as quickly as a QUIC connection does.
+fn configure_tcp(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(stream, true)?;
-    sockopt::set_tcp_keepidle(stream, ALIVE_EVERY)?;
-    sockopt::set_tcp_keepintvl(stream, ALIVE_EVERY)?;
+    sockopt::set_tcp_keepidle(stream, KEEP_ALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepintvl(stream, KEEP_ALIVE_INTERVAL)?;
     #[cfg(target_os = "linux")]
-    sockopt::set_tcp_user_timeout(stream, u32::try_from(SILENCE_MAX.as_millis()).unwrap_or(u32::MAX))?;
+    sockopt::set_tcp_user_timeout(stream, u32::try_from(IDLE_TIMEOUT.as_millis()).unwrap_or(u32::MAX))?;
     Ok(())
 }
 
-/// The other end has not proven to be anybody.
-fn unproven(error: PeerRefused) -> io::Error {
+/// Converts a peer's authentication failure into an I/O error.
+fn unauthenticated(error: PeerRefused) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, error)
 }

@@ -1,7 +1,7 @@
-//! A clock that moves only when it is told to.
+//! A simulated clock that only advances on request.
 //!
-//! Both clocks start where the test puts them. Passing time moves both; setting the wall clock, as an operator or a
-//! time daemon would, moves that one alone.
+//! The test chooses the start time. Advancing time moves both clocks. Setting the wall clock, as an operator or a time
+//! daemon would, moves only the wall clock.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -22,13 +22,13 @@ struct State {
 }
 
 impl SimClock {
-    /// A machine that was just started, and believes that it is `wall`.
+    /// Creates the clocks of a machine that has just booted, with the wall clock at `wall`.
     pub fn starting_at(wall: WallTime) -> Self {
         let state = State { wall, monotonic: MonotonicTime::ORIGIN, asleep: Duration::ZERO };
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
-    /// Lets `duration` pass on both clocks.
+    /// Advances both clocks by `duration`.
     pub fn advance(&self, duration: Duration) {
         let micros = i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
         self.with(|state| {
@@ -37,7 +37,7 @@ impl SimClock {
         });
     }
 
-    /// Lets the machine sleep for `duration`, which passes on both clocks.
+    /// Suspends the machine for `duration`, which advances both clocks.
     pub fn suspend(&self, duration: Duration) {
         self.advance(duration);
         self.with(|state| state.asleep += duration);

@@ -1,4 +1,4 @@
-//! The clocks of the operating system; the one module that may read them.
+//! The operating system's clocks. No other module may read them.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -8,8 +8,7 @@ use super::{Clock, MonotonicTime, WallTime};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
-/// Names the time since this machine was started: readings of its monotonic clock belong to it. Nothing where the system
-/// does not say.
+/// The id of the current boot, to which monotonic clock readings belong. `None` if the system does not provide one.
 pub fn boot_id() -> Option<String> {
     let read = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(read.trim().to_owned()).filter(|id| !id.is_empty())
@@ -20,8 +19,8 @@ pub fn boot_id() -> Option<String> {
 pub struct SystemClock;
 
 impl Clock for SystemClock {
-    /// Read through the standard library, and so through that of the system: a test can put another one before it, and
-    /// run a process whose clock is wrong.
+    /// Reads through the standard library, and so through libc. A test can then preload a library to run a process with
+    /// a wrong clock.
     #[expect(clippy::disallowed_methods, reason = "the clock seam itself")]
     fn wall(&self) -> WallTime {
         let micros = |length: Duration| i64::try_from(length.as_micros()).unwrap_or(i64::MAX);
@@ -35,7 +34,7 @@ impl Clock for SystemClock {
         MonotonicTime::from_nanos(nanos(ClockId::Boottime))
     }
 
-    /// By how much the clock that counts sleep is ahead of the one that does not.
+    /// The difference between the clock that counts suspend time and the one that does not.
     fn asleep(&self) -> Duration {
         let awake = nanos(ClockId::Monotonic);
         Duration::from_nanos(nanos(ClockId::Boottime).saturating_sub(awake))
@@ -62,7 +61,7 @@ mod tests {
 
     #[test]
     fn the_wall_clock_counts_from_the_unix_epoch() {
-        // 2020-01-01: a machine that builds this source can't believe in an earlier time, unless its clock is broken.
+        // 2020-01-01: only a broken clock shows an earlier time on a machine that builds this code.
         assert!(SystemClock.wall() > WallTime(1_577_836_800_000_000));
     }
 }

@@ -1,16 +1,16 @@
-//! The one order of steps that makes a file durable.
+//! Atomic, durable file writes.
 //!
-//! Owns the rule "temporary name, write, sync, rename, sync of the folder". Under its final name a file is whole from
-//! the first moment; a crash at any step leaves the final name as it was before, or the whole file, and perhaps a
-//! temporary file that [`clear_temporaries`] removes.
+//! The steps are: create a temporary file, write, sync, rename, sync the directory. A file is always complete under its
+//! final name. After a crash at any step, the final name is either unchanged or refers to the complete file. A
+//! temporary file may remain, which [`clear_temporaries`] removes.
 //!
-//! **What an error means.** Up to the rename nothing has happened to the final name. An error from the sync of the
-//! folder, [`DiskError::SyncFailed`], leaves the outcome *unknown*: the file is there now, and may or may not be there
-//! after a crash. It must not be acknowledged, and must not be reported as absent.
+//! **Errors.** An error before the rename leaves the final name untouched. An error from the directory sync,
+//! [`DiskError::SyncFailed`], leaves the outcome *unknown*: the file exists, but may not survive a crash. It must be
+//! neither acknowledged nor reported as absent.
 //!
-//! **What [`DiskError::AlreadyExists`] means.** Somebody wrote the whole file; whether its name is durable depends on
-//! whether they lived long enough to sync the folder. So whoever starts on a folder calls [`clear_temporaries`] first,
-//! which syncs it, and may then rely on every name there.
+//! **[`DiskError::AlreadyExists`]** means that another writer wrote the complete file, but that writer may have crashed
+//! before syncing the directory. So call [`clear_temporaries`] before using a directory. It syncs the directory, after
+//! which every entry is durable.
 
 use std::mem;
 use std::sync::Arc;
@@ -19,16 +19,16 @@ use super::path;
 use super::{Disk, DiskError, DiskFile};
 use crate::mutant::{Mutant, is_active};
 
-/// How a temporary name ends.
+/// The suffix of a temporary file's name.
 const TEMPORARY_SUFFIX: &str = ".tmp";
 
-/// Temporary names that are tried for one file. More than a few are taken only if nobody clears a folder in which
-/// writers die again and again.
+/// Number of temporary names that are tried for one file. More than a few are taken only if writers crash repeatedly in
+/// a directory that is never cleared.
 const TEMPORARY_NAMES_MAX: u32 = 1_000;
 
-/// A file that gets its name when it is whole.
+/// A file that gets its final name only when it is complete.
 ///
-/// Dropping it without a commit removes what was written so far, as well as that can be done.
+/// Dropping it without a commit removes the temporary file, on a best-effort basis.
 pub struct DurableFile {
     disk: Arc<dyn Disk>,
     file: Box<dyn DiskFile>,
@@ -39,7 +39,7 @@ pub struct DurableFile {
 }
 
 impl DurableFile {
-    /// Starts a file that will be called `path`. Its folder must exist.
+    /// Starts a file that will be named `path`. Its directory must exist.
     pub fn create(disk: &Arc<dyn Disk>, path: &str) -> Result<Self, DiskError> {
         path::check_file(path)?;
         let (file, temporary) = create_temporary(disk.as_ref(), path)?;
@@ -58,19 +58,19 @@ impl DurableFile {
         self.len
     }
 
-    /// Says whether nothing has been written yet.
+    /// Whether nothing has been written yet.
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Makes the file durable under its name, which must be free: [`DiskError::AlreadyExists`] otherwise.
+    /// Makes the file durable under its final name. Returns [`DiskError::AlreadyExists`] if that name is taken.
     pub fn commit(mut self) -> Result<(), DiskError> {
         self.sync()?;
         self.disk.rename_no_replace(&self.temporary, &self.path)?;
         self.finish()
     }
 
-    /// Makes the file durable under its name, in the place of a file that may have had it.
+    /// Makes the file durable under its final name, replacing any existing file.
     pub fn commit_replacing(mut self) -> Result<(), DiskError> {
         self.sync()?;
         self.disk.rename_replace(&self.temporary, &self.path)?;
@@ -90,34 +90,34 @@ impl DurableFile {
 impl Drop for DurableFile {
     fn drop(&mut self) {
         if !mem::replace(&mut self.is_renamed, true) {
-            // A temporary file that stays is litter, which the next clearing removes; it is never taken for a whole one.
+            // If this fails, the next `clear_temporaries` removes the file. It is never mistaken for a complete one.
             drop(self.disk.remove(&self.temporary));
         }
     }
 }
 
-/// Writes a new file durably; [`DiskError::AlreadyExists`], and nothing changed, if the name is taken.
+/// Writes a new file durably. Returns [`DiskError::AlreadyExists`] and changes nothing if the name is taken.
 pub fn durable_write(disk: &Arc<dyn Disk>, path: &str, bytes: &[u8]) -> Result<(), DiskError> {
     let mut file = DurableFile::create(disk, path)?;
     file.write_all(bytes)?;
     file.commit()
 }
 
-/// Writes a file durably in the place of one that may have the name: after a crash there is the old or the new one.
+/// Writes a file durably, replacing any existing one. A crash leaves either the old or the new file.
 pub fn durable_replace(disk: &Arc<dyn Disk>, path: &str, bytes: &[u8]) -> Result<(), DiskError> {
     let mut file = DurableFile::create(disk, path)?;
     file.write_all(bytes)?;
     file.commit_replacing()
 }
 
-/// Readies a folder after whatever happened before: removes the temporary files in it and makes its names durable.
+/// Prepares a directory for use after a possible crash: removes its temporary files and syncs it.
 ///
-/// Only for a folder in which nobody is writing. Gives the number of files removed.
+/// The directory must have no active writers. Returns the number of files removed.
 pub fn clear_temporaries(disk: &dyn Disk, dir: &str) -> Result<usize, DiskError> {
     clear_temporaries_among(disk, dir, &disk.file_names(dir)?)
 }
 
-/// Does as [`clear_temporaries`], for whoever has the names of the folder's files already.
+/// Like [`clear_temporaries`], for a caller that has already listed the directory's files.
 pub fn clear_temporaries_among(disk: &dyn Disk, dir: &str, names: &[String]) -> Result<usize, DiskError> {
     let mut removed = 0;
     for name in names.iter().filter(|name| is_temporary(name)) {
@@ -128,7 +128,7 @@ pub fn clear_temporaries_among(disk: &dyn Disk, dir: &str, names: &[String]) -> 
     Ok(removed)
 }
 
-/// Says whether a file of this name is one that was never committed.
+/// Whether `name` is that of a temporary, uncommitted file.
 pub fn is_temporary(name: &str) -> bool {
     name.starts_with('.') && name.ends_with(TEMPORARY_SUFFIX)
 }

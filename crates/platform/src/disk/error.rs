@@ -1,6 +1,6 @@
-//! What can go wrong with a disk, as facts that a caller can act on.
+//! Disk errors, classified so that callers can act on them.
 //!
-//! A path in an error is the one that an operator would look for: the real disk puts its root before it.
+//! The real disk reports paths with its root in front, so that an operator can find the file.
 
 use std::fmt;
 use std::io;
@@ -8,34 +8,34 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-/// Why a disk did not do what it was asked to.
+/// Why a disk operation failed.
 #[derive(Debug, Error)]
 pub enum DiskError {
-    /// Nothing has this name, or a folder on the way to it does not exist.
+    /// The path, or one of its parent directories, does not exist.
     #[error("{} does not exist", path.display())]
     NotFound {
-        /// The name that was asked for.
+        /// The requested path.
         path: PathBuf,
     },
-    /// The name is taken, and was to be a new one. It need not be durable yet.
+    /// The path to be created already exists. It may not be durable yet.
     #[error("{} already exists", path.display())]
     AlreadyExists {
-        /// The name that is taken.
+        /// The existing path.
         path: PathBuf,
     },
-    /// The path leads out of the root, or is not written the one way that is allowed.
+    /// The path escapes the root, or is not in canonical form.
     #[error("{path:?} is not a relative path of names separated by '/'")]
     InvalidPath {
         /// The path as it was given.
         path: String,
     },
-    /// The volume, or the share of it that this user may use, is full.
+    /// The volume is full, or the user's quota is exhausted.
     #[error("no space is left for {}", path.display())]
     NoSpace {
-        /// The file that was written, or the folder that was to get another name.
+        /// The file that was being written, or the directory that was to get a new entry.
         path: PathBuf,
     },
-    /// The file is longer than the caller is willing to hold in memory.
+    /// The file is longer than the caller's limit.
     #[error("{} has {len} bytes, more than the expected maximum of {max_len}", path.display())]
     TooLarge {
         /// The file.
@@ -45,53 +45,53 @@ pub enum DiskError {
         /// The caller's limit in bytes.
         max_len: u64,
     },
-    /// The file ends before the bytes that were asked for.
+    /// The file ends before the end of the requested range.
     #[error("{} ends before byte {end}", path.display())]
     UnexpectedEnd {
         /// The file.
         path: PathBuf,
-        /// The end of the range that was asked for.
+        /// The end of the requested range.
         end: u64,
     },
-    /// Somebody else has the lock, in this process or in another one.
+    /// The lock is already held, by this process or another.
     #[error("{} is locked by another process", path.display())]
     Locked {
-        /// The lock's name.
+        /// The lock file.
         path: PathBuf,
     },
-    /// A sync failed. What had not been synced may be lost or not, and the volume takes no more changes.
+    /// A sync failed. Unsynced data may be lost, and the volume accepts no more changes.
     #[error("failed to sync {} to disk; no further writes are made to this volume", path.display())]
     SyncFailed {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// An earlier sync on this volume failed, so nothing is changed on it any more. Reads still work.
+    /// An earlier sync on this volume failed, so it accepts no more changes. Reads still work.
     #[error("{} was not changed: an earlier sync on this volume failed", path.display())]
     Poisoned {
-        /// The file or folder that was to be changed.
+        /// The file or directory that was to be changed.
         path: PathBuf,
     },
-    /// The simulated process that asked is dead. A real disk never says so.
+    /// The simulated process has been killed. A real disk never returns this.
     #[error("the simulated process is dead")]
     Killed,
-    /// The operating system refused for another reason.
+    /// Any other error from the operating system.
     #[error("cannot {op} {}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         op: DiskOp,
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
 }
 
 impl DiskError {
-    /// Sorts what the operating system said about `op` on `path`.
+    /// Classifies the operating system's error for `op` on `path`.
     pub fn from_io(op: DiskOp, path: &Path, source: io::Error) -> Self {
         let path = path.to_path_buf();
         match source.kind() {
@@ -103,16 +103,16 @@ impl DiskError {
     }
 }
 
-/// One kind of operation on a disk, as errors name it and fail points count it.
+/// A kind of disk operation, as named in errors and counted by failpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DiskOp {
-    /// Making a file.
+    /// Creating a file.
     CreateNew,
     /// Opening a file for reading.
     OpenRead,
-    /// Opening a file that is to be changed in place.
+    /// Opening a file for in-place updates.
     OpenUpdate,
-    /// Asking for a file's length.
+    /// Getting a file's length.
     Len,
     /// Reading from a file.
     ReadAt,
@@ -120,37 +120,37 @@ pub enum DiskOp {
     WriteAll,
     /// Writing into a file, at an offset.
     WriteAt,
-    /// Cutting a file, or letting it grow.
+    /// Truncating or extending a file.
     SetLen,
     /// Syncing a file.
     Sync,
-    /// Renaming where the new name must be free.
+    /// Renaming without replacing an existing file.
     RenameNoReplace,
-    /// Renaming over what may have the new name.
+    /// Renaming, replacing any existing file.
     RenameReplace,
-    /// Syncing a folder.
+    /// Syncing a directory.
     SyncDir,
-    /// Listing a folder.
+    /// Listing a directory.
     List,
-    /// Making a folder.
+    /// Creating a directory.
     CreateDirAll,
     /// Removing a file.
     Remove,
-    /// Looking whether a name is taken.
+    /// Checking whether a path exists.
     Exists,
     /// Taking a lock.
     Lock,
-    /// Asking for the free space.
+    /// Getting the free space.
     FreeSpace,
 }
 
 impl DiskOp {
-    /// Says whether the operation makes something durable.
+    /// Whether the operation makes something durable.
     pub const fn is_sync(self) -> bool {
         matches!(self, Self::Sync | Self::SyncDir | Self::CreateDirAll)
     }
 
-    /// Says whether the operation can change what a later one sees, now or after a crash.
+    /// Whether the operation can affect the result of a later one, immediately or after a crash.
     pub const fn is_change(self) -> bool {
         let is_change = matches!(
             self,
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_leaves_its_source_to_the_chain_printer() {
+    fn an_error_message_does_not_repeat_its_source() {
         let error = DiskError::from_io(DiskOp::WriteAll, Path::new("packs/a"), io::Error::other("the cable is out"));
         assert_eq!(error.to_string(), "cannot write to packs/a");
         assert_eq!(error.source().unwrap().to_string(), "the cable is out");

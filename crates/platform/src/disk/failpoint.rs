@@ -1,7 +1,7 @@
-//! A disk that fails at the N-th operation, over any other disk.
+//! A wrapper around any disk that injects a fault at the N-th operation.
 //!
-//! Owns the count of operations. A scenario is run once without a fault, to learn how many operations it takes, and then
-//! once for each of them with the fault there: so every place where a disk can fail is tried, and none has to be named.
+//! Run a scenario once without a fault to count its operations, then once for each operation with the fault injected
+//! there. This covers every point at which the disk can fail, without having to name them.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -17,13 +17,13 @@
 //!     let disk: Arc<dyn Disk> = Arc::new(FailpointDisk::failing(Arc::new(sim.clone()), at, Fault::Kill));
 //!     assert!(scenario(&disk).is_err());
 //!     sim.crash();
-//!     // What the scenario promises must hold of `sim` now.
+//!     // Check the scenario's guarantees on `sim` here.
 //! }
 //! # Ok::<(), DiskError>(())
 //! ```
 //!
-//! A failed sync condemns this disk as it would a real one. A write that fails has had no effect, or a part of it, which
-//! is for the caller to bear; a sync that fails has made nothing durable.
+//! A failed sync poisons this disk as it would a real one, and makes nothing durable. A failed write has no effect or a
+//! partial effect, and the caller must handle both.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -33,23 +33,23 @@ use rustix::io::Errno;
 use super::poison::Poison;
 use super::{DirEntry, Disk, DiskError, DiskFile, DiskLock, DiskOp, DiskRead, DiskUpdate};
 
-/// What goes wrong.
+/// The fault to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// The operation fails with an input/output error and has no effect; a sync that fails so condemns the disk.
+    /// The operation fails with an I/O error and has no effect. If it is a sync, the disk is poisoned.
     Eio,
-    /// The next operation that needs space finds none and has no effect.
+    /// The next operation that needs space fails with [`DiskError::NoSpace`] and has no effect.
     NoSpace,
-    /// The next write carries half of its bytes, then fails with an input/output error.
+    /// The next write stores half of its bytes, then fails with an I/O error.
     TornWrite,
-    /// The next sync fails and condemns the disk.
+    /// The next sync fails and poisons the disk.
     SyncFails,
-    /// The process dies: this operation and all after it have no effect and answer [`DiskError::Killed`].
+    /// The process dies: this operation and all later ones have no effect and return [`DiskError::Killed`].
     Kill,
 }
 
 impl Fault {
-    /// Says whether the fault can strike an operation of this kind; if not, it waits for one that it can.
+    /// Whether the fault applies to this kind of operation. If not, it stays armed until an operation to which it does.
     pub const fn strikes(self, op: DiskOp) -> bool {
         match self {
             Self::Eio | Self::Kill => true,
@@ -60,176 +60,176 @@ impl Fault {
     }
 }
 
-/// One operation that was asked of the disk.
+/// One logged disk operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoggedOp {
-    /// Its kind.
+    /// The kind of operation.
     pub op: DiskOp,
-    /// The file or folder; of a rename, the old name.
+    /// The file or directory. For a rename, the old path.
     pub path: String,
 }
 
 /// A disk that counts its operations and can fail at one of them.
 pub struct FailpointDisk {
     inner: Arc<dyn Disk>,
-    gate: Gate,
+    injector: Injector,
 }
 
 impl FailpointDisk {
-    /// Counts, and never fails.
+    /// Creates a disk that counts operations and never fails.
     pub fn counting(inner: Arc<dyn Disk>) -> Self {
-        Self { inner, gate: Gate::default() }
+        Self { inner, injector: Injector::default() }
     }
 
-    /// Fails once with `fault`, at operation number `at`, counted from zero, or at the first one after it that the
-    /// fault can strike.
+    /// Creates a disk that injects `fault` once: at operation number `at`, counted from zero, or at the first later
+    /// operation to which the fault applies.
     pub fn failing(inner: Arc<dyn Disk>, at: usize, fault: Fault) -> Self {
         let disk = Self::counting(inner);
-        disk.gate.journal().armed = Some((at, fault));
+        disk.injector.journal().armed = Some((at, fault));
         disk
     }
 
-    /// The operations so far, in order, the failed ones among them.
+    /// The operations so far, in order, including failed ones.
     pub fn log(&self) -> Vec<LoggedOp> {
-        self.gate.journal().log.clone()
+        self.injector.journal().log.clone()
     }
 
-    /// Says whether the fault has struck.
+    /// Whether the fault has been injected.
     pub fn has_struck(&self) -> bool {
-        self.gate.journal().struck
+        self.injector.journal().injected
     }
 }
 
 impl Disk for FailpointDisk {
     fn create_new(&self, path: &str) -> Result<Box<dyn DiskFile>, DiskError> {
-        self.gate.pass(DiskOp::CreateNew, path)?;
+        self.injector.pass(DiskOp::CreateNew, path)?;
         let inner = self.inner.create_new(path)?;
-        Ok(Box::new(Watched { inner, path: path.to_owned(), gate: self.gate.clone() }))
+        Ok(Box::new(CountedFile { inner, path: path.to_owned(), injector: self.injector.clone() }))
     }
 
     fn open_read(&self, path: &str) -> Result<Box<dyn DiskRead>, DiskError> {
-        self.gate.pass(DiskOp::OpenRead, path)?;
+        self.injector.pass(DiskOp::OpenRead, path)?;
         let inner = self.inner.open_read(path)?;
-        Ok(Box::new(Watched { inner, path: path.to_owned(), gate: self.gate.clone() }))
+        Ok(Box::new(CountedFile { inner, path: path.to_owned(), injector: self.injector.clone() }))
     }
 
     fn open_update(&self, path: &str) -> Result<Box<dyn DiskUpdate>, DiskError> {
-        self.gate.pass(DiskOp::OpenUpdate, path)?;
+        self.injector.pass(DiskOp::OpenUpdate, path)?;
         let inner = self.inner.open_update(path)?;
-        Ok(Box::new(Watched { inner, path: path.to_owned(), gate: self.gate.clone() }))
+        Ok(Box::new(CountedFile { inner, path: path.to_owned(), injector: self.injector.clone() }))
     }
 
     fn rename_no_replace(&self, from: &str, to: &str) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::RenameNoReplace, from)?;
+        self.injector.pass(DiskOp::RenameNoReplace, from)?;
         self.inner.rename_no_replace(from, to)
     }
 
     fn rename_replace(&self, from: &str, to: &str) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::RenameReplace, from)?;
+        self.injector.pass(DiskOp::RenameReplace, from)?;
         self.inner.rename_replace(from, to)
     }
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::SyncDir, dir)?;
+        self.injector.pass(DiskOp::SyncDir, dir)?;
         self.inner.sync_dir(dir)
     }
 
     fn list(&self, dir: &str) -> Result<Vec<DirEntry>, DiskError> {
-        self.gate.pass(DiskOp::List, dir)?;
+        self.injector.pass(DiskOp::List, dir)?;
         self.inner.list(dir)
     }
 
     fn create_dir_all(&self, dir: &str) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::CreateDirAll, dir)?;
+        self.injector.pass(DiskOp::CreateDirAll, dir)?;
         self.inner.create_dir_all(dir)
     }
 
     fn remove(&self, path: &str) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::Remove, path)?;
+        self.injector.pass(DiskOp::Remove, path)?;
         self.inner.remove(path)
     }
 
     fn exists(&self, path: &str) -> Result<bool, DiskError> {
-        self.gate.pass(DiskOp::Exists, path)?;
+        self.injector.pass(DiskOp::Exists, path)?;
         self.inner.exists(path)
     }
 
     fn lock(&self, path: &str) -> Result<DiskLock, DiskError> {
-        self.gate.pass(DiskOp::Lock, path)?;
+        self.injector.pass(DiskOp::Lock, path)?;
         self.inner.lock(path)
     }
 
     fn free_space(&self) -> Result<u64, DiskError> {
-        self.gate.pass(DiskOp::FreeSpace, "")?;
+        self.injector.pass(DiskOp::FreeSpace, "")?;
         self.inner.free_space()
     }
 }
 
 /// An open file whose operations are counted.
-struct Watched<F: ?Sized> {
+struct CountedFile<F: ?Sized> {
     path: String,
-    gate: Gate,
+    injector: Injector,
     inner: Box<F>,
 }
 
-impl DiskFile for Watched<dyn DiskFile> {
+impl DiskFile for CountedFile<dyn DiskFile> {
     fn write_all(&mut self, bytes: &[u8]) -> Result<(), DiskError> {
-        match self.gate.strike(DiskOp::WriteAll, &self.path)? {
+        match self.injector.next_fault(DiskOp::WriteAll, &self.path)? {
             Some(Fault::TornWrite) => {
                 let (half, _) = bytes.split_at(bytes.len() / 2);
                 self.inner.write_all(half)?;
                 Err(eio(DiskOp::WriteAll, &self.path))
             }
-            Some(fault) => Err(self.gate.error(fault, DiskOp::WriteAll, &self.path)),
+            Some(fault) => Err(self.injector.error(fault, DiskOp::WriteAll, &self.path)),
             None => self.inner.write_all(bytes),
         }
     }
 
     fn sync(&mut self) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::Sync, &self.path)?;
+        self.injector.pass(DiskOp::Sync, &self.path)?;
         self.inner.sync()
     }
 }
 
-impl<F: DiskRead + ?Sized> DiskRead for Watched<F> {
+impl<F: DiskRead + ?Sized> DiskRead for CountedFile<F> {
     fn len(&self) -> Result<u64, DiskError> {
-        self.gate.pass(DiskOp::Len, &self.path)?;
+        self.injector.pass(DiskOp::Len, &self.path)?;
         self.inner.len()
     }
 
     fn read_at(&self, offset: u64, bytes: &mut [u8]) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::ReadAt, &self.path)?;
+        self.injector.pass(DiskOp::ReadAt, &self.path)?;
         self.inner.read_at(offset, bytes)
     }
 }
 
-impl DiskUpdate for Watched<dyn DiskUpdate> {
+impl DiskUpdate for CountedFile<dyn DiskUpdate> {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        match self.gate.strike(DiskOp::WriteAt, &self.path)? {
+        match self.injector.next_fault(DiskOp::WriteAt, &self.path)? {
             Some(Fault::TornWrite) => {
                 let (half, _) = bytes.split_at(bytes.len() / 2);
                 self.inner.write_at(offset, half)?;
                 Err(eio(DiskOp::WriteAt, &self.path))
             }
-            Some(fault) => Err(self.gate.error(fault, DiskOp::WriteAt, &self.path)),
+            Some(fault) => Err(self.injector.error(fault, DiskOp::WriteAt, &self.path)),
             None => self.inner.write_at(offset, bytes),
         }
     }
 
     fn set_len(&self, len: u64) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::SetLen, &self.path)?;
+        self.injector.pass(DiskOp::SetLen, &self.path)?;
         self.inner.set_len(len)
     }
 
     fn sync_data(&self) -> Result<(), DiskError> {
-        self.gate.pass(DiskOp::Sync, &self.path)?;
+        self.injector.pass(DiskOp::Sync, &self.path)?;
         self.inner.sync_data()
     }
 }
 
-/// Where each operation of a disk and of its open files passes, one after another.
+/// Logs the operations of a disk and its open files in one sequence, and decides which one fails.
 #[derive(Debug, Clone, Default)]
-struct Gate {
+struct Injector {
     journal: Arc<Mutex<Journal>>,
     poison: Poison,
 }
@@ -238,21 +238,21 @@ struct Gate {
 struct Journal {
     log: Vec<LoggedOp>,
     armed: Option<(usize, Fault)>,
-    struck: bool,
+    injected: bool,
     is_dead: bool,
 }
 
-impl Gate {
-    /// Counts an operation, and lets it through unless it is to fail.
+impl Injector {
+    /// Counts an operation, and returns an error if it is to fail.
     fn pass(&self, op: DiskOp, path: &str) -> Result<(), DiskError> {
-        match self.strike(op, path)? {
+        match self.next_fault(op, path)? {
             Some(fault) => Err(self.error(fault, op, path)),
             None => Ok(()),
         }
     }
 
-    /// Counts an operation, and gives the fault that strikes it, if any.
-    fn strike(&self, op: DiskOp, path: &str) -> Result<Option<Fault>, DiskError> {
+    /// Counts an operation, and returns the fault to inject into it, if any.
+    fn next_fault(&self, op: DiskOp, path: &str) -> Result<Option<Fault>, DiskError> {
         let mut journal = self.journal();
         let number = journal.log.len();
         journal.log.push(LoggedOp { op, path: path.to_owned() });
@@ -262,20 +262,20 @@ impl Gate {
         if op.is_change() {
             self.poison.check(Path::new(path))?;
         }
-        let struck = journal.armed.filter(|(at, fault)| number >= *at && fault.strikes(op)).map(|(_, fault)| fault);
-        if let Some(fault) = struck {
+        let injected = journal.armed.filter(|(at, fault)| number >= *at && fault.strikes(op)).map(|(_, fault)| fault);
+        if let Some(fault) = injected {
             journal.armed = None;
-            journal.struck = true;
+            journal.injected = true;
             journal.is_dead = fault == Fault::Kill;
         }
-        Ok(struck)
+        Ok(injected)
     }
 
     fn error(&self, fault: Fault, op: DiskOp, path: &str) -> DiskError {
         match fault {
             Fault::Kill => DiskError::Killed,
             Fault::NoSpace => DiskError::NoSpace { path: path.into() },
-            Fault::Eio | Fault::SyncFails if op.is_sync() => self.poison.condemn(Path::new(path), Errno::IO.into()),
+            Fault::Eio | Fault::SyncFails if op.is_sync() => self.poison.record_failure(Path::new(path), Errno::IO.into()),
             Fault::Eio | Fault::SyncFails | Fault::TornWrite => eio(op, path),
         }
     }

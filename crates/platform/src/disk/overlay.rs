@@ -1,8 +1,8 @@
-//! A disk whose changes stay in memory.
+//! A copy-on-write disk that keeps its changes in memory.
 //!
-//! Owns the illusion that a folder can be written, for those who must open what is in it and may change nothing: tools
-//! that look at a member which is not to be touched. What lies below is read and never written. Everything that was
-//! changed is forgotten with the disk. Memory grows with what is written, so it is for short looks.
+//! Makes a directory appear writable to code that has to open its files but must not change them, such as tools that
+//! inspect a member's data. The base disk is never written, and all changes are discarded when the overlay is dropped.
+//! Memory use grows with the amount written, so this is only for short inspections.
 
 mod patched;
 
@@ -15,7 +15,7 @@ use super::path;
 use super::{DirEntry, Disk, DiskError, DiskFile, DiskLock, DiskOp, DiskRead, DiskUpdate};
 use patched::Patched;
 
-/// A disk over another one, which it only reads.
+/// A writable overlay on a base disk, which is only read.
 pub struct OverlayDisk {
     below: Arc<dyn Disk>,
     changed: Mutex<BTreeMap<String, Changed>>,
@@ -23,30 +23,30 @@ pub struct OverlayDisk {
     has_own_locks: bool,
 }
 
-/// What became of a name.
+/// The overlay's change to a path.
 #[derive(Clone)]
 enum Changed {
     File(Arc<Patched>),
-    Folder,
-    Gone,
+    Dir,
+    Removed,
 }
 
-/// What a name stands for.
+/// The kind of entry at a path.
 enum Kind {
     Patched(Arc<Patched>),
     FileBelow,
-    Folder,
+    Dir,
     Absent,
 }
 
 impl OverlayDisk {
-    /// A disk that shows what `below` holds.
+    /// Creates an overlay on `below`.
     pub fn over(below: Arc<dyn Disk>) -> Self {
         Self { below, changed: Mutex::default(), locked: Arc::default(), has_own_locks: false }
     }
 
-    /// The same for a caller who keeps writers out by a lock of its own, several at a time perhaps, or on a volume where
-    /// nobody can write: no lock of the disk below is taken.
+    /// Like [`Self::over`], but takes no locks on the base disk. Use it if the caller excludes writers with its own,
+    /// possibly shared, lock, or if the volume is read-only.
     pub fn with_own_locks(below: Arc<dyn Disk>) -> Self {
         Self { has_own_locks: true, ..Self::over(below) }
     }
@@ -59,34 +59,34 @@ impl OverlayDisk {
         let changed = self.changed().get(path).cloned();
         match changed {
             Some(Changed::File(file)) => return Ok(Kind::Patched(file)),
-            Some(Changed::Folder) => return Ok(Kind::Folder),
-            Some(Changed::Gone) => return Ok(Kind::Absent),
+            Some(Changed::Dir) => return Ok(Kind::Dir),
+            Some(Changed::Removed) => return Ok(Kind::Absent),
             None => {}
         }
         if path.is_empty() {
-            return Ok(Kind::Folder);
+            return Ok(Kind::Dir);
         }
         if !self.below.exists(path)? {
             return Ok(Kind::Absent);
         }
         match self.below.list(path) {
-            Ok(_) => Ok(Kind::Folder),
+            Ok(_) => Ok(Kind::Dir),
             Err(DiskError::Io { source, .. }) if source.kind() == io::ErrorKind::NotADirectory => Ok(Kind::FileBelow),
-            // A folder that can't be listed is not taken for a file.
+            // A directory that can't be listed must not be mistaken for a file.
             Err(error) => Err(error),
         }
     }
 
-    /// Refuses a folder that is none.
-    fn need_folder(&self, op: DiskOp, dir: &str) -> Result<(), DiskError> {
+    /// Fails unless `dir` is a directory.
+    fn require_dir(&self, op: DiskOp, dir: &str) -> Result<(), DiskError> {
         match self.kind(dir)? {
-            Kind::Folder => Ok(()),
+            Kind::Dir => Ok(()),
             Kind::Absent => Err(DiskError::NotFound { path: dir.into() }),
             Kind::Patched(_) | Kind::FileBelow => Err(refused(op, dir, io::ErrorKind::NotADirectory)),
         }
     }
 
-    /// The file of a name, as one that can be changed.
+    /// Returns the file at `path` as a copy-on-write file.
     fn file(&self, op: DiskOp, path: &str) -> Result<Arc<Patched>, DiskError> {
         path::check_file(path)?;
         match self.kind(path)? {
@@ -96,7 +96,7 @@ impl OverlayDisk {
                 self.set(path, Changed::File(Arc::clone(&file)));
                 Ok(file)
             }
-            Kind::Folder => Err(refused(op, path, io::ErrorKind::IsADirectory)),
+            Kind::Dir => Err(refused(op, path, io::ErrorKind::IsADirectory)),
             Kind::Absent => Err(DiskError::NotFound { path: path.into() }),
         }
     }
@@ -104,14 +104,14 @@ impl OverlayDisk {
     fn rename(&self, op: DiskOp, from: &str, to: &str) -> Result<(), DiskError> {
         path::check_file(to)?;
         let file = self.file(op, from)?;
-        self.need_folder(op, path::parent(to))?;
+        self.require_dir(op, path::parent(to))?;
         match self.kind(to)? {
-            Kind::Folder => return Err(refused(op, to, io::ErrorKind::IsADirectory)),
+            Kind::Dir => return Err(refused(op, to, io::ErrorKind::IsADirectory)),
             Kind::Absent => {}
             _ if op == DiskOp::RenameReplace => {}
             _ => return Err(DiskError::AlreadyExists { path: to.into() }),
         }
-        self.set(from, Changed::Gone);
+        self.set(from, Changed::Removed);
         self.set(to, Changed::File(file));
         Ok(())
     }
@@ -124,13 +124,13 @@ impl OverlayDisk {
 impl Disk for OverlayDisk {
     fn create_new(&self, path: &str) -> Result<Box<dyn DiskFile>, DiskError> {
         path::check_file(path)?;
-        self.need_folder(DiskOp::CreateNew, path::parent(path))?;
+        self.require_dir(DiskOp::CreateNew, path::parent(path))?;
         if !matches!(self.kind(path)?, Kind::Absent) {
             return Err(DiskError::AlreadyExists { path: path.into() });
         }
         let file = Arc::new(Patched::empty(path));
         self.set(path, Changed::File(Arc::clone(&file)));
-        Ok(Box::new(Appending { file, len: 0 }))
+        Ok(Box::new(NewFile { file, len: 0 }))
     }
 
     fn open_read(&self, path: &str) -> Result<Box<dyn DiskRead>, DiskError> {
@@ -151,15 +151,15 @@ impl Disk for OverlayDisk {
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
         path::check_dir(dir)?;
-        self.need_folder(DiskOp::SyncDir, dir)
+        self.require_dir(DiskOp::SyncDir, dir)
     }
 
     fn list(&self, dir: &str) -> Result<Vec<DirEntry>, DiskError> {
         path::check_dir(dir)?;
-        self.need_folder(DiskOp::List, dir)?;
+        self.require_dir(DiskOp::List, dir)?;
         let below = match self.below.list(dir) {
             Ok(entries) => entries,
-            // A folder that only this disk has.
+            // The directory exists only in the overlay.
             Err(DiskError::NotFound { .. }) => Vec::new(),
             Err(error) => return Err(error),
         };
@@ -168,8 +168,8 @@ impl Disk for OverlayDisk {
         for (path, changed) in self.changed().iter().filter(|(path, _)| path::parent(path) == dir) {
             let name = path::name(path).to_owned();
             match changed {
-                Changed::Gone => drop(entries.remove(&name)),
-                Changed::Folder => drop(entries.insert(name.clone(), DirEntry { name, len: 0, is_dir: true })),
+                Changed::Removed => drop(entries.remove(&name)),
+                Changed::Dir => drop(entries.insert(name.clone(), DirEntry { name, len: 0, is_dir: true })),
                 Changed::File(file) => {
                     entries.insert(name.clone(), DirEntry { name, len: file.len()?, is_dir: false });
                 }
@@ -182,8 +182,8 @@ impl Disk for OverlayDisk {
         path::check_dir(dir)?;
         for ancestor in path::ancestors(dir) {
             match self.kind(ancestor)? {
-                Kind::Folder => {}
-                Kind::Absent => self.set(ancestor, Changed::Folder),
+                Kind::Dir => {}
+                Kind::Absent => self.set(ancestor, Changed::Dir),
                 _ => return Err(DiskError::AlreadyExists { path: ancestor.into() }),
             }
         }
@@ -192,7 +192,7 @@ impl Disk for OverlayDisk {
 
     fn remove(&self, path: &str) -> Result<(), DiskError> {
         self.file(DiskOp::Remove, path)?;
-        self.set(path, Changed::Gone);
+        self.set(path, Changed::Removed);
         Ok(())
     }
 
@@ -205,23 +205,23 @@ impl Disk for OverlayDisk {
         path::check_file(path)?;
         let is_forgotten = self.has_own_locks || self.changed().contains_key(path);
         if !is_forgotten && self.below.exists(path)? {
-            // The file is there: taking the lock changes nothing, and keeps out who would.
+            // The lock file exists, so taking the lock changes nothing on the base disk, and it excludes writers.
             match self.below.lock(path) {
-                // Nobody can take it where nothing can be written; and nobody who would need it can run there.
+                // The lock can't be taken on a read-only file system, but no writer can run there either.
                 Err(DiskError::Io { source, .. }) if source.kind() == io::ErrorKind::ReadOnlyFilesystem => {}
                 taken => return taken,
             }
         }
         match self.kind(path)? {
             Kind::Absent => drop(self.create_new(path)?),
-            Kind::Folder => return Err(refused(DiskOp::Lock, path, io::ErrorKind::IsADirectory)),
+            Kind::Dir => return Err(refused(DiskOp::Lock, path, io::ErrorKind::IsADirectory)),
             Kind::Patched(_) | Kind::FileBelow => {}
         }
         let mut locked = self.locked.lock().unwrap_or_else(PoisonError::into_inner);
         if !locked.insert(path.to_owned()) {
             return Err(DiskError::Locked { path: path.into() });
         }
-        Ok(DiskLock::new(Held { path: path.to_owned(), locked: Arc::clone(&self.locked) }))
+        Ok(DiskLock::new(OverlayLock { path: path.to_owned(), locked: Arc::clone(&self.locked) }))
     }
 
     fn free_space(&self) -> Result<u64, DiskError> {
@@ -229,25 +229,25 @@ impl Disk for OverlayDisk {
     }
 }
 
-/// A lock that only this disk knows of.
-struct Held {
+/// A lock that exists only in the overlay.
+struct OverlayLock {
     path: String,
     locked: Arc<Mutex<BTreeSet<String>>>,
 }
 
-impl Drop for Held {
+impl Drop for OverlayLock {
     fn drop(&mut self) {
         self.locked.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.path);
     }
 }
 
-/// A new file on its way.
-struct Appending {
+/// A new file that is being written.
+struct NewFile {
     file: Arc<Patched>,
     len: u64,
 }
 
-impl DiskFile for Appending {
+impl DiskFile for NewFile {
     fn write_all(&mut self, bytes: &[u8]) -> Result<(), DiskError> {
         self.file.write_at(self.len, bytes)?;
         self.len += bytes.len() as u64;
@@ -269,7 +269,7 @@ mod tests {
     use crate::disk::{SimDisk, durable_replace, durable_write};
 
     #[test]
-    fn nothing_reaches_the_disk_below() {
+    fn the_base_disk_is_never_changed() {
         let below: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
         below.create_dir_all("dir").unwrap();
         durable_write(&below, "dir/a", &[7; 10_000]).unwrap();
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn with_locks_of_its_own_it_takes_none_below_and_minds_none() {
+    fn with_own_locks_neither_takes_nor_respects_base_disk_locks() {
         let below: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
         durable_write(&below, "lock", b"").unwrap();
         let theirs = below.lock("lock").unwrap();
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_that_is_below_keeps_others_out_unless_this_disk_has_forgotten_its_name() {
+    fn a_base_disk_lock_is_used_unless_the_overlay_removed_its_file() {
         let below: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
         drop(below.lock("lock").unwrap());
         let overlay = OverlayDisk::over(Arc::clone(&below));
@@ -323,7 +323,7 @@ mod tests {
         assert!(below.lock("lock").is_ok() && other.lock("lock").is_ok());
     }
 
-    /// A medium on which nothing can be written, the file of a lock included.
+    /// A read-only medium, on which even a lock file can't be opened for writing.
     struct ReadOnly(SimDisk);
 
     impl ReadOnly {
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_on_a_medium_that_is_only_read_can_be_locked_and_changed() {
+    fn files_on_a_read_only_medium_can_be_locked_and_changed() {
         let disk = SimDisk::from_seed(1);
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         durable_write(&shared, "a", b"below").unwrap();

@@ -1,12 +1,11 @@
-//! A file from its start to its end, a bounded piece at a time.
+//! Reads a file sequentially in pieces of bounded size.
 //!
-//! Owns the loop that every copy, digest and transfer of a file needs. The length is the one that the file has when the
-//! reading begins: what is appended meanwhile is not read, and a file that is cut meanwhile ends the reading with an
-//! error. After an error there are no more pieces.
+//! This is the read loop for copying, hashing and transferring files. The length is fixed when reading begins: bytes
+//! appended later are not read, and a concurrent truncation causes an error. The iterator ends after an error.
 
 use super::{DiskError, DiskRead};
 
-/// The pieces of a file, in order. All have the same length, but for the last.
+/// The pieces of a file, in order. All but the last have the same length.
 pub struct Pieces<'a> {
     file: &'a dyn DiskRead,
     piece_bytes: usize,
@@ -20,7 +19,7 @@ impl<'a> Pieces<'a> {
         Ok(Self { file, piece_bytes: piece_bytes.max(1), at: 0, len: file.len()? })
     }
 
-    /// Bytes of the whole file.
+    /// The length of the whole file.
     pub const fn file_bytes(&self) -> u64 {
         self.len
     }
@@ -55,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn the_pieces_of_a_file_are_the_file() {
+    fn the_pieces_concatenate_to_the_file() {
         let bytes: Vec<u8> = (0..=255).collect();
         let disk = disk_with(&bytes);
         for piece_bytes in [0, 1, 7, 64, 255, 256, 257] {
@@ -73,7 +72,7 @@ mod tests {
     #[test]
     fn after_an_error_there_are_no_more_pieces() {
         let sim = disk_with(&[7; 100]);
-        // Opening and asking for the length come first, and then one read for each piece.
+        // The open and the length query come first, then one read for each piece.
         let disk = FailpointDisk::failing(std::sync::Arc::new(sim), 3, Fault::Eio);
         let read = pieces(&disk, 10);
         assert_eq!(read.len(), 2);

@@ -1,7 +1,7 @@
-//! The memory of a failed sync.
+//! The flag that records a failed sync.
 //!
-//! One per volume, shared by every handle and open file of it. It is set by the first sync that fails and never cleared
-//! while the process lives; it is not stored, since a new process writes again what it means to rely on.
+//! There is one per volume, shared by all its handles and open files. The first failed sync sets it, and it stays set
+//! until the process exits. It is not persisted, because a new process rewrites whatever it needs to rely on.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::DiskError;
 
-/// Says whether a volume has been condemned.
+/// Whether a sync has failed on a volume.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Poison {
     is_set: Arc<AtomicBool>,
 }
 
 impl Poison {
-    /// Refuses a change to `path` if an earlier sync failed.
+    /// Rejects a change to `path` if an earlier sync failed.
     pub(crate) fn check(&self, path: &Path) -> Result<(), DiskError> {
         if self.is_set.load(Ordering::Acquire) {
             return Err(DiskError::Poisoned { path: path.to_path_buf() });
@@ -24,8 +24,8 @@ impl Poison {
         Ok(())
     }
 
-    /// Condemns the volume because `path` could not be synced.
-    pub(crate) fn condemn(&self, path: &Path, source: std::io::Error) -> DiskError {
+    /// Poisons the volume because `path` could not be synced, and returns the error to report.
+    pub(crate) fn record_failure(&self, path: &Path, source: std::io::Error) -> DiskError {
         self.is_set.store(true, Ordering::Release);
         DiskError::SyncFailed { path: path.to_path_buf(), source }
     }

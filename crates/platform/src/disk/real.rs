@@ -1,7 +1,7 @@
-//! A folder of the machine as a disk.
+//! A [`Disk`] backed by a local directory.
 //!
-//! Owns the system calls. Bytes go straight to the kernel, without a buffer of our own, so callers write in pieces of
-//! some size. It believes what the kernel says about a sync; a disk that lies can only be found by reading it.
+//! Writes go straight to the kernel without buffering, so callers should write reasonably large pieces. The result of a
+//! sync is trusted. A device that falsely confirms a sync can only be detected by reading the data back.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, Write};
@@ -22,30 +22,30 @@ use super::{DirEntry, Disk, DiskError, DiskFile, DiskLock, DiskOp, DiskRead, Dis
 const FILE_MODE: u32 = 0o600;
 const DIR_MODE: u32 = 0o700;
 
-/// A folder of this machine. Clones are handles to the same volume.
+/// A local directory. Clones are handles to the same volume.
 #[derive(Debug, Clone)]
 pub struct RealDisk {
     root: PathBuf,
     poison: Poison,
-    /// User and group that get what is made here; whoever makes it, without.
-    heir: Option<(u32, u32)>,
+    /// The user and group that are to own new files and directories. If `None`, their creator owns them.
+    new_file_owner: Option<(u32, u32)>,
 }
 
 impl RealDisk {
-    /// Uses a folder that exists.
+    /// Opens an existing directory.
     pub fn open(root: impl Into<PathBuf>) -> Result<Self, DiskError> {
         let root = root.into();
-        let facts = fs::metadata(&root).map_err(|source| DiskError::from_io(DiskOp::List, &root, source))?;
-        if !facts.is_dir() {
+        let stat = fs::metadata(&root).map_err(|source| DiskError::from_io(DiskOp::List, &root, source))?;
+        if !stat.is_dir() {
             let source = io::Error::from(io::ErrorKind::NotADirectory);
             return Err(DiskError::from_io(DiskOp::List, &root, source));
         }
-        Ok(Self { root, poison: Poison::default(), heir: None })
+        Ok(Self { root, poison: Poison::default(), new_file_owner: None })
     }
 
-    /// Uses a folder, and makes it durably, with those above it, where it is missing.
+    /// Opens a directory, durably creating it and any missing parents first.
     pub fn create(root: impl Into<PathBuf>) -> Result<Self, DiskError> {
-        let disk = Self { root: root.into(), poison: Poison::default(), heir: None };
+        let disk = Self { root: root.into(), poison: Poison::default(), new_file_owner: None };
         let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
         let mut missing: Vec<&Path> = disk.root.ancestors().take_while(is_missing).collect();
         missing.reverse();
@@ -56,21 +56,21 @@ impl RealDisk {
         Self::open(disk.root)
     }
 
-    /// The same folder, where what root makes belongs to whom the folder belongs to: a service finds it readable when an
-    /// operator has written there as root.
+    /// Makes the directory's owner also own everything that root creates in it. A service can then read files that an
+    /// operator has written as root.
     pub fn for_its_owner(self) -> Result<Self, DiskError> {
-        let facts = fs::metadata(&self.root).map_err(|source| DiskError::from_io(DiskOp::List, &self.root, source))?;
-        let is_anothers = geteuid().is_root() && facts.uid() != 0;
-        Ok(Self { heir: is_anothers.then(|| (facts.uid(), facts.gid())), ..self })
+        let stat = fs::metadata(&self.root).map_err(|source| DiskError::from_io(DiskOp::List, &self.root, source))?;
+        let has_other_owner = geteuid().is_root() && stat.uid() != 0;
+        Ok(Self { new_file_owner: has_other_owner.then(|| (stat.uid(), stat.gid())), ..self })
     }
 
-    /// The folder on the machine.
+    /// The path of the root directory.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Gives a file of this machine a second name here, or copies it where it can have none, as from another volume. The name
-    /// is durable once its folder is synced.
+    /// Hard-links a local file into this volume, or copies it if that is not possible, for example across volumes. The
+    /// new entry is durable once its directory is synced.
     pub fn link(&self, from: &Path, to: &str) -> Result<(), DiskError> {
         match fs::hard_link(from, self.file(to)?) {
             Ok(()) => Ok(()),
@@ -81,29 +81,29 @@ impl RealDisk {
         }
     }
 
-    /// Copies a file of this machine, durably but for its name.
+    /// Copies a local file and syncs the copy, but not its directory.
     fn copy(&self, from: &Path, to: &str) -> Result<(), DiskError> {
         let to = self.file(to)?;
         self.poison.check(&to)?;
         let failed = |source| DiskError::from_io(DiskOp::CreateNew, &to, source);
         let opened = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&to);
-        let mut copy = opened.and_then(|file| self.bequeath(file)).map_err(failed)?;
+        let mut copy = opened.and_then(|file| self.set_owner(file)).map_err(failed)?;
         let read = File::open(from).and_then(|mut from| io::copy(&mut from, &mut copy));
         read.map_err(|source| DiskError::from_io(DiskOp::OpenRead, from, source))?;
-        copy.sync_all().map_err(|source| self.poison.condemn(&to, source))
+        copy.sync_all().map_err(|source| self.poison.record_failure(&to, source))
     }
 
-    /// Does as [`Self::link`] with all files below a folder of this machine, for whoever does not change them any more.
+    /// Applies [`Self::link`] to all files under a local directory. The files must not be changed afterwards.
     pub fn link_tree(&self, from: &Path, to: &str) -> Result<(), DiskError> {
-        self.take_tree(from, to, &Self::link)
+        self.import_tree(from, to, &Self::link)
     }
 
-    /// Copies all files below a folder of this machine. Nobody may change them meanwhile.
+    /// Copies all files under a local directory. The files must not change during the copy.
     pub fn copy_tree(&self, from: &Path, to: &str) -> Result<(), DiskError> {
-        self.take_tree(from, to, &Self::copy)
+        self.import_tree(from, to, &Self::copy)
     }
 
-    fn take_tree(
+    fn import_tree(
         &self,
         from: &Path,
         to: &str,
@@ -113,7 +113,7 @@ impl RealDisk {
         for entry in list(from).map_err(|source| DiskError::from_io(DiskOp::List, from, source))? {
             let (from, to) = (from.join(&entry.name), format!("{to}/{}", entry.name));
             if entry.is_dir {
-                self.take_tree(&from, &to, take)?;
+                self.import_tree(&from, &to, take)?;
             } else {
                 take(self, &from, &to)?;
             }
@@ -131,9 +131,9 @@ impl RealDisk {
         Ok(if path.is_empty() { self.root.clone() } else { self.root.join(path) })
     }
 
-    /// Gives a file that was just opened to whom it is to belong to.
-    fn bequeath(&self, file: File) -> io::Result<File> {
-        if let Some((user, group)) = self.heir {
+    /// Changes the owner of a newly opened file, if an owner is configured.
+    fn set_owner(&self, file: File) -> io::Result<File> {
+        if let Some((user, group)) = self.new_file_owner {
             fchown(&file, Some(user), Some(group))?;
         }
         Ok(file)
@@ -145,7 +145,7 @@ impl Disk for RealDisk {
         let path = self.file(path)?;
         self.poison.check(&path)?;
         let opened = OpenOptions::new().append(true).create_new(true).mode(FILE_MODE).open(&path);
-        let owned = opened.and_then(|file| self.bequeath(file));
+        let owned = opened.and_then(|file| self.set_owner(file));
         let file = owned.map_err(|source| DiskError::from_io(DiskOp::CreateNew, &path, source))?;
         Ok(Box::new(Writer { file, path, poison: self.poison.clone() }))
     }
@@ -203,7 +203,7 @@ impl Disk for RealDisk {
             let path = self.root.join(dir);
             match make_dir(&path) {
                 Ok(()) => {
-                    if let Some((user, group)) = self.heir {
+                    if let Some((user, group)) = self.new_file_owner {
                         let given = lchown(&path, Some(user), Some(group));
                         given.map_err(|source| DiskError::from_io(DiskOp::CreateDirAll, &path, source))?;
                     }
@@ -231,9 +231,9 @@ impl Disk for RealDisk {
         let path = self.file(path)?;
         let failed = |source| DiskError::from_io(DiskOp::Lock, &path, source);
         let opened = OpenOptions::new().write(true).create(true).truncate(false).mode(FILE_MODE).open(&path);
-        let file = opened.and_then(|file| self.bequeath(file)).map_err(failed)?;
+        let file = opened.and_then(|file| self.set_owner(file)).map_err(failed)?;
         match file.try_lock() {
-            // The kernel gives it back when the file is closed, which happens when the process dies at the latest.
+            // The kernel releases the lock when the file is closed, at the latest when the process dies.
             Ok(()) => Ok(DiskLock::new(file)),
             Err(TryLockError::WouldBlock) => Err(DiskError::Locked { path }),
             Err(TryLockError::Error(source)) => Err(failed(source)),
@@ -241,13 +241,13 @@ impl Disk for RealDisk {
     }
 
     fn free_space(&self) -> Result<u64, DiskError> {
-        let facts =
+        let stat =
             statvfs(&self.root).map_err(|errno| DiskError::from_io(DiskOp::FreeSpace, &self.root, errno.into()))?;
-        Ok(facts.f_bavail.saturating_mul(facts.f_frsize))
+        Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
 
     fn volume_bytes(&self) -> Option<u64> {
-        statvfs(&self.root).ok().map(|facts| facts.f_blocks.saturating_mul(facts.f_frsize)).filter(|bytes| *bytes > 0)
+        statvfs(&self.root).ok().map(|stat| stat.f_blocks.saturating_mul(stat.f_frsize)).filter(|bytes| *bytes > 0)
     }
 }
 
@@ -266,7 +266,7 @@ impl DiskFile for Writer {
 
     fn sync(&mut self) -> Result<(), DiskError> {
         self.poison.check(&self.path)?;
-        self.file.sync_all().map_err(|source| self.poison.condemn(&self.path, source))
+        self.file.sync_all().map_err(|source| self.poison.record_failure(&self.path, source))
     }
 }
 
@@ -278,8 +278,8 @@ struct Reader {
 
 impl DiskRead for Reader {
     fn len(&self) -> Result<u64, DiskError> {
-        let facts = self.file.metadata().map_err(|source| DiskError::from_io(DiskOp::Len, &self.path, source))?;
-        Ok(facts.len())
+        let stat = self.file.metadata().map_err(|source| DiskError::from_io(DiskOp::Len, &self.path, source))?;
+        Ok(stat.len())
     }
 
     fn read_at(&self, offset: u64, bytes: &mut [u8]) -> Result<(), DiskError> {
@@ -297,7 +297,7 @@ impl DiskRead for Reader {
     }
 }
 
-/// A file that is changed in place.
+/// A file that is updated in place.
 struct Updater {
     reader: Reader,
     poison: Poison,
@@ -329,13 +329,13 @@ impl DiskUpdate for Updater {
     fn sync_data(&self) -> Result<(), DiskError> {
         let Reader { file, path } = &self.reader;
         self.poison.check(path)?;
-        // Data and length: what else a full sync would carry, times and owner, no reader relies on.
-        file.sync_data().map_err(|source| self.poison.condemn(path, source))
+        // Syncs data and length. No reader relies on the other metadata, such as timestamps and owner.
+        file.sync_data().map_err(|source| self.poison.record_failure(path, source))
     }
 
     #[cfg(target_os = "linux")]
     fn release(&self, offset: u64, len: u64) {
-        // Linux starts to write what is dirty, and forgets what is not.
+        // Linux starts writing back the dirty pages, and evicts the clean ones.
         fadvise(&self.reader.file, offset, len.try_into().ok(), Advice::DontNeed).ok();
     }
 }
@@ -345,9 +345,9 @@ fn open_file(path: &Path) -> io::Result<File> {
     if file.metadata()?.is_dir() { Err(io::ErrorKind::IsADirectory.into()) } else { Ok(file) }
 }
 
-/// Renames in one step, or by a second name and the removal of the first where the file system knows no such step.
+/// Renames atomically, or falls back to a hard link and an unlink if the file system does not support that.
 ///
-/// A crash between the two of the second way leaves the file under both names, which is a temporary file too many.
+/// A crash between the two fallback steps leaves the file under both names, which only means a leftover temporary file.
 fn rename_no_replace(from: &Path, to: &Path) -> io::Result<()> {
     match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
         Err(Errno::NOSYS | Errno::INVAL | Errno::OPNOTSUPP) => rename_by_link(from, to),
@@ -360,7 +360,7 @@ fn rename_by_link(from: &Path, to: &Path) -> io::Result<()> {
     fs::remove_file(from)
 }
 
-/// Names the new path where that one is the trouble, since that is where an operator has to look.
+/// Reports the target path if the error concerns the target, because that is where an operator has to look.
 fn rename_error(op: DiskOp, from: &Path, to: &Path, source: io::Error) -> DiskError {
     let is_about_target = matches!(source.kind(), io::ErrorKind::AlreadyExists | io::ErrorKind::StorageFull);
     DiskError::from_io(op, if is_about_target { to } else { from }, source)
@@ -376,10 +376,10 @@ fn sync_dir(dir: &Path, poison: &Poison) -> Result<(), DiskError> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let opened = rustix::fs::open(dir, flags, Mode::empty());
     let opened = opened.map_err(|errno| DiskError::from_io(DiskOp::SyncDir, dir, errno.into()))?;
-    File::from(opened).sync_all().map_err(|source| poison.condemn(dir, source))
+    File::from(opened).sync_all().map_err(|source| poison.record_failure(dir, source))
 }
 
-/// The folder above one, with the current folder for a relative path of one name.
+/// The parent of a directory; the current directory for a relative path with one component.
 fn disk_parent(dir: &Path) -> &Path {
     match dir.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -392,10 +392,10 @@ fn list(dir: &Path) -> io::Result<Vec<DirEntry>> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        // Another thread may have renamed or removed it since the folder was read: then it is not there to be listed.
+        // Skip an entry that another thread has renamed or removed since the directory was read.
         match fs::metadata(entry.path()) {
-            Ok(facts) if facts.is_dir() => entries.push(DirEntry { name, len: 0, is_dir: true }),
-            Ok(facts) => entries.push(DirEntry { name, len: facts.len(), is_dir: false }),
+            Ok(stat) if stat.is_dir() => entries.push(DirEntry { name, len: 0, is_dir: true }),
+            Ok(stat) => entries.push(DirEntry { name, len: stat.len(), is_dir: false }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
@@ -419,7 +419,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rename_by_link_respects_what_has_the_name() {
+    fn a_rename_by_link_does_not_replace_an_existing_file() {
         let dir = tempfile::TempDir::new().unwrap();
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         fs::write(&from, b"new").unwrap();
@@ -433,13 +433,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_made_for_the_owner_of_a_folder_is_the_owners() {
+    fn for_its_owner_gives_new_files_to_the_directory_owner() {
         let dir = tempfile::TempDir::new().unwrap();
         let nobody = 65_534;
         if geteuid().is_root() {
             std::os::unix::fs::chown(dir.path(), Some(nobody), Some(nobody)).unwrap();
         }
-        let owner = |path: &Path| fs::metadata(path).map(|facts| (facts.uid(), facts.gid())).unwrap();
+        let owner = |path: &Path| fs::metadata(path).map(|stat| (stat.uid(), stat.gid())).unwrap();
         let disk = RealDisk::open(dir.path()).unwrap().for_its_owner().unwrap();
         disk.create_dir_all("a/b").unwrap();
         drop((disk.create_new("a/b/c").unwrap(), disk.lock("lock").unwrap()));
@@ -449,19 +449,19 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_sync_condemns_every_handle_of_the_volume() {
+    fn a_failed_sync_poisons_every_handle_of_the_volume() {
         let dir = tempfile::TempDir::new().unwrap();
         let disk = RealDisk::open(dir.path()).unwrap();
         let mut open = disk.create_new("open").unwrap();
         let other = disk.clone();
-        let failed = disk.poison.condemn(&dir.path().join("a"), Errno::IO.into());
+        let failed = disk.poison.record_failure(&dir.path().join("a"), Errno::IO.into());
         assert!(matches!(failed, DiskError::SyncFailed { .. }));
         assert!(matches!(open.write_all(b"x"), Err(DiskError::Poisoned { .. })));
         assert!(matches!(open.sync(), Err(DiskError::Poisoned { .. })));
         assert!(matches!(other.create_new("a"), Err(DiskError::Poisoned { .. })));
         assert!(matches!(other.sync_dir(""), Err(DiskError::Poisoned { .. })));
         assert_eq!(other.list("").unwrap().len(), 1);
-        // Opening the folder anew is what a new process does: it knows nothing of the failure.
+        // Reopening the directory, as a new process would, clears the poison.
         assert!(RealDisk::open(dir.path()).unwrap().create_new("a").is_ok());
     }
 }

@@ -1,22 +1,22 @@
-//! A disk in memory that forgets what was not made durable.
+//! An in-memory disk that can lose unsynced data in a simulated crash.
 //!
-//! The twin of [`RealDisk`](super::RealDisk). It keeps two states: what the running process sees, and what a crash would
-//! leave. A sync carries a file's bytes, or a folder's names, from the one to the other. [`SimDisk::crash`] draws from
-//! the disk's seed what becomes of the rest, and is harsher than most file systems are:
+//! This is the simulated counterpart of [`RealDisk`](super::RealDisk). It keeps two states: the one that the running
+//! process sees, and the durable one. A sync copies a file's bytes, or a directory's entries, from the first to the
+//! second. [`SimDisk::crash`] uses the disk's seed to decide what happens to the rest, and is harsher than most file
+//! systems:
 //!
-//! - bytes that were not synced are lost, kept, or torn: cut at any length, with sectors of 512 bytes that are as they
-//!   were written, zero, or rubbish;
-//! - of a file that is changed in place, each sector that was written since the last sync is as it was or as it was
-//!   written, whatever becomes of its neighbours;
-//! - of the changes to a folder's names since its last sync, any number of the first ones is kept, whatever becomes of
-//!   other folders: a rename from one folder to another can leave both names, or neither;
-//! - every file that was open answers [`DiskError::Killed`] from then on, and no lock is held any more.
+//! - Unsynced bytes are lost, kept or torn. A torn write ends at any length, and each of its 512-byte sectors is
+//!   intact, zeroed or garbage.
+//! - In a file that is updated in place, each sector written since the last sync has its old or its new content,
+//!   independently of its neighbours.
+//! - Any prefix of a directory's unsynced changes is kept, independently of other directories. A rename across
+//!   directories can therefore leave both names, or neither.
+//! - Every open file returns [`DiskError::Killed`] from then on, and all locks are released.
 //!
-//! A system that gave up what it could not sync goes on showing it ([`Unsynced::Shown`]).
+//! After a failed sync, reads can still return data that will never reach the disk ([`Unsynced::Shown`]).
 //!
-//! A medium that fails is told to: bits that flip, sectors that are written elsewhere or never, syncs that are forgotten.
-//! Apart from these, bytes that were synced, under names that were synced, always stay, and so do folders, which are made durable as they
-//! are made.
+//! Media faults occur only on request: flipped bits, misdirected or lost sector writes, and ignored syncs. Otherwise,
+//! synced bytes under synced names always survive. So do directories, which are durable as soon as they are created.
 
 mod content;
 mod crash;
@@ -31,51 +31,51 @@ use volume::{FileHandle, Volume};
 
 pub use crash::Unsynced;
 
-/// A simulated volume. Clones are handles to the same one; a handle goes on working after a crash, as a disk does.
+/// A simulated volume. Clones are handles to the same volume, and a handle remains usable after a crash.
 #[derive(Debug, Clone)]
 pub struct SimDisk {
     volume: Arc<Mutex<Volume>>,
 }
 
 impl SimDisk {
-    /// An empty volume without end, whose crashes are a function of `seed`.
+    /// Creates an empty volume of unlimited size, whose crashes are determined by `seed`.
     pub fn from_seed(seed: u64) -> Self {
         Self { volume: Arc::new(Mutex::new(Volume::empty(stream_of(seed)))) }
     }
 
-    /// Lets the volume hold `bytes` bytes of files and no more.
+    /// Limits the total size of the volume's files to `bytes`.
     pub fn set_capacity(&self, bytes: u64) {
         self.volume().set_capacity(bytes);
     }
 
-    /// Cuts the power: what becomes of that which was not synced is drawn from the seed.
+    /// Simulates a power failure. The seed decides what happens to unsynced data.
     pub fn crash(&self) {
         self.crash_with(Unsynced::BySeed);
     }
 
-    /// Cuts the power, and says what becomes of that which was not synced.
+    /// Simulates a crash. `unsynced` decides what happens to unsynced data.
     pub fn crash_with(&self, unsynced: Unsynced) {
         self.volume().crash(unsynced);
     }
 
-    /// Turns one bit of a file over, as a failing medium does.
+    /// Flips one bit of a file, as a failing medium would.
     pub fn flip_bit(&self, path: &str, bit: u64) -> Result<(), DiskError> {
         self.volume().flip_bit(path, bit)
     }
 
-    /// Writes the content of one sector of a file over another one, as a device does that misses its place.
+    /// Simulates a misdirected write, by copying one sector of a file over another.
     pub fn misdirect(&self, path: &str, from: u64, to: u64) -> Result<(), DiskError> {
         self.volume().put_sector(path, Some(from), to)
     }
 
-    /// Takes a sector of a file back to zeros, as a device does that confirmed a write and never made it.
+    /// Simulates a write that the device confirmed but lost, by zeroing a sector of a file.
     pub fn lose_write(&self, path: &str, sector: u64) -> Result<(), DiskError> {
         self.volume().put_sector(path, None, sector)
     }
 
-    /// From now on until the next crash every sync says that it is done, and makes nothing durable.
+    /// Until the next crash, every sync reports success but makes nothing durable.
     pub fn forget_syncs(&self) {
-        self.volume().is_forgetful = true;
+        self.volume().ignores_syncs = true;
     }
 
     fn volume(&self) -> MutexGuard<'_, Volume> {
@@ -83,8 +83,8 @@ impl SimDisk {
     }
 
     fn open(&self, path: &str, file: FileHandle) -> OpenFile {
-        let life = self.volume().life();
-        OpenFile { volume: Arc::clone(&self.volume), path: path.to_owned(), file, life }
+        let generation = self.volume().generation();
+        OpenFile { volume: Arc::clone(&self.volume), path: path.to_owned(), file, generation }
     }
 }
 
@@ -141,12 +141,12 @@ impl Disk for SimDisk {
     }
 }
 
-/// A file that a simulated process has open, for as long as that process lives.
+/// An open file, usable until the simulated process that opened it crashes.
 struct OpenFile {
     volume: Arc<Mutex<Volume>>,
     path: String,
     file: FileHandle,
-    life: u64,
+    generation: u64,
 }
 
 impl OpenFile {
@@ -155,18 +155,18 @@ impl OpenFile {
     }
 
     fn make_durable(&self) -> Result<(), DiskError> {
-        let is_forgetful = lock(&self.volume).is_forgetful;
+        let ignores_syncs = lock(&self.volume).ignores_syncs;
         self.with(|content, _| {
-            if !is_forgetful {
+            if !ignores_syncs {
                 content.sync();
             }
         })
     }
 
-    /// Runs `act` on the file and the bytes that are free, unless the process that opened the file is dead.
+    /// Calls `act` with the file's content and the free space, unless the process that opened the file has crashed.
     fn with<T>(&self, act: impl FnOnce(&mut Content, u64) -> T) -> Result<T, DiskError> {
         let volume = lock(&self.volume);
-        if volume.life() != self.life {
+        if volume.generation() != self.generation {
             return Err(DiskError::Killed);
         }
         let free = volume.free_space();

@@ -1,4 +1,4 @@
-//! What every disk must do, what a crash must spare, and that the twin catches a writer which forgets a step.
+//! Tests of disk conformance, crash durability, and the simulated disk's detection of writers that skip a step.
 
 mod conformance;
 mod crash;

@@ -1,7 +1,7 @@
-//! A key file: the master key of a one-process room, or an escrow key on a stick.
+//! A key file: the master key of a single-process room, or an escrow key on removable media.
 //!
-//! Owns reading and writing the file; what it says is the core's ([`MasterKey`]). The file is written once, readable by
-//! its owner alone, and never changed in place.
+//! This module reads and writes the file; the core defines its format ([`MasterKey`]). The file is written once, is
+//! readable only by its owner, and is never changed in place.
 
 use std::sync::Arc;
 
@@ -13,13 +13,13 @@ use zeroize::Zeroizing;
 
 use crate::disk::{Disk, DiskError, durable_write};
 
-/// No key file is longer.
+/// The maximum size of a key file.
 const KEY_FILE_BYTES_MAX: u64 = 64 * 1024;
 
-/// A key file can't be opened or made.
+/// A key file can't be opened or created.
 #[derive(Debug, Error)]
 pub enum OpenKeyFileError {
-    /// The document is foreign, damaged, or needs another passphrase.
+    /// The file is not a key file, is damaged, or needs a different passphrase.
     #[error(transparent)]
     Document(#[from] KeyFileError),
     /// The file can't be read or written.
@@ -27,14 +27,15 @@ pub enum OpenKeyFileError {
     Disk(#[from] DiskError),
 }
 
-/// A key service over a key file.
+/// A key service backed by a key file.
 pub struct KeyFile {
     master: MasterKey,
     entropy: Arc<dyn Entropy>,
 }
 
 impl KeyFile {
-    /// Makes a new key and its file, whose folder must exist; [`DiskError::AlreadyExists`] if the name is taken.
+    /// Generates a key and writes its file. The directory must exist. Returns [`DiskError::AlreadyExists`] if the name
+    /// is taken.
     pub fn create(
         disk: &Arc<dyn Disk>,
         path: &str,
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn never_writes_over_a_key() {
+    fn never_overwrites_a_key() {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
         let make = || KeyFile::create(&disk, "room.key", Profile::Blake3, None, entropy(1));
         make().unwrap();

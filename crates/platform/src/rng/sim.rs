@@ -1,7 +1,7 @@
-//! Random bytes that are a function of one number.
+//! Deterministic random bytes from a seed.
 //!
-//! The stream is `ChaCha` with 12 rounds over the seed: the same on every machine and in every release, so that a seed
-//! in a bug report goes on meaning what it meant.
+//! The stream is `ChaCha` with 12 rounds, keyed by the seed. It is the same on every machine and in every release, so
+//! that a seed in a bug report stays reproducible.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -10,14 +10,14 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::{Entropy, EntropyError};
 
-/// The generator of one simulated run. Never to be used for a key that protects anything.
+/// The random generator of one simulated run. Never use it for real keys.
 #[derive(Debug)]
 pub struct SimEntropy {
     stream: Mutex<ChaCha12Rng>,
 }
 
 impl SimEntropy {
-    /// The stream that belongs to `seed`, from its start.
+    /// Creates the generator for `seed`, at the start of its stream.
     pub fn from_seed(seed: u64) -> Self {
         Self { stream: Mutex::new(stream_of(seed)) }
     }
@@ -30,7 +30,7 @@ impl Entropy for SimEntropy {
     }
 }
 
-/// The generator that simulated parts of this package draw from.
+/// The seeded generator that this crate's simulated components use.
 pub(crate) fn stream_of(seed: u64) -> ChaCha12Rng {
     let mut key = [0; 32];
     let (start, _) = key.split_at_mut(size_of::<u64>());

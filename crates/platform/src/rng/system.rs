@@ -1,8 +1,8 @@
-//! The operating system's generator; the one module that may ask it.
+//! The operating system's random generator. No other module may call it.
 
 use super::{Entropy, EntropyError};
 
-/// Random bytes fit for keys, from the operating system.
+/// Cryptographically secure random bytes from the operating system.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemEntropy;
 

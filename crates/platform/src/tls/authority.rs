@@ -1,4 +1,4 @@
-//! Who signs certificates: one root for a trust domain, and under it one issuer for each member of the coordinator.
+//! Certificate authorities: one root per trust domain, and under it one issuer per coordinator member.
 //!
 //! ```text
 //!   root       10 years   key offline       signs issuers only, path length 1
@@ -6,10 +6,10 @@
 //!        └─ leaf  12–24 h key on the host
 //! ```
 //!
-//! The root is needed once for each issuer and may lie in a safe for the rest: what it signs is a request that came as
-//! a file, and what it gives back is a file. Every certificate has a random serial number, begins a little before it
-//! was made, and ends no later than the one above it, so that a chain is never good in part. Times come from the
-//! caller. Who may have which name is the caller's to decide; what stands here is only what no caller may ask for.
+//! The root is only needed to sign an issuer, and can otherwise stay offline: both the request and the certificate are
+//! files. Every certificate has a random serial number, is backdated a little, and expires no later than its parent, so
+//! that no certificate outlives its chain. The caller supplies the time and decides who may have which name. This
+//! module only enforces the limits that apply to every caller.
 
 mod issuer;
 mod root;
@@ -31,7 +31,7 @@ use super::request::uri;
 use super::spiffe::{Role, SpiffeId, TrustDomain};
 use super::validity::{OutOfRange, Validity};
 
-/// How much earlier than it was made a certificate begins, for hosts whose clock is behind.
+/// How far a certificate's start is backdated, for hosts whose clock is behind.
 pub const BACKDATED: Duration = Duration::from_mins(5);
 
 /// The default and longest lifetime of an issuer's certificate: five years.
@@ -43,16 +43,16 @@ pub const ISSUER_WARNING: Duration = Duration::from_hours(60 * 24);
 /// How long before the root expires an operator is warned.
 pub const ROOT_WARNING: Duration = Duration::from_hours(365 * 24);
 
-/// How long a root's certificate is good: ten years, with their leap days.
+/// The lifetime of a root certificate: ten years, including leap days.
 pub const ROOT_TTL: Duration = Duration::from_hours(3_652 * 24);
 
-/// An authority that can't be set up, or that does not sign.
+/// An authority can't be set up, or refuses to sign.
 #[derive(Debug, Error)]
 pub enum AuthorityError {
-    /// This authority has no say over the role: the root signs issuers, issuers sign all others.
+    /// This authority can't sign for the role. The root signs only issuers, and issuers sign all other roles.
     #[error("this authority can't sign certificates for the role {role}")]
     RoleNotSigned {
-        /// The role asked for.
+        /// The requested role.
         role: Role,
     },
     /// The name belongs to another trust domain.
@@ -60,59 +60,59 @@ pub enum AuthorityError {
     OtherTrustDomain {
         /// The trust domain of the authority.
         own: TrustDomain,
-        /// The trust domain asked for.
+        /// The requested trust domain.
         asked: TrustDomain,
     },
-    /// The certificate asked for would be good for no time at all, or for too long.
+    /// The requested lifetime is too short or too long.
     #[error(
         "a certificate's lifetime must be 1 s to {} s, but {} s was requested",
         CERTIFICATE_TTL_MAX.as_secs(),
         ttl.as_secs()
     )]
     TtlOutOfRange {
-        /// What was asked for.
+        /// The requested lifetime.
         ttl: Duration,
     },
-    /// The authority's own certificate is not good now.
+    /// The authority's own certificate has expired or is not yet valid.
     #[error("the authority's own certificate is valid until {not_after}, and the time is now {now}")]
     NotInForce {
-        /// The end of its own certificate.
+        /// The expiry of the authority's certificate.
         not_after: WallTime,
-        /// The time at which it was asked.
+        /// The time of the request.
         now: WallTime,
     },
-    /// The certificate is not that of an authority of this kind, or names somebody else.
+    /// The certificate is not for this kind of authority, or names a different subject.
     #[error("the certificate does not belong to this authority")]
     NotItsCertificate,
     /// Another root has signed the certificate.
     #[error("the root key is that of another cluster")]
     OtherRoot,
-    /// Key and certificate do not belong together.
+    /// The key does not match the certificate.
     #[error("the key does not match the certificate")]
     NotItsKey,
     /// The certificate can't be read.
     #[error("the authority's certificate can't be read")]
     Certificate {
-        /// Why.
+        /// The cause.
         #[source]
         source: NameError,
     },
-    /// The key can't be made or read.
+    /// The key can't be generated or read.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The file is of another kind.
+    /// The file is not the expected kind of PEM.
     #[error(transparent)]
     Pem(#[from] NotPem),
-    /// A certificate can't name the time.
+    /// The time can't be represented in a certificate.
     #[error(transparent)]
     Time(#[from] OutOfRange),
-    /// There is no random serial number to be had.
+    /// A random serial number could not be generated.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
-    /// The library does not write the certificate.
+    /// `rcgen` failed to build the certificate.
     #[error("the certificate can't be written")]
     NotWritten {
-        /// Why.
+        /// The cause.
         #[source]
         source: rcgen::Error,
     },
@@ -124,7 +124,7 @@ impl AuthorityError {
     }
 }
 
-/// Whether an authority may sign for this name now.
+/// Checks that `id` is in the authority's trust domain, and that the authority is valid at `now`.
 fn check_scope(own: &TrustDomain, validity: Validity, id: &SpiffeId, now: WallTime) -> Result<(), AuthorityError> {
     if id.trust_domain != *own {
         return Err(AuthorityError::OtherTrustDomain { own: own.clone(), asked: id.trust_domain.clone() });
@@ -135,7 +135,7 @@ fn check_scope(own: &TrustDomain, validity: Validity, id: &SpiffeId, now: WallTi
     Ok(())
 }
 
-/// What all certificates have in common: a name, a validity, a random number.
+/// The parameters common to all certificates: name, validity and a random serial number.
 fn params(name: &str, validity: Validity, entropy: &dyn Entropy) -> Result<CertificateParams, AuthorityError> {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
@@ -149,7 +149,7 @@ fn params(name: &str, validity: Validity, entropy: &dyn Entropy) -> Result<Certi
     Ok(params)
 }
 
-/// What authorities have besides: a subject that the certificates below refer to, and the right to sign.
+/// Adds an authority's parameters: the subject that its certificates name as their issuer, and the right to sign.
 fn make_authority(params: &mut CertificateParams, subject: &str, trust_domain: &TrustDomain, path_length: u8) {
     params.distinguished_name.push(DnType::OrganizationName, trust_domain.as_str());
     params.distinguished_name.push(DnType::CommonName, subject);
@@ -157,7 +157,7 @@ fn make_authority(params: &mut CertificateParams, subject: &str, trust_domain: &
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
 }
 
-/// A positive number of 128 bits, of which the first two are given: its sign, and that it has no shorter form.
+/// A random 128-bit serial number. The first two bits are fixed, so that it is positive and has no shorter encoding.
 fn draw_serial(entropy: &dyn Entropy) -> Result<[u8; 16], EntropyError> {
     let mut serial: [u8; 16] = random_array(entropy)?;
     if let Some(first) = serial.first_mut() {

@@ -1,10 +1,10 @@
-//! The TLS that Strongroom speaks: version 1.3, with a certificate on both sides.
+//! The rustls configurations: TLS 1.3, with a certificate on both sides.
 //!
-//! Owns what a connection never does: offer an older version, send data before the handshake is over, resume a session
-//! (which could carry one identity's rights into the time after its certificate), name a host in clear, or fall back on
-//! a cryptographic library that somebody installed for the whole process. The same configurations serve QUIC and TCP.
+//! A connection never offers an older version, sends early data, resumes a session (which could keep an identity's
+//! rights after its certificate expires), sends a host name in clear text, or uses the process-wide default crypto
+//! provider. The same configurations serve QUIC and TCP.
 //!
-//! Certificates are looked up anew at each handshake ([`HotIdentity`]), and time comes from the caller's [`Clock`].
+//! The certificate is looked up at each handshake ([`HotIdentity`]), and time comes from the caller's [`Clock`].
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,12 +24,12 @@ use super::validity::unix;
 use super::verify::PeerVerifier;
 use crate::clock::Clock;
 
-/// The name of a host that clients give to rustls and quinn, which want one. It is never sent and never checked.
+/// A placeholder for the server name that rustls and quinn require. It is never sent or checked.
 pub const SERVER_NAME: &str = "strongroom.invalid";
 
 const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13];
 
-/// The cryptographic library does not speak TLS 1.3.
+/// The cryptographic library does not support TLS 1.3.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[error("the cryptographic library does not support TLS 1.3")]
 pub struct ConfigError {
@@ -37,19 +37,19 @@ pub struct ConfigError {
     pub(super) source: rustls::Error,
 }
 
-/// The cryptographic library, named and not looked up.
+/// The crypto provider, chosen explicitly instead of taken from the process default.
 pub(super) fn provider() -> CryptoProvider {
     rustls::crypto::aws_lc_rs::default_provider()
 }
 
-/// Says whether this build does all of its TLS within AWS-LC's FIPS module: `docs/operations/fips.md`.
+/// Whether this build does all of its TLS within AWS-LC's FIPS module: `docs/operations/fips.md`.
 pub fn is_fips() -> bool {
     provider().fips()
 }
 
-/// What a server needs that knows all of its clients by their certificates. `alpn` names the protocols that it speaks,
-/// the preferred one first. A client that names only others is refused by TLS; over TCP one that names none is not, so
-/// that whoever serves looks at what was agreed on.
+/// The configuration of a server that requires client certificates. `alpn` lists its protocols in order of preference.
+/// TLS rejects a client that offers only other protocols. Over TCP it accepts a client that offers none, so the server
+/// must check the negotiated protocol.
 pub fn server_config(
     own: Arc<HotIdentity>,
     clients: Arc<PeerVerifier>,
@@ -60,7 +60,7 @@ pub fn server_config(
     Ok(finish_server(builder, own, alpn))
 }
 
-/// What a client needs that shows its certificate.
+/// The configuration of a client that presents its certificate.
 pub fn client_config(
     own: Arc<HotIdentity>,
     servers: Arc<PeerVerifier>,
@@ -71,8 +71,8 @@ pub fn client_config(
     Ok(finish_client(builder.with_client_cert_resolver(own), alpn))
 }
 
-/// What the enrolment service needs, whose clients have no certificate yet. It shows the root too, which clients hold
-/// against the hash in their join token. Nothing but enrolment may be served here.
+/// The configuration of the enrolment service, whose clients have no certificate yet. It also presents the root, which
+/// clients compare with the hash in their join token. It must serve nothing but enrolment.
 pub fn enrolment_server_config(
     own: Arc<HotIdentity>,
     root: CertificateDer<'static>,
@@ -83,7 +83,7 @@ pub fn enrolment_server_config(
     Ok(finish_server(builder, Arc::new(WithRoot::new(own, root)), alpn))
 }
 
-/// What a host needs that has a join token and no certificate.
+/// The client configuration of a host that has a join token but no certificate.
 pub fn enrolment_client_config(
     servers: Arc<PinnedVerifier>,
     clock: Arc<dyn Clock>,
@@ -128,7 +128,7 @@ fn protocols(alpn: &[&[u8]]) -> Vec<Vec<u8>> {
     alpn.iter().map(|protocol| protocol.to_vec()).collect()
 }
 
-/// The caller's clock, as rustls reads one. Before 1970 there is no time, and so no handshake.
+/// Adapts the caller's clock for rustls. A time before 1970 can't be represented, so the handshake fails.
 pub(super) struct ClockTime(pub(super) Arc<dyn Clock>);
 
 impl TimeProvider for ClockTime {

@@ -1,15 +1,14 @@
-//! Who is shut out before their certificate ends.
+//! The deny-list: identities and certificates that are revoked before they expire.
 //!
-//! The coordinator's log decides who is denied and pushes the whole list; a process holds the newest one in a
-//! [`DenyWatch`]. Handshakes consult it by themselves. Connections that are open do not: whoever serves them compares
-//! [`DenyWatch::version`] with the version that it last saw, and closes those of denied peers, so that a revocation
-//! holds for them too.
+//! The coordinator's log decides which peers are denied, and the coordinator pushes the whole list. A process holds the
+//! newest list in a [`DenyWatch`]. Handshakes check it automatically, but open connections do not. A server must
+//! compare [`DenyWatch::version`] with the version that it last saw, and close the connections of denied peers.
 //!
-//! Denying an issuer denies all that it signed. An entry may leave the list once nothing that it shuts out could be used
-//! any more, which is when the last such certificate is past renewal; that no new one is issued meanwhile is the
-//! coordinator's to see to. A list never gives way to an older one. Nothing here survives a restart: a process that
-//! starts takes no connections before it has fetched the list, or has read the one that it kept. One that can't follow the
-//! list any more shuts everybody out until it can ([`DenyWatch::close`]).
+//! Denying an issuer denies everything that it signed. An entry may be removed once every certificate that it covers is
+//! too old to be renewed; the coordinator must not issue a new one in the meantime. A list is never replaced by an
+//! older one. Nothing here survives a restart, so a starting process accepts no connections until it has fetched the
+//! list or read its saved copy. A process that can no longer follow the list rejects all peers until it can
+//! ([`DenyWatch::close`]).
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,11 +19,11 @@ use thiserror::Error;
 use super::name::Serial;
 use super::spiffe::SpiffeId;
 
-/// No list has more entries: some 10 MB in each process. Entries leave the list in time, so that one of this length means
+/// The maximum number of entries, about 10 MB in each process. Entries are removed over time, so a list this long means
 /// that issuers should be denied instead.
 pub const DENIED_MAX: usize = 65_536;
 
-/// The number of a list; each change of it gives a higher one.
+/// The version of a list. Every change increases it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DenyVersion(pub u64);
 
@@ -34,32 +33,32 @@ impl fmt::Display for DenyVersion {
     }
 }
 
-/// A list that is not taken.
+/// Why a list is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum DenyError {
-    /// More entries than a process holds.
+    /// The list has more than [`DENIED_MAX`] entries.
     #[error("the deny-list has {found} entries; the limit is {DENIED_MAX}")]
     TooLong {
         /// Entries found.
         found: usize,
     },
-    /// The list is older than the one that is held; taking it could let somebody in again.
+    /// The list is older than the current one. Accepting it could readmit a denied peer.
     #[error("deny-list {offered} is older than {held}")]
     Older {
-        /// Version of the list that is held.
+        /// Version of the current list.
         held: DenyVersion,
         /// Version of the list that was offered.
         offered: DenyVersion,
     },
 }
 
-/// Who was denied at one version.
+/// One version of the deny-list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DenyList {
     version: DenyVersion,
     ids: BTreeSet<SpiffeId>,
     serials: BTreeSet<Serial>,
-    /// Nobody knows who is denied, so everybody is.
+    /// The list is unknown, so all peers are denied.
     is_closed: bool,
 }
 
@@ -73,30 +72,30 @@ impl DenyList {
         Ok(Self { version, ids, serials, is_closed: false })
     }
 
-    /// The list's number.
+    /// The list's version.
     pub const fn version(&self) -> DenyVersion {
         self.version
     }
 
-    /// Whether everybody is refused, because nobody knows who is denied.
+    /// Whether all peers are denied because the list is unknown.
     pub const fn is_closed(&self) -> bool {
         self.is_closed
     }
 
-    /// Says whether a certificate with this name and number is refused.
+    /// Whether a certificate with this id and serial number is denied.
     pub fn is_denied(&self, id: &SpiffeId, serial: &Serial) -> bool {
         self.is_closed || self.ids.contains(id) || self.serials.contains(serial)
     }
 }
 
-/// The newest list of a process.
+/// Holds the newest deny-list of a process.
 #[derive(Debug, Default)]
 pub struct DenyWatch {
     current: RwLock<Arc<DenyList>>,
 }
 
 impl DenyWatch {
-    /// Begins with a list.
+    /// Creates a watch that holds `list`.
     pub fn new(list: DenyList) -> Self {
         Self { current: RwLock::new(Arc::new(list)) }
     }
@@ -106,12 +105,12 @@ impl DenyWatch {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The number of the newest list.
+    /// The version of the newest list.
     pub fn version(&self) -> DenyVersion {
         self.current().version()
     }
 
-    /// Takes a list, if it is not older than the one that is held.
+    /// Replaces the current list, unless `list` is older.
     pub fn replace(&self, list: DenyList) -> Result<(), DenyError> {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let (held, offered) = (current.version(), list.version());
@@ -122,7 +121,7 @@ impl DenyWatch {
         Ok(())
     }
 
-    /// Shuts everybody out until a list is taken: who is denied is not known any more.
+    /// Denies all peers until the next [`Self::replace`], because the current list is no longer known.
     pub fn close(&self) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         *current = Arc::new(DenyList { version: current.version(), is_closed: true, ..DenyList::default() });
@@ -147,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_or_a_number_is_enough_to_be_denied() {
+    fn a_matching_id_or_serial_number_is_denied() {
         let list = list(1, &[id("a")], &[serial(7)]);
         assert!(list.is_denied(&id("a"), &serial(1)));
         assert!(list.is_denied(&id("b"), &serial(7)));
@@ -155,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_never_gives_way_to_an_older_one() {
+    fn a_list_is_never_replaced_by_an_older_one() {
         let watch = DenyWatch::default();
         watch.replace(list(5, &[id("a")], &[])).unwrap();
         let (held, offered) = (DenyVersion(5), DenyVersion(4));
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_lost_the_list_shuts_everybody_out_until_it_has_one() {
+    fn a_closed_watch_denies_all_peers_until_it_gets_a_list() {
         let watch = DenyWatch::default();
         watch.replace(list(5, &[id("a")], &[])).unwrap();
         watch.close();
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_end_is_refused() {
+    fn an_oversized_list_is_refused() {
         let number = |at: usize| Serial::from_bytes(&at.to_be_bytes()).unwrap();
         let serials: BTreeSet<Serial> = (0..=DENIED_MAX).map(number).collect();
         let found = DENIED_MAX + 1;

@@ -1,12 +1,12 @@
-//! The first connection of a host that has a join token and nothing else.
+//! TLS for the first connection of a host that has only a join token.
 //!
-//! The host knows no root; its token knows the root's hash. So the enrolment service shows its chain with the root at
-//! the end, and the host believes the root if, and only if, the hash is right ([`RootPin`]). From there on the check is
-//! that of any server. The service learns who the client is from the token, over a connection that nobody else can read.
+//! The host has no root certificate, but its token contains the root's hash. The enrolment service therefore appends
+//! the root to its chain, and the host trusts that root only if the hash matches ([`RootPin`]). The rest is ordinary
+//! server verification. The service identifies the client by its token, which is sent over the encrypted connection.
 //!
 //! ```text
 //!   host                                       coordinator
-//!    │◄── leaf · issuer · root ──────────────────│   no certificate is asked for
+//!    │◄── leaf · issuer · root ──────────────────│   no certificate is requested
 //!    │    root's hash = pin of the token?        │
 //!    │─── token's id and secret, request ───────►│   consumed once, by an entry in the log
 //!    │◄── chain of certificates ─────────────────│
@@ -26,7 +26,7 @@ use super::spiffe::Role;
 use super::token::RootPin;
 use super::verify::{BundleError, Expect, PeerVerifier, TrustBundle, TrustBundles, tls13_signatures};
 
-/// The chain of a coordinator, with the root at its end.
+/// Presents a coordinator's chain with the root appended.
 #[derive(Debug)]
 pub(super) struct WithRoot {
     own: Arc<HotIdentity>,
@@ -54,17 +54,17 @@ pub struct PinnedVerifier {
 }
 
 impl PinnedVerifier {
-    /// A check for coordinators below this root.
+    /// Creates a verifier that accepts coordinators under the pinned root.
     pub const fn new(pin: RootPin) -> Self {
         Self { pin }
     }
 
-    /// The pinned root among the certificates that a server showed, to be kept for all later connections.
+    /// Finds the pinned root in the chain that a server presented, so that it can be saved for later connections.
     pub fn root<'a>(&self, shown: &'a [CertificateDer<'a>]) -> Option<&'a CertificateDer<'a>> {
         shown.last().filter(|root| self.pin.matches(root))
     }
 
-    /// The ordinary check, with the pinned root as the only one.
+    /// The ordinary verifier, with the pinned root as its only trust anchor.
     fn verifier(root: &CertificateDer<'_>) -> Result<PeerVerifier, BundleError> {
         let bundle = TrustBundle::new(std::slice::from_ref(root))?;
         let expect = Expect::roles(bundle.trust_domain().clone(), [Role::Coordinator]);

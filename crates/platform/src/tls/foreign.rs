@@ -1,11 +1,11 @@
-//! TLS to servers that are not Strongroom's: the databases that it protects.
+//! TLS to third-party servers, such as the databases that Strongroom protects.
 //!
-//! Owns how such a server is believed. That is for its operator to say ([`ServerProof`]), in the steps that PostgreSQL's
-//! own clients know. The certificates are those that database administrators have, old ones too: without alternative
-//! names, or of version 1, as the commands of PostgreSQL's manual make them with OpenSSL before 3.2.
+//! The operator chooses how strictly a server is verified ([`ServerProof`]), from the same levels as in PostgreSQL's
+//! own clients. Old-style certificates are accepted too: those without alternative names, and those of X.509 version 1,
+//! which the commands in PostgreSQL's manual produce with OpenSSL before 3.2.
 //!
-//! Servers of others may speak TLS 1.2 alone, so it is offered here beside 1.3. Nothing of this holds between members,
-//! agents and depots, whose configurations ([`config`](super::config)) name version 1.3 alone.
+//! Third-party servers may support only TLS 1.2, so it is offered in addition to 1.3. None of this applies between
+//! members, agents and depots, whose configurations ([`config`](super::config)) allow only TLS 1.3.
 
 mod authorities;
 mod binding;
@@ -32,18 +32,18 @@ use verifier::ServerVerifier;
 
 const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
-/// How much of a server's identity must be proven.
+/// How strictly a server's identity is verified.
 #[derive(Clone, Debug)]
 pub enum ServerProof {
-    /// Nothing: nobody can listen, but anybody can pass for the server.
+    /// No verification: the connection is encrypted, but anyone can impersonate the server.
     Nothing,
-    /// That one of these authorities has certified it, under whatever name.
+    /// One of these authorities must have certified the server, under any name.
     Authority(Authorities),
-    /// That one of these authorities has certified it under the name by which it was called.
+    /// One of these authorities must have certified the server under the name that the client connects to.
     Name(Authorities),
 }
 
-/// What a client of such a server needs. `own` is shown if the server asks for a certificate.
+/// The client configuration for a third-party server. `own` is presented if the server requests a certificate.
 pub fn foreign_client_config(
     proof: ServerProof,
     own: Option<ClientCertificate>,
@@ -52,7 +52,7 @@ pub fn foreign_client_config(
     client_config(VERSIONS, proof, own, clock)
 }
 
-/// The same for a server that must speak TLS 1.3, without a client certificate.
+/// Like [`foreign_client_config`], but requires TLS 1.3 and presents no client certificate.
 pub fn tls13_client_config(proof: ServerProof, clock: Arc<dyn Clock>) -> Result<ClientConfig, ConfigError> {
     client_config(&[&TLS13], proof, None, clock)
 }

@@ -1,16 +1,16 @@
-//! One's own identity: a key, and the chain of certificates that says whose it is.
+//! A process's own identity: a private key and its certificate chain.
 //!
-//! An identity is renewed at half of its life, give or take a tenth by which a fleet that was enrolled in one hour does
-//! not come back in one minute. Once its certificate is over, it may still ask for a new one, and do nothing else, for
-//! seven days. After that only its most recently certified key may, until [`ABSENCE_DEFAULT`] or a configured limit.
+//! An identity is renewed halfway through its lifetime, with a jitter of 10 % so that hosts that were enrolled together
+//! don't all renew at once. For seven days after expiry, a certificate can be used only to request a new one. After
+//! that, only the identity's most recently certified key can renew, up to [`ABSENCE_DEFAULT`] or a configured limit.
 //!
 //! ```text
 //!        not before              half ± 10 %                not after           + 7 days
 //!  NotYet ───┼───────── Fresh ─────────┼───── RenewalDue ───────┼───── InGrace ─────┼── Expired
 //! ```
 //!
-//! What survives a crash is what was written as files ([`Identity::chain_pem`], [`Identity::key_pem`]). The key is never
-//! shown, and is wiped when the last holder lets go of it.
+//! Only what the caller writes to files survives a crash ([`Identity::chain_pem`], [`Identity::key_pem`]). The key is
+//! never printed, and is zeroed when its last holder drops it.
 
 mod hot;
 #[cfg(test)]
@@ -36,54 +36,55 @@ use super::request::{PendingIdentity, RequestError};
 use super::spiffe::{Role, SpiffeId};
 use super::validity::Validity;
 
-/// How long after its end a certificate may still be used to ask for the next one.
+/// How long after expiry a certificate may still be used to request a renewal.
 pub const RENEWAL_GRACE: Duration = Duration::from_hours(7 * 24);
 
-/// How long after its end an identity's most recent certificate may be renewed, unless the members configure another limit.
+/// How long after expiry an identity's most recent certificate may be renewed, unless the members configure another
+/// limit.
 pub const ABSENCE_DEFAULT: Duration = Duration::from_hours(400 * 24);
 
-/// The largest part of a life by which renewal moves from its middle: one in this many.
-const JITTER_PART: i64 = 10;
+/// The renewal time differs from the midpoint by at most the lifetime divided by this number.
+const JITTER_DIVISOR: i64 = 10;
 
-/// A chain and a key that make no identity.
+/// Why a chain and a key don't form a valid identity.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum IdentityError {
-    /// A chain is a leaf and its issuer's certificate.
+    /// The chain does not consist of exactly a leaf and its issuer's certificate.
     #[error("expected a chain of two certificates, found {found}")]
     ChainLength {
         /// Certificates found.
         found: usize,
     },
-    /// The leaf names nobody.
+    /// The leaf can't be parsed, or has no valid name.
     #[error("the certificate can't be read")]
     Certificate {
-        /// Why.
+        /// The cause.
         #[source]
         source: NameError,
     },
-    /// The leaf names somebody else than was asked for.
+    /// The leaf is for a different subject than expected.
     #[error("the certificate is for {found}, expected {expected}")]
     OtherName {
         /// The name in the certificate.
         found: Box<SpiffeId>,
-        /// The name asked for.
+        /// The expected name.
         expected: Box<SpiffeId>,
     },
     /// The leaf is the certificate of an authority.
     #[error("the certificate is a CA certificate")]
     Authority,
-    /// Key and certificate do not belong together.
+    /// The key does not match the certificate.
     #[error("the key does not match the certificate")]
     NotItsKey,
     /// The key can't be read.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The file is of another kind.
+    /// The file is not the expected kind of PEM.
     #[error(transparent)]
     Pem(#[from] NotPem),
 }
 
-/// A leaf and the certificate of the issuer that signed it. The root is not part of it: whoever checks has that.
+/// A leaf and the certificate of the issuer that signed it. The root is omitted, because the verifier has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateChain {
     leaf: CertificateDer<'static>,
@@ -95,7 +96,7 @@ impl CertificateChain {
         Self { leaf, issuer }
     }
 
-    /// Takes bytes from somewhere; they are looked at when an identity is made of them.
+    /// Wraps unchecked DER bytes. They are parsed when an identity is built from the chain.
     pub fn from_der(leaf: &[u8], issuer: &[u8]) -> Self {
         Self::new(leaf.to_vec().into(), issuer.to_vec().into())
     }
@@ -110,7 +111,7 @@ impl CertificateChain {
         &self.issuer
     }
 
-    /// Reads a chain's file: the leaf first.
+    /// Reads a chain in PEM, with the leaf first.
     pub fn from_pem(chain_pem: &str) -> Result<Self, IdentityError> {
         let certificates = pem::read_certificates(chain_pem)?;
         let found = certificates.len();
@@ -119,31 +120,31 @@ impl CertificateChain {
         Ok(Self { leaf, issuer })
     }
 
-    /// The chain as a file.
+    /// The chain in PEM.
     pub fn to_pem(&self) -> String {
         [&self.leaf, &self.issuer].map(|der| pem::write("CERTIFICATE", der).to_string()).concat()
     }
 }
 
-/// How an identity stands at some time.
+/// The status of an identity's certificate at a given time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Standing {
-    /// The certificate is not good yet. If it was made while a clock was ahead, it is time to ask for another one; if this
-    /// clock is behind, whoever is asked says so.
+    /// The certificate is not yet valid, and should be renewed in case it was issued while a clock was ahead. If the
+    /// local clock is behind instead, the renewal service reports that.
     NotYet,
-    /// Nothing is to be done.
+    /// The certificate is valid, and no renewal is due.
     Fresh,
-    /// The certificate is good, and it is time to ask for the next one.
+    /// The certificate is valid, and a renewal is due.
     RenewalDue,
-    /// The certificate is over. It opens nothing but the renewal service.
+    /// The certificate has expired. Only the renewal service accepts it.
     InGrace,
     /// The grace period is over. The certificate is renewed only if it is its identity's most recent one.
     Expired,
 }
 
-/// A key and the certificates that say whose it is.
+/// A private key and its certificate chain.
 pub struct Identity {
-    facts: NamedCertificate,
+    parsed: NamedCertificate,
     chain: CertificateChain,
     key: PrivateKey,
     certified: Arc<CertifiedKey>,
@@ -153,45 +154,45 @@ impl Identity {
     /// Reads an identity's files.
     pub fn from_pem(chain_pem: &str, key_pem: &str) -> Result<Self, IdentityError> {
         let chain = CertificateChain::from_pem(chain_pem)?;
-        let facts = NamedCertificate::read(chain.leaf()).map_err(|source| IdentityError::Certificate { source })?;
-        Self::assemble(&facts.id, chain, PrivateKey::from_pem(key_pem)?)
+        let parsed = NamedCertificate::read(chain.leaf()).map_err(|source| IdentityError::Certificate { source })?;
+        Self::assemble(&parsed.id, chain, PrivateKey::from_pem(key_pem)?)
     }
 
-    /// Puts together what an issuer gave and the key that stayed here.
+    /// Combines a chain from an issuer with the key that was kept on this host.
     pub(super) fn assemble(
         expected: &SpiffeId,
         chain: CertificateChain,
         key: PrivateKey,
     ) -> Result<Self, IdentityError> {
-        let facts = NamedCertificate::read(chain.leaf()).map_err(|source| IdentityError::Certificate { source })?;
-        if facts.id != *expected {
+        let parsed = NamedCertificate::read(chain.leaf()).map_err(|source| IdentityError::Certificate { source })?;
+        if parsed.id != *expected {
             let expected = Box::new(expected.clone());
-            return Err(IdentityError::OtherName { found: Box::new(facts.id), expected });
+            return Err(IdentityError::OtherName { found: Box::new(parsed.id), expected });
         }
-        if facts.is_authority || facts.id.role == Role::Issuer {
+        if parsed.is_authority || parsed.id.role == Role::Issuer {
             return Err(IdentityError::Authority);
         }
-        if facts.public != key.public()? {
+        if parsed.public != key.public()? {
             return Err(IdentityError::NotItsKey);
         }
         let certificates = vec![chain.leaf.clone(), chain.issuer.clone()];
         let certified = Arc::new(CertifiedKey::new(certificates, key.for_tls()?));
-        Ok(Self { facts, chain, key, certified })
+        Ok(Self { parsed, chain, key, certified })
     }
 
-    /// Whose identity this is.
+    /// The identity's SPIFFE id.
     pub const fn id(&self) -> &SpiffeId {
-        &self.facts.id
+        &self.parsed.id
     }
 
-    /// What the certificate says.
+    /// The parsed leaf certificate.
     pub const fn certificate(&self) -> &NamedCertificate {
-        &self.facts
+        &self.parsed
     }
 
-    /// When the certificate is good.
+    /// The validity period of the certificate.
     pub const fn validity(&self) -> Validity {
-        self.facts.validity
+        self.parsed.validity
     }
 
     /// The certificates.
@@ -199,59 +200,59 @@ impl Identity {
         &self.chain
     }
 
-    /// The certificates as a file.
+    /// The certificate chain in PEM.
     pub fn chain_pem(&self) -> String {
         self.chain.to_pem()
     }
 
-    /// The key as a file, to be kept by its owner alone.
+    /// The private key in PEM. It must not leave its owner.
     pub fn key_pem(&self) -> Zeroizing<String> {
         self.key.to_pem()
     }
 
     /// A new key and a request for the same name, for a renewal.
     pub fn renewal(&self) -> Result<PendingIdentity, RequestError> {
-        PendingIdentity::new(self.facts.id.clone())
+        PendingIdentity::new(self.parsed.id.clone())
     }
 
-    /// When the next certificate is to be asked for.
+    /// The time at which the certificate is due for renewal.
     pub fn renewal_at(&self) -> WallTime {
-        let validity = self.facts.validity;
-        let spread_s = validity.span_s() / JITTER_PART;
-        let later_s = 2 * spread_s * draw_of(&self.facts.id) / i64::from(u16::MAX);
+        let validity = self.parsed.validity;
+        let spread_s = validity.span_s() / JITTER_DIVISOR;
+        let later_s = 2 * spread_s * jitter_of(&self.parsed.id) / i64::from(u16::MAX);
         WallTime(renewals_begin(validity).0 + later_s * 1_000_000)
     }
 
-    /// Says whether the next certificate is to be asked for at `now`.
+    /// Whether the certificate is due for renewal at `now`.
     pub fn renewal_due(&self, now: WallTime) -> bool {
         self.standing(now) != Standing::Fresh
     }
 
-    /// How the identity stands at `now`.
+    /// The status of the certificate at `now`.
     pub fn standing(&self, now: WallTime) -> Standing {
-        match self.facts.validity.since_end(now) {
+        match self.parsed.validity.since_end(now) {
             Some(past) if past > RENEWAL_GRACE => Standing::Expired,
             Some(_) => Standing::InGrace,
-            None if now < self.facts.validity.not_before() => Standing::NotYet,
+            None if now < self.parsed.validity.not_before() => Standing::NotYet,
             None if now >= self.renewal_at() => Standing::RenewalDue,
             None => Standing::Fresh,
         }
     }
 
-    /// What rustls serves.
+    /// The chain and key in the form that rustls serves.
     pub(super) const fn certified(&self) -> &Arc<CertifiedKey> {
         &self.certified
     }
 }
 
-/// The earliest time at which anybody asks for what follows a certificate of this validity.
+/// The earliest time at which any holder renews a certificate with this validity.
 pub const fn renewals_begin(validity: Validity) -> WallTime {
     let span_s = validity.span_s();
-    WallTime(validity.not_before().0 + (span_s / 2 - span_s / JITTER_PART) * 1_000_000)
+    WallTime(validity.not_before().0 + (span_s / 2 - span_s / JITTER_DIVISOR) * 1_000_000)
 }
 
-/// A number from 0 to 65,535 that belongs to a name, and is spread evenly over names.
-fn draw_of(id: &SpiffeId) -> i64 {
+/// A number from 0 to 65,535 that is derived from an id, and uniformly distributed over ids.
+fn jitter_of(id: &SpiffeId) -> i64 {
     let hash = digest(&SHA256, format!("strongroom v1 renewal\0{id}").as_bytes());
     let draw = hash.as_ref().first_chunk().copied().map_or(0, u16::from_be_bytes);
     i64::from(draw)
@@ -259,6 +260,6 @@ fn draw_of(id: &SpiffeId) -> i64 {
 
 impl fmt::Debug for Identity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Identity({}, serial {}, key not shown)", self.facts.id, self.facts.serial)
+        write!(out, "Identity({}, serial {}, key not shown)", self.parsed.id, self.parsed.serial)
     }
 }

@@ -1,8 +1,8 @@
-//! Private keys of certificates: ECDSA over P-256, which the FIPS profile allows too.
+//! Private keys of certificates: ECDSA over P-256, which the FIPS profile also allows.
 //!
-//! Keys are generated, and signatures made, with the cryptographic library's own random generator, as FIPS 140 wants
-//! it. A simulation can't seed that; nothing that a simulation decides depends on the bytes of a key or certificate.
-//! A key is never shown, and its bytes are wiped when it goes.
+//! Key generation and signing use the cryptographic library's own random generator, as FIPS 140 requires. A simulation
+//! can't seed it, but no simulated decision depends on the bytes of a key or certificate. A key is never printed, and
+//! its bytes are zeroed on drop.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,31 +17,31 @@ use zeroize::Zeroizing;
 
 use super::pem::{self, NotPem};
 
-/// Bytes of an uncompressed point of P-256: 4, then both coordinates.
+/// Length of an uncompressed P-256 point: the byte 4, then both coordinates.
 const POINT_LEN: usize = 65;
 
-/// A private key that can't be made or read.
+/// A private key can't be generated or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum KeyError {
-    /// The cryptographic library generates no key.
+    /// The cryptographic library failed to generate a key.
     #[error("the cryptographic library failed to generate a key")]
     NotGenerated,
-    /// The file or the bytes hold no private key of P-256.
+    /// The input is not a P-256 private key.
     #[error("not a P-256 private key")]
     NotAKey,
-    /// The file is of another kind.
+    /// The file is not the expected kind of PEM.
     #[error(transparent)]
     Pem(#[from] NotPem),
 }
 
-/// The private half of a certificate.
+/// The private key of a certificate.
 pub(super) struct PrivateKey {
     pair: EcdsaKeyPair,
     pkcs8: Zeroizing<Vec<u8>>,
 }
 
 impl PrivateKey {
-    /// Makes a new key.
+    /// Generates a new key.
     pub(super) fn generate() -> Result<Self, KeyError> {
         let document = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &SystemRandom::new())
             .map_err(|_| KeyError::NotGenerated)?;
@@ -59,17 +59,17 @@ impl PrivateKey {
         Self::from_pkcs8(pem::read_key(pem)?.secret_pkcs8_der())
     }
 
-    /// The key file.
+    /// The key in PEM.
     pub(super) fn to_pem(&self) -> Zeroizing<String> {
         pem::write("PRIVATE KEY", &self.pkcs8)
     }
 
-    /// The public half.
+    /// The public key.
     pub(super) fn public(&self) -> Result<PublicKey, KeyError> {
         PublicKey::new(self.pair.public_key().as_ref()).ok_or(KeyError::NotAKey)
     }
 
-    /// The key as rustls signs with it.
+    /// The key as a rustls signing key.
     pub(super) fn for_tls(&self) -> Result<Arc<dyn rustls::sign::SigningKey>, KeyError> {
         let der = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(self.pkcs8.as_slice()));
         any_ecdsa_type(&der).map_err(|_| KeyError::NotAKey)
@@ -99,13 +99,13 @@ impl SigningKey for PrivateKey {
     }
 }
 
-/// The public half: an uncompressed point of P-256.
+/// A public key: an uncompressed P-256 point.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct PublicKey([u8; POINT_LEN]);
 
 impl PublicKey {
-    /// A point as it stands in a certificate; `None` if it has another form. Whether it lies on the curve is found out
-    /// by whoever uses it.
+    /// Takes a point as it is encoded in a certificate; `None` if it is not in uncompressed form. Whether it is on the
+    /// curve is checked only when it is used.
     pub(super) fn new(point: &[u8]) -> Option<Self> {
         <[u8; POINT_LEN]>::try_from(point).ok().filter(|point| point.first() == Some(&4)).map(Self)
     }
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_survives_its_file_and_is_not_shown() {
+    fn a_key_round_trips_through_pem_and_is_not_printed() {
         let key = PrivateKey::generate().unwrap();
         let pem = key.to_pem();
         let read = PrivateKey::from_pem(&pem).unwrap();
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_bytes_are_no_key() {
+    fn invalid_bytes_are_not_a_key() {
         assert_eq!(PrivateKey::from_pkcs8(&[0x30, 0x82]).err(), Some(KeyError::NotAKey));
         assert!(matches!(PrivateKey::from_pem("x").err(), Some(KeyError::Pem(_))));
         assert!(PublicKey::new(&[4; 64]).is_none() && PublicKey::new(&[2; 65]).is_none());

@@ -1,12 +1,12 @@
-//! What a certificate says of its holder: one SPIFFE id, a serial number, a validity.
+//! Parses a certificate's SPIFFE id, serial number and validity.
 //!
-//! Owns reading certificates as names, which rustls does not do for URIs (SPIFFE standard "X.509-SVID", sections 2 and
-//! 5.2). A certificate of ours carries exactly one alternative name, and that is a URI; with none, with two, or with a
-//! name of another kind it is refused. Reading proves nothing: a name may be believed only once the chain of its
-//! certificate was verified ([`super::verify`]).
+//! rustls does not read URI names, so this module does (SPIFFE standard "X.509-SVID", sections 2 and 5.2). A Strongroom
+//! certificate has exactly one alternative name, which is a URI. A certificate with none, with several, or with a name
+//! of another kind is rejected. Parsing proves nothing: a name may be trusted only after the certificate's chain has
+//! been verified ([`super::verify`]).
 //!
-//! The bytes come from whoever connects. No bytes make this module panic, and none are looked at past
-//! [`CERTIFICATE_BYTES_MAX`].
+//! The input comes from unauthenticated peers. No input makes this module panic, and input longer than
+//! [`CERTIFICATE_BYTES_MAX`] is not parsed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,51 +23,51 @@ use super::key::PublicKey;
 use super::spiffe::{SpiffeError, SpiffeId, TrustDomain};
 use super::validity::Validity;
 
-/// No certificate or request of ours is longer in bytes; they have some 600.
+/// The maximum size of a certificate or request. Ours have about 600 bytes.
 pub const CERTIFICATE_BYTES_MAX: usize = 8 * 1024;
 
-/// No serial number is longer in bytes (RFC 5280, section 4.1.2.2).
+/// The maximum length of a serial number in bytes (RFC 5280, section 4.1.2.2).
 pub const SERIAL_BYTES_MAX: usize = 20;
 
-/// A certificate that names nobody.
+/// Why no name can be read from a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NameError {
-    /// More bytes than a certificate of ours has.
+    /// The certificate exceeds [`CERTIFICATE_BYTES_MAX`].
     #[error("the certificate is {len} bytes; the limit is {CERTIFICATE_BYTES_MAX}")]
     TooLong {
         /// Bytes found.
         len: usize,
     },
-    /// The bytes are no certificate, or one with values that ours don't have.
+    /// The bytes are not a certificate, or contain values that Strongroom certificates never have.
     #[error("not a certificate of the expected form")]
     Malformed,
     /// There is no alternative name.
     #[error("the certificate has no name")]
     NoName,
-    /// There is more than one URI, so that nobody could say whose certificate this is.
+    /// There is more than one URI, so the subject is ambiguous.
     #[error("the certificate has {found} names instead of one")]
     ManyNames {
         /// URIs found.
         found: usize,
     },
-    /// There is a name of another kind, such as that of a host.
+    /// There is a name of another kind, such as a host name.
     #[error("the certificate has a name that is not a URI")]
     ForeignName,
-    /// The URI is not a SPIFFE id of ours.
+    /// The URI is not a Strongroom SPIFFE id.
     #[error("the certificate's name is not a Strongroom identity")]
     NotSpiffe {
-        /// Why.
+        /// The cause.
         #[source]
         source: SpiffeError,
     },
 }
 
-/// A certificate's number: without leading zeros, so that one number has one form.
+/// A certificate's serial number, stored without leading zeros so that it has a single representation.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Serial(Vec<u8>);
 
 impl Serial {
-    /// The number of these big-endian bytes; `None` if it is longer than a serial number may be.
+    /// Reads big-endian bytes; `None` if the number is longer than [`SERIAL_BYTES_MAX`].
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let start = bytes.iter().position(|byte| *byte != 0).unwrap_or(bytes.len());
         let (_, digits) = bytes.split_at(start);
@@ -92,7 +92,7 @@ impl fmt::Debug for Serial {
     }
 }
 
-/// Text that is no serial number.
+/// The text is not a serial number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("not a serial number: 2 to 40 hexadecimal digits are expected")]
 pub struct NotASerial;
@@ -107,16 +107,16 @@ impl FromStr for Serial {
     }
 }
 
-/// What a certificate says; see the [module](self) for how far to believe it.
+/// A parsed certificate. See the [module](self) for when it can be trusted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedCertificate {
-    /// Whom it names.
+    /// The subject's id.
     pub id: SpiffeId,
-    /// Its number.
+    /// The serial number.
     pub serial: Serial,
-    /// When it is good.
+    /// The validity period.
     pub validity: Validity,
-    /// Says whether it may sign certificates.
+    /// Whether the certificate may sign other certificates.
     pub is_authority: bool,
     pub(super) public: PublicKey,
 }
@@ -137,7 +137,7 @@ impl NamedCertificate {
     }
 }
 
-/// What a root's certificate says: it names a trust domain instead of a subject.
+/// A parsed root certificate, which names a trust domain instead of a subject.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RootCertificate {
     pub(super) trust_domain: TrustDomain,
@@ -187,7 +187,7 @@ fn is_authority(certificate: &X509Certificate<'_>) -> Result<bool, NameError> {
     Ok(constraints.is_some_and(|constraints| constraints.value.ca))
 }
 
-/// The one URI among all alternative names, of a certificate or of a request.
+/// The only URI among the alternative names of a certificate or a request.
 pub(super) fn sole_uri<'a>(extensions: impl Iterator<Item = &'a ParsedExtension<'a>>) -> Result<&'a str, NameError> {
     let mut uris = Vec::new();
     for extension in extensions {
@@ -209,7 +209,7 @@ pub(super) fn sole_uri<'a>(extensions: impl Iterator<Item = &'a ParsedExtension<
     }
 }
 
-/// The public key, if it is one of P-256.
+/// The public key, if it is a P-256 key.
 pub(super) fn p256_point(info: &SubjectPublicKeyInfo<'_>) -> Option<PublicKey> {
     let curve = info.algorithm.parameters.as_ref()?.as_oid().ok()?;
     let is_p256 = info.algorithm.algorithm == OID_KEY_TYPE_EC_PUBLIC_KEY && curve == OID_EC_P256;
@@ -221,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_number_has_one_form() {
+    fn a_serial_number_has_one_representation() {
         let short = Serial::from_bytes(&[0x80, 1]).unwrap();
         assert_eq!(Serial::from_bytes(&[0, 0x80, 1]).unwrap(), short);
         assert_eq!(short.to_string().parse(), Ok(short));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_bytes_name_nobody() {
+    fn invalid_bytes_are_not_a_certificate() {
         assert_eq!(NamedCertificate::read(&[]), Err(NameError::Malformed));
         let len = CERTIFICATE_BYTES_MAX + 1;
         assert_eq!(NamedCertificate::read(&vec![0x30; len]), Err(NameError::TooLong { len }));

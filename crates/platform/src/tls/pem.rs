@@ -1,7 +1,8 @@
-//! PEM files, in and out (RFC 7468).
+//! Reads and writes PEM files (RFC 7468).
 //!
-//! Reading is the library's, which does not wipe the buffer that it decodes from. Writing is ours: what it writes may be
-//! a private key, and every buffer that it uses is wiped. A file may hold more than the asked kind of section; the first of the kind counts.
+//! Reading uses the library's parser, which does not zero its decoding buffer. Writing is implemented here and zeroes
+//! every buffer, because the output may be a private key. A file may contain other kinds of section; the first section
+//! of the requested kind is used.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,26 +11,26 @@ use rustls::pki_types::{CertificateDer, CertificateSigningRequestDer, PrivatePkc
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// No PEM file of ours is longer: a chain of three certificates has 4 KiB.
+/// The maximum size of a PEM file. A chain of three certificates has 4 KiB.
 pub(super) const PEM_BYTES_MAX: usize = 64 * 1024;
 
 /// Bytes that one line of 64 characters encodes.
 const LINE_BYTES: usize = 48;
 
-/// A file that is no PEM file with what was asked for.
+/// The file is not PEM, or lacks the expected section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("not a PEM file with {what}")]
 pub struct NotPem {
-    /// What was asked for.
+    /// The expected content.
     pub what: &'static str,
 }
 
-/// The one certificate of a file.
+/// The first certificate in a file.
 pub(super) fn read_certificate(pem: &str) -> Result<CertificateDer<'static>, NotPem> {
     read(pem, "a certificate")
 }
 
-/// The certificates of a file, in its order.
+/// All certificates in a file, in order.
 pub(super) fn read_certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, NotPem> {
     let bad = NotPem { what: "certificates" };
     if pem.len() > PEM_BYTES_MAX {
@@ -55,9 +56,9 @@ fn read<T: PemObject>(pem: &str, what: &'static str) -> Result<T, NotPem> {
     T::from_pem_slice(pem.as_bytes()).map_err(|_| NotPem { what })
 }
 
-/// One section of a file.
+/// Encodes one PEM section.
 pub(super) fn write(label: &str, der: &[u8]) -> Zeroizing<String> {
-    // Reserved whole, so that growing leaves no copy behind.
+    // Reserve the full size, so that no reallocation leaves a copy behind.
     let mut out = Zeroizing::new(String::with_capacity(der.len().div_ceil(LINE_BYTES) * 65 + 2 * label.len() + 64));
     for part in ["-----BEGIN ", label, "-----\n"] {
         out.push_str(part);
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn base64_is_that_of_rfc_4648() {
+    fn base64_matches_rfc_4648() {
         let samples = [("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg=="), ("fooba", "Zm9vYmE=")];
         for (plain, coded) in samples {
             let pem = write("X", plain.as_bytes());
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_whatever_its_length() {
+    fn data_of_any_length_round_trips() {
         for len in [1, 47, 48, 49, 96, 500] {
             let der: Vec<u8> = (0..251).cycle().take(len).collect();
             let pem = write("CERTIFICATE", &der);

@@ -1,4 +1,4 @@
-//! How somebody gets a certificate: the key is made where it is used, and only a request leaves the place.
+//! Certificate requests. A key is generated where it is used, and only the request leaves that machine.
 //!
 //! ```text
 //!   host or member                                  issuer or root
@@ -8,10 +8,10 @@
 //!   into_identity · into_issuer
 //! ```
 //!
-//! Of a request only the public key goes into a certificate. The name is the one that the caller authorised, and the
-//! request is refused if it asks for another; its signature proves that the sender holds the key (RFC 2986). Requests
-//! come from strangers: no bytes make this module panic. A pending identity does not survive a crash; its holder makes
-//! another key and asks anew.
+//! Only a request's public key goes into the certificate. The name is the one that the caller authorised, and a request
+//! for another name is rejected. The request's signature proves that the sender holds the key (RFC 2986). Requests come
+//! from unauthenticated peers, and no input makes this module panic. A pending identity does not survive a crash; its
+//! holder generates another key and sends a new request.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use rcgen::{CertificateParams, DistinguishedName, PublicKeyData as _, SanType};
@@ -32,46 +32,46 @@ use super::spiffe::SpiffeId;
 /// The bytes at the start of a leaf's serial number that are random. The other ten identify its key.
 const SERIAL_RANDOM_BYTES: usize = 6;
 
-/// A request that no certificate is issued for.
+/// Why a certificate request can't be created or is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RequestError {
-    /// The file is of another kind.
+    /// The file is not the expected kind of PEM.
     #[error(transparent)]
     Pem(#[from] NotPem),
-    /// The bytes are no request, or one with another kind of key.
+    /// The bytes are not a request, or its key is not a P-256 key.
     #[error("not a certificate request with a P-256 key")]
     Malformed,
-    /// The signature is not that of the key: whoever sent this need not hold it.
+    /// The signature does not match the key, so the sender may not hold the key.
     #[error("the certificate request is not signed with its own key")]
     NotProven,
-    /// There is not one name in it.
+    /// The request does not contain exactly one valid name.
     #[error("the certificate request has no name")]
     Name {
-        /// Why.
+        /// The cause.
         #[source]
         source: NameError,
     },
-    /// It asks for somebody else's name.
+    /// The request is for a name other than the authorised one.
     #[error("the request asks for the name {requested}, and {authorised} was authorised")]
     OtherName {
-        /// The name asked for.
+        /// The requested name.
         requested: Box<SpiffeId>,
-        /// The name that may be had.
+        /// The authorised name.
         authorised: Box<SpiffeId>,
     },
-    /// The key can't be made.
+    /// The key can't be generated or read.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The library does not write the request.
+    /// `rcgen` failed to build the request.
     #[error("the request can't be written")]
     NotWritten {
-        /// Why.
+        /// The cause.
         #[source]
         source: rcgen::Error,
     },
 }
 
-/// A key that waits for its certificate.
+/// A key that does not have its certificate yet.
 #[derive(Debug)]
 pub struct PendingIdentity {
     id: SpiffeId,
@@ -80,13 +80,13 @@ pub struct PendingIdentity {
 }
 
 impl PendingIdentity {
-    /// Makes a key, and a request for a certificate with this name.
+    /// Generates a key, and a certificate request for `id`.
     pub fn new(id: SpiffeId) -> Result<Self, RequestError> {
         Self::with_key(id, PrivateKey::generate()?)
     }
 
-    /// Goes on with a key that was put aside, as a ceremony of several days needs it. The request asks for the same as
-    /// the first one, under a signature of its own.
+    /// Resumes with a saved key, for an offline signing ceremony that takes several days. The new request has the same
+    /// content as the first, and a new signature.
     pub fn resume(id: SpiffeId, key_pem: &str) -> Result<Self, RequestError> {
         Self::with_key(id, PrivateKey::from_pem(key_pem)?)
     }
@@ -100,22 +100,22 @@ impl PendingIdentity {
         Ok(Self { id, key, request: CertificateRequest { der: request.der().clone() } })
     }
 
-    /// Whom the certificate is to name.
+    /// The id for which a certificate is requested.
     pub const fn id(&self) -> &SpiffeId {
         &self.id
     }
 
-    /// What is sent.
+    /// The request to send.
     pub const fn request(&self) -> &CertificateRequest {
         &self.request
     }
 
-    /// The key as a file, to be kept by its owner alone.
+    /// The private key in PEM. It must not leave its owner.
     pub fn key_pem(&self) -> Zeroizing<String> {
         self.key.to_pem()
     }
 
-    /// The identity, once the certificate is there.
+    /// Completes the identity with the issued certificate chain.
     pub fn into_identity(self, chain: CertificateChain) -> Result<Identity, IdentityError> {
         Identity::assemble(&self.id, chain, self.key)
     }
@@ -126,19 +126,19 @@ impl PendingIdentity {
     }
 }
 
-/// A URI as a certificate holds it.
+/// A URI as a subject alternative name.
 pub(super) fn uri(text: &str) -> Result<SanType, rcgen::Error> {
     text.try_into().map(SanType::URI)
 }
 
-/// A request as it travels: not yet checked.
+/// An unchecked certificate request, as it is transmitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateRequest {
     der: CertificateSigningRequestDer<'static>,
 }
 
 impl CertificateRequest {
-    /// Takes bytes from somewhere; they are looked at by [`check`](Self::check).
+    /// Wraps unchecked DER bytes, which [`check`](Self::check) validates.
     pub fn from_der(der: &[u8]) -> Self {
         Self { der: CertificateSigningRequestDer::from(der.to_vec()) }
     }
@@ -148,22 +148,22 @@ impl CertificateRequest {
         &self.der
     }
 
-    /// Reads a request's file.
+    /// Reads a request in PEM.
     pub fn from_pem(pem: &str) -> Result<Self, RequestError> {
         Ok(Self { der: pem::read_request(pem)? })
     }
 
-    /// The request as a file.
+    /// The request in PEM.
     pub fn to_pem(&self) -> String {
         pem::write("CERTIFICATE REQUEST", &self.der).to_string()
     }
 
-    /// Whom the request asks a certificate for, for somebody to look at before they authorise it. Nothing is proven.
+    /// The requested id, for review before the request is authorised. Nothing is verified.
     pub fn requested_id(&self) -> Result<SpiffeId, RequestError> {
         requested_id(&self.parse()?)
     }
 
-    /// Checks the request against the name that its sender may have.
+    /// Verifies the request's signature, and that it is for the `authorised` name.
     pub fn check(&self, authorised: &SpiffeId) -> Result<CheckedRequest, RequestError> {
         let request = self.parse()?;
         let is_ours = request.signature_algorithm.algorithm == OID_SIG_ECDSA_WITH_SHA256;
@@ -196,7 +196,7 @@ fn requested_id(request: &X509CertificationRequest<'_>) -> Result<SpiffeId, Requ
     id.map_err(|source| RequestError::Name { source })
 }
 
-/// A request whose sender holds the key and may have the name.
+/// A request whose sender holds the key and is authorised for the name.
 #[derive(Clone, Debug)]
 pub struct CheckedRequest {
     pub(super) id: SpiffeId,
@@ -204,19 +204,20 @@ pub struct CheckedRequest {
 }
 
 impl CheckedRequest {
-    /// Whom the certificate will name.
+    /// The id that the certificate will have.
     pub const fn id(&self) -> &SpiffeId {
         &self.id
     }
 
-    /// The SHA-256 of the public key, as a point of the curve: what a sender is known by who asks again.
+    /// The SHA-256 of the public key's curve point. It identifies a sender that repeats its request.
     pub fn key_digest(&self) -> [u8; 32] {
         let mut out = [0; 32];
         out.copy_from_slice(digest(&SHA256, self.public.der_bytes()).as_ref());
         out
     }
 
-    /// Whether a serial number is that of a certificate for this key. Those of releases before 0.3.0 never are.
+    /// Whether a serial number belongs to a certificate for this key. Always false for certificates from releases
+    /// before 0.3.0.
     pub fn is_key_of(&self, serial: [u8; 16]) -> bool {
         self.bind_serial(serial) == serial
     }

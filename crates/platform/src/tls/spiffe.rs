@@ -1,9 +1,9 @@
-//! Names of those that take part: SPIFFE ids.
+//! SPIFFE ids, the names of all participants.
 //!
-//! Owns the one form that a name may have, after the SPIFFE standard "SPIFFE-ID" (sections 2.1 to 2.4), of which it
-//! allows less: `spiffe://<trust domain>/<region>/<role>/<32 hexadecimal digits>`, all of it lower case, without port,
-//! query, fragment or percent sign, in 255 bytes. Two texts that differ never name the same subject, so that comparing
-//! ids is comparing bytes. Nothing here says whether a name may be believed.
+//! The format is a subset of the SPIFFE standard "SPIFFE-ID" (sections 2.1 to 2.4): `spiffe://<trust
+//! domain>/<region>/<role>/<32 hexadecimal digits>`, in lower case, without port, query, fragment or percent-encoding,
+//! and at most 255 bytes long. Each subject has only one spelling, so ids can be compared byte by byte. This module
+//! does not decide whether a name can be trusted.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,33 +11,33 @@ use std::str::FromStr;
 use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 use thiserror::Error;
 
-/// No id is longer in bytes. SPIFFE allows 2,048; ours stand in every audit entry.
+/// The maximum length of an id. SPIFFE allows 2,048 bytes, but ours appear in every audit entry.
 pub const SPIFFE_ID_BYTES_MAX: usize = 255;
 
-/// No trust domain is longer in bytes, so that an id has room for the rest.
+/// The maximum length of a trust domain, which leaves room for the rest of an id.
 pub const TRUST_DOMAIN_BYTES_MAX: usize = 128;
 
-/// No region is longer in bytes: that of a label in DNS, which regions often become.
+/// The maximum length of a region. It equals that of a DNS label, because regions are often used as labels.
 pub const REGION_BYTES_MAX: usize = 63;
 
 const SCHEME: &str = "spiffe://";
 
-/// Text that is not the name of a subject, a trust domain, a region or a role.
+/// Why text is not a valid SPIFFE id, trust domain, region or role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SpiffeError {
-    /// More bytes than a name may have.
+    /// The id exceeds [`SPIFFE_ID_BYTES_MAX`].
     #[error("the SPIFFE id is {len} bytes; the limit is {SPIFFE_ID_BYTES_MAX}")]
     TooLong {
         /// Bytes found.
         len: usize,
     },
-    /// Another scheme, or another number of parts.
+    /// The scheme or the number of parts is wrong.
     #[error("not of the form spiffe://TRUST-DOMAIN/REGION/ROLE/ID")]
     Shape,
-    /// The trust domain has other characters than `a-z0-9.-`, or begins or ends with a sign.
+    /// The trust domain has characters outside `a-z0-9.-`, or begins or ends with a dot or hyphen.
     #[error("not a trust domain: 1 to {TRUST_DOMAIN_BYTES_MAX} of a-z, 0-9, dot and hyphen are expected")]
     TrustDomain,
-    /// The region has other characters than `a-z0-9-`, or begins or ends with a hyphen.
+    /// The region has characters outside `a-z0-9-`, or begins or ends with a hyphen.
     #[error("not a region: 1 to {REGION_BYTES_MAX} of a-z, 0-9 and hyphen are expected")]
     Region,
     /// A role that does not exist.
@@ -48,11 +48,11 @@ pub enum SpiffeError {
     Subject,
 }
 
-/// The organisation within which names mean something: the authority of a SPIFFE id.
+/// The namespace of an organisation's ids: the authority part of a SPIFFE id.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TrustDomain(String);
 
-/// A failure domain, as policy knows it, in a name.
+/// The region in an id, which policy treats as a failure domain.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Region(String);
 
@@ -90,7 +90,8 @@ macro_rules! text {
 text!(TrustDomain, TrustDomain, TRUST_DOMAIN_BYTES_MAX, b".-");
 text!(Region, Region, REGION_BYTES_MAX, b"-");
 
-/// Letters and digits, with single signs between them or not; a sign neither begins nor ends the text.
+/// Whether `text` has only lower-case letters, digits and `signs`, begins and ends with a letter or digit, and fits in
+/// `bytes_max`.
 fn is_label(text: &str, bytes_max: usize, signs: &[u8]) -> bool {
     let is_word = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = text.as_bytes();
@@ -110,16 +111,16 @@ impl TrustDomain {
     }
 }
 
-/// What somebody is in the system, and so which connections they may make.
+/// A subject's role, which determines the connections that it may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// A member of the group that decides.
+    /// A member of the coordinator cluster.
     Coordinator,
     /// The process on the host of a source.
     Agent,
     /// The server of a depot.
     Depot,
-    /// A person's command.
+    /// A command run by a person.
     Operator,
     /// A coordinator's intermediate authority. It signs certificates, and makes no connections.
     Issuer,
@@ -155,12 +156,12 @@ impl fmt::Display for Role {
     }
 }
 
-/// One subject within its role. Random, never used again.
+/// Identifies one subject within its role. It is random and never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubjectId(pub [u8; 16]);
 
 impl SubjectId {
-    /// Draws a new one.
+    /// Generates a random id.
     pub fn mint(entropy: &dyn Entropy) -> Result<Self, EntropyError> {
         random_array(entropy).map(Self)
     }
@@ -191,16 +192,16 @@ impl fmt::Debug for SubjectId {
     }
 }
 
-/// Who somebody is: the name that a certificate carries.
+/// A subject's identity, as named in its certificate.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpiffeId {
     /// The organisation.
     pub trust_domain: TrustDomain,
     /// The failure domain that the subject belongs to.
     pub region: Region,
-    /// What the subject is.
+    /// The subject's role.
     pub role: Role,
-    /// Which one it is.
+    /// The subject's id within its role.
     pub subject: SubjectId,
 }
 
@@ -238,7 +239,7 @@ impl fmt::Debug for SpiffeId {
     }
 }
 
-// The longest name of each part still makes an id that may be read.
+// An id whose parts all have their maximum length must still be parsable.
 const _: () = assert!(
     SCHEME.len() + TRUST_DOMAIN_BYTES_MAX + 1 + REGION_BYTES_MAX + 1 + "coordinator".len() + 1 + 32
         <= SPIFFE_ID_BYTES_MAX
@@ -253,7 +254,7 @@ mod tests {
     const AGENT: &str = "spiffe://acme.example/eu-central/agent/000102030405060708090a0b0c0d0e0f";
 
     #[test]
-    fn an_id_is_shown_as_it_is_read() {
+    fn an_id_round_trips_through_text() {
         let id: SpiffeId = AGENT.parse().unwrap();
         assert_eq!(id.trust_domain.as_str(), "acme.example");
         assert_eq!(id.region.as_str(), "eu-central");
@@ -263,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn text_of_another_form_is_refused() {
+    fn malformed_ids_are_refused() {
         let refused = [
             ("", SpiffeError::Shape),
             ("https://acme.example/eu/agent/000102030405060708090a0b0c0d0e0f", SpiffeError::Shape),
@@ -303,7 +304,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_is_read_is_shown_alike(text in "(spiffe://)?[a-zA-Z0-9./%?-]{0,40}/[a-z-]{0,9}/(agent|depot)/[0-9a-fA-F]{31,33}") {
+        fn every_parsed_id_displays_as_its_input(text in "(spiffe://)?[a-zA-Z0-9./%?-]{0,40}/[a-z-]{0,9}/(agent|depot)/[0-9a-fA-F]{31,33}") {
             if let Ok(id) = text.parse::<SpiffeId>() {
                 prop_assert_eq!(id.to_string(), text);
             }

@@ -1,4 +1,4 @@
-//! Whole handshakes in memory, and everything that must not get through one.
+//! Tests of complete in-memory handshakes, and of everything that a handshake must reject.
 
 mod forged;
 mod handshake;

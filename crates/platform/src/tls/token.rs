@@ -1,16 +1,16 @@
-//! Join tokens: what lets a host ask for its first certificate, once.
+//! Join tokens: single-use credentials with which a host requests its first certificate.
 //!
-//! A token is text that an operator carries to a host: who is meant, a secret, and the hash of the root that the host
-//! shall trust. The coordinator keeps [`TokenRecord`], from which nobody can make the token again: the hash of the
-//! secret, and what the token is good for. That a token is good once is the coordinator's to see to, by one entry in its
-//! log; the rest is decided here.
+//! A token is text that an operator copies to a host. It contains an id, a secret, and the hash of the root that the
+//! host is to trust. The coordinator stores a [`TokenRecord`], with the hash of the secret and the token's
+//! restrictions, from which the token can't be reconstructed. The coordinator enforces single use through an entry in
+//! its log; all other checks are made here.
 //!
 //! ```text
 //!   srjoin1.<token id, 8 bytes · secret, 32 · SHA-256 of the root's DER, 32>.<checksum, 4>      in hexadecimal
 //! ```
 //!
-//! The checksum is the beginning of a SHA-256 over the 72 bytes before it. It guards against typing errors, and against
-//! nothing else. Secrets are compared in constant time, never shown by `Debug`, and wiped when they go.
+//! The checksum is a prefix of the SHA-256 of the 72 bytes before it, and only detects typing errors. Secrets are
+//! compared in constant time, never printed by `Debug`, and zeroed on drop.
 
 mod record;
 #[cfg(test)]
@@ -29,7 +29,7 @@ pub use record::{HOST_NAME_BYTES_MAX, HostName, JoinClaim, JoinRefused, NotAHost
 
 use super::spiffe::Role;
 
-/// How long a token is good at most: it is made when a host stands ready.
+/// The maximum lifetime of a token. It is short because a token is created only when its host is ready.
 pub const JOIN_TOKEN_TTL_MAX: Duration = Duration::from_hours(1);
 
 const PREFIX: &str = "srjoin1.";
@@ -37,10 +37,10 @@ const ANY_VERSION: &str = "srjoin";
 const BODY_LEN: usize = 8 + 32 + 32;
 const CHECKSUM_LEN: usize = 4;
 
-/// Text that is no join token, or a token that can't be made.
+/// Why a join token can't be parsed or created.
 #[derive(Debug, Error)]
 pub enum TokenError {
-    /// Something else altogether.
+    /// The text does not start like a join token.
     #[error("not a join token")]
     NotAToken,
     /// A token of a later version.
@@ -49,18 +49,18 @@ pub enum TokenError {
     /// A character is missing, or wrong.
     #[error("the join token is mistyped or truncated")]
     Mistyped,
-    /// A token for an issuer: those come from a ceremony.
+    /// A token was requested for an issuer, but issuers are signed by the root.
     #[error("an issuer can't join with a token")]
     ForIssuer,
-    /// The token would be good for no time, or for too long.
+    /// The requested lifetime is too short or too long.
     #[error("a join token's lifetime must be 1 s to {} s", JOIN_TOKEN_TTL_MAX.as_secs())]
     TtlOutOfRange,
-    /// No random bytes are to be had.
+    /// Random bytes could not be generated.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
 }
 
-/// Which token: public, for lists and for the log.
+/// A token's public id, used in listings and in the log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TokenId(pub [u8; 8]);
 
@@ -76,7 +76,7 @@ impl fmt::Debug for TokenId {
     }
 }
 
-/// The SHA-256 of a root's certificate in DER, by which a host knows a root that it has never seen.
+/// The SHA-256 of a root certificate in DER, by which a host recognises a root that it has never seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RootPin(pub [u8; 32]);
 
@@ -86,13 +86,13 @@ impl RootPin {
         Self(sha256(root_der))
     }
 
-    /// Says whether this is the pinned root.
+    /// Whether this is the pinned root.
     pub fn matches(&self, root_der: &[u8]) -> bool {
         *self == Self::of(root_der)
     }
 }
 
-/// A token as its bearer holds it.
+/// A join token, including its secret.
 pub struct JoinToken {
     id: TokenId,
     secret: Zeroizing<[u8; 32]>,
@@ -100,7 +100,7 @@ pub struct JoinToken {
 }
 
 impl JoinToken {
-    /// Makes a token, and what the coordinator keeps of it.
+    /// Creates a token and the record that the coordinator stores for it.
     pub fn mint(
         binding: TokenBinding,
         root_der: &[u8],
@@ -119,13 +119,13 @@ impl JoinToken {
         Ok((token, record))
     }
 
-    /// Draws a token that nobody knows of yet, for hosts that shall trust this root.
+    /// Generates a random token without a record, for hosts that are to trust this root.
     pub fn draw(root_der: &[u8], entropy: &dyn Entropy) -> Result<Self, EntropyError> {
         let secret = Zeroizing::new(random_array(entropy)?);
         Ok(Self { id: TokenId(random_array(entropy)?), secret, pin: RootPin::of(root_der) })
     }
 
-    /// Reads the text that an operator carried. Spaces around it count for nothing.
+    /// Parses a token, ignoring surrounding whitespace.
     pub fn from_text(text: &str) -> Result<Self, TokenError> {
         let text = text.trim();
         let Some(rest) = text.strip_prefix(PREFIX) else {
@@ -150,7 +150,7 @@ impl JoinToken {
         Some(Self { id: TokenId(*id), secret: Zeroizing::new(*secret), pin: RootPin(*pin) })
     }
 
-    /// The text to be carried to the host. Whoever has it may join.
+    /// The text to copy to the host. Anyone who has it can join.
     pub fn to_text(&self) -> Zeroizing<String> {
         let mut body = Zeroizing::new([0; BODY_LEN]);
         let bytes = self.id.0.iter().chain(self.secret.iter()).chain(&self.pin.0);
@@ -164,27 +164,27 @@ impl JoinToken {
         text
     }
 
-    /// Which token this is.
+    /// The token's id.
     pub const fn id(&self) -> TokenId {
         self.id
     }
 
-    /// What the coordinator compares. It is sent to a pinned coordinator and to nobody else.
+    /// The secret. It must be sent only to a coordinator that is verified against the pin.
     pub fn secret(&self) -> &[u8; 32] {
         &self.secret
     }
 
-    /// What the coordinator keeps of the secret.
+    /// The hash of the secret, which the coordinator stores.
     pub fn secret_hash(&self) -> [u8; 32] {
         secret_hash(&self.secret)
     }
 
-    /// The pin of the root that the host shall trust.
+    /// The pin of the root that the host is to trust.
     pub const fn pin(&self) -> RootPin {
         self.pin
     }
 
-    /// Says whether this is the root that the host shall trust.
+    /// Whether this is the root that the host is to trust.
     pub fn pin_matches(&self, root_der: &[u8]) -> bool {
         self.pin.matches(root_der)
     }
@@ -196,7 +196,7 @@ impl fmt::Debug for JoinToken {
     }
 }
 
-/// The SHA-256 of a secret: what the coordinator keeps, and compares a bearer's secret with.
+/// The SHA-256 of a secret. The coordinator stores it, and checks a presented secret against it.
 pub fn secret_hash(secret: &[u8; 32]) -> [u8; 32] {
     sha256(secret)
 }

@@ -1,7 +1,7 @@
-//! When a certificate holds, in the whole seconds that certificates count in.
+//! The validity period of a certificate, in whole seconds.
 //!
-//! Owns the step between [`WallTime`] and the times of X.509 and of rustls. A certificate is good from the first to the
-//! last of its seconds, both included (RFC 5280, section 4.1.2.5). No clock is read here.
+//! Converts between [`WallTime`] and the time types of X.509 and rustls. The period includes both its first and its
+//! last second (RFC 5280, section 4.1.2.5). No clock is read here.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use thiserror::Error;
 /// Microseconds in a second.
 const MICROS: i64 = 1_000_000;
 
-/// 9999-12-31T23:59:59Z, the last second that a certificate can name.
+/// 9999-12-31T23:59:59Z, the latest time that a certificate can represent.
 const SECONDS_MAX: i64 = 253_402_300_799;
 
-/// A time that no certificate can name: before 1970 or after 9999.
+/// A time that a certificate can't represent: before 1970 or after 9999.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("{time} is out of range for a certificate: it is before 1970 or after 9999")]
 pub struct OutOfRange {
@@ -23,7 +23,7 @@ pub struct OutOfRange {
     pub time: WallTime,
 }
 
-/// The seconds between which a certificate is good.
+/// The period in which a certificate is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
     first: i64,
@@ -31,10 +31,10 @@ pub struct Validity {
 }
 
 impl Validity {
-    /// Of what needs no certificate.
+    /// The unlimited validity of a peer that needs no certificate.
     pub(super) const ALWAYS: Self = Self { first: 0, last: SECONDS_MAX };
 
-    /// From `before` ahead of `now` until `after` past it.
+    /// The period from `now - before` to `now + after`.
     pub(super) fn around(now: WallTime, before: Duration, after: Duration) -> Result<Self, OutOfRange> {
         let (now_s, out_of_range) = (seconds(now), OutOfRange { time: now });
         let signed = |duration: Duration| i64::try_from(duration.as_secs()).map_err(|_| out_of_range);
@@ -43,17 +43,17 @@ impl Validity {
         Self::from_seconds(first, last).ok_or(out_of_range)
     }
 
-    /// The validity that two readings of seconds since 1970 make.
+    /// The period between two Unix times; `None` if they are out of order or out of range.
     pub(super) fn from_seconds(first: i64, last: i64) -> Option<Self> {
         (0 <= first && first <= last && last <= SECONDS_MAX).then_some(Self { first, last })
     }
 
-    /// Cut to end no later than another one.
+    /// Shortens the period to end no later than `other`.
     pub(super) fn ending_within(self, other: Self) -> Self {
         Self { first: self.first, last: self.last.min(other.last) }
     }
 
-    /// Extended to begin no later than another one.
+    /// Extends the period to begin no later than `other`.
     pub(super) fn starting_with(self, other: Self) -> Self {
         Self { first: self.first.min(other.first), last: self.last }
     }
@@ -68,17 +68,17 @@ impl Validity {
         WallTime(self.last * MICROS)
     }
 
-    /// Says whether the certificate is good at `now`.
+    /// Whether the certificate is valid at `now`.
     pub fn holds_at(self, now: WallTime) -> bool {
         (self.first..=self.last).contains(&seconds(now))
     }
 
-    /// How long the certificate still lasts at `now`; nothing once it is over.
+    /// The remaining lifetime at `now`; zero after expiry.
     pub fn left(self, now: WallTime) -> Duration {
         Duration::from_micros(u64::try_from(self.not_after().0.saturating_sub(now.0)).unwrap_or_default())
     }
 
-    /// How long the certificate has been over at `now`; `None` if it is not.
+    /// The time since expiry at `now`; `None` if the certificate has not expired.
     pub fn since_end(self, now: WallTime) -> Option<Duration> {
         let past = seconds(now).saturating_sub(self.last);
         u64::try_from(past).ok().filter(|past| *past > 0).map(Duration::from_secs)
@@ -89,12 +89,12 @@ impl Validity {
         self.last - self.first
     }
 
-    /// Seconds since 1970 of the first and the last second.
+    /// The first and the last second, as Unix times.
     pub(super) fn edges_s(self) -> (u64, u64) {
         (self.first.unsigned_abs(), self.last.unsigned_abs())
     }
 
-    /// The last second, as rustls counts.
+    /// The last second, as a rustls time.
     pub(super) fn last_unix(self) -> UnixTime {
         UnixTime::since_unix_epoch(Duration::from_secs(self.last.unsigned_abs()))
     }
@@ -105,12 +105,12 @@ pub(super) const fn seconds(time: WallTime) -> i64 {
     time.0.div_euclid(MICROS)
 }
 
-/// A reading as rustls takes it; `None` before 1970.
+/// Converts to a rustls time; `None` before 1970.
 pub(super) fn unix(time: WallTime) -> Option<UnixTime> {
     u64::try_from(seconds(time)).ok().map(|since| UnixTime::since_unix_epoch(Duration::from_secs(since)))
 }
 
-/// A reading of rustls as ours.
+/// Converts from a rustls time.
 pub(super) fn wall(time: UnixTime) -> WallTime {
     WallTime(i64::try_from(time.as_secs()).unwrap_or(i64::MAX).saturating_mul(MICROS))
 }
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_edges_belong_to_a_validity() {
+    fn a_validity_period_includes_both_ends() {
         let now = WallTime(1_000 * MICROS + 999_999);
         let validity = Validity::around(now, Duration::from_secs(10), Duration::from_secs(20)).unwrap();
         assert_eq!((validity.not_before().0, validity.not_after().0), (990 * MICROS, 1_020 * MICROS));
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn times_that_certificates_cannot_name_are_refused() {
+    fn times_that_certificates_cannot_represent_are_refused() {
         for time in [WallTime(-1), WallTime(0), WallTime(i64::MIN), WallTime(i64::MAX)] {
             let made = Validity::around(time, Duration::from_mins(5), Duration::from_hours(1));
             assert_eq!(made, Err(OutOfRange { time }));

@@ -1,19 +1,19 @@
-//! Who is at the other end: the check of a peer's certificates in a handshake.
+//! Verifies a peer's certificates during the handshake.
 //!
 //! ```text
 //!   leaf, issuer ──► read names ──► chain to the roots of the ──► name as ──► not ──► PeerIdentity
 //!   (two, bounded)   (one URI)      expected trust domain         expected    denied
 //! ```
 //!
-//! Owns the order of those steps. The chain is checked by rustls's own webpki: signatures, validity, path length, the
-//! right to sign and what a key may be used for. Its trust anchors are those of the trust domain that was expected
-//! before any certificate came, so that no other domain's root can vouch for a name in this one. Names of hosts count
-//! for nothing; the SPIFFE id is matched here, since webpki does not look at URIs. webpki does not hold a trust anchor
-//! to its path length either, so the number of certificates is checked here: a leaf and one issuer.
+//! This module fixes the order of those steps. rustls's webpki verifies the chain: signatures, validity, path length,
+//! the right to sign, and key usage. The trust anchors are those of the trust domain that was expected before any
+//! certificate arrived, so another domain's root can't certify a name in this one. Host names are ignored. The SPIFFE
+//! id is matched here, because webpki does not look at URIs. webpki also ignores a trust anchor's path length, so the
+//! number of certificates is checked here: one leaf and one issuer.
 //!
-//! Where a leaf need not be good now ([`When`]), it is checked as of its last second. Its issuer is good then, since no
-//! leaf outlives its issuer. That is for three things alone: for the next certificate and between members of the group, within
-//! the grace period after the end, and for the question what time it is.
+//! If a leaf need not be currently valid ([`When`]), the chain is verified as of the leaf's last second. Its issuer is
+//! valid then too, because no leaf outlives its issuer. This is allowed in only three cases: for renewals and between
+//! coordinator members, both within the grace period, and for time queries.
 
 mod bundle;
 mod peer;
@@ -35,7 +35,7 @@ use super::denylist::DenyWatch;
 use super::spiffe::Role;
 use super::validity::wall;
 
-/// What a verifier says of signatures in a handshake: TLS 1.3 alone, and the one kind of key that all of ours are of.
+/// Implements a verifier's handshake signature methods: only TLS 1.3, and only ECDSA P-256, which all our keys use.
 macro_rules! tls13_signatures {
     ($self:ident, $algorithms:expr) => {
         fn verify_tls12_signature(
@@ -63,14 +63,14 @@ macro_rules! tls13_signatures {
 }
 pub(super) use tls13_signatures;
 
-/// What a peer's key is asked to do, and so what its certificate must allow.
+/// The peer's side of the connection, which determines the key usage that its certificate must allow.
 #[derive(Clone, Copy, Debug)]
 enum Side {
     Client,
     Server,
 }
 
-/// Checks the certificates of peers, of clients and of servers alike.
+/// Verifies the certificates of both clients and servers.
 #[derive(Debug)]
 pub struct PeerVerifier {
     expect: Expect,
@@ -81,7 +81,7 @@ pub struct PeerVerifier {
 }
 
 impl PeerVerifier {
-    /// A check for these peers; the roots are those of the expected trust domain.
+    /// Creates a verifier for the peers in `expect`, with the roots of the expected trust domain.
     pub fn new(expect: Expect, bundles: &TrustBundles, denied: Arc<DenyWatch>) -> Result<Self, BundleError> {
         let bundle = bundles.of(&expect.trust_domain)?.clone();
         let provider = Arc::new(super::config::provider());
@@ -106,16 +106,16 @@ impl PeerVerifier {
         Ok(peer)
     }
 
-    /// The time at which the chain has to be good.
+    /// The time at which the chain must be valid.
     fn as_of(&self, peer: &PeerIdentity, now: UnixTime) -> UnixTime {
         let at = wall(now);
-        let is_of_then = match self.expect.when {
+        let may_be_outside_validity = match self.expect.when {
             When::Now => false,
             When::NowOrAsMember => peer.id.role == Role::Coordinator && !peer.has_expired_for(self.expect.grace, at),
             When::InGrace => !peer.has_expired_for(self.expect.grace, at),
             When::Ever => true,
         };
-        if is_of_then && !peer.validity.holds_at(at) { peer.validity.last_unix() } else { now }
+        if may_be_outside_validity && !peer.validity.holds_at(at) { peer.validity.last_unix() } else { now }
     }
 
     fn check_chain(
@@ -136,7 +136,7 @@ impl PeerVerifier {
     }
 }
 
-/// The library's check of a client's chain, which is the only one that asks for the purpose of a client.
+/// Builds rustls's client verifier, which is its only way to check a chain for client authentication.
 fn client_chains(
     bundle: &TrustBundle,
     provider: Arc<CryptoProvider>,

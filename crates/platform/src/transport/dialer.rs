@@ -1,7 +1,7 @@
-//! Connections that go out.
+//! Outgoing connections.
 //!
-//! Owns the choice between QUIC and TLS over TCP. QUIC has a head start; where it does not come through, TCP does, and that
-//! is remembered for a while, for the network in which this host was at that moment.
+//! Chooses between QUIC and TLS over TCP. QUIC gets a head start. If TCP connects first, the dialer skips QUIC for a
+//! while, for that pair of local address and destination.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,69 +17,69 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::{Connection, HANDSHAKE_TIME_MAX, Way, quic, ready_tcp, unproven};
+use super::{Connection, HANDSHAKE_TIMEOUT, Way, quic, configure_tcp, unauthenticated};
 use crate::clock::{Clock, MonotonicTime, pause};
 use crate::tls::PeerIdentity;
 use crate::tls::config::SERVER_NAME;
 
-/// How long QUIC is tried alone.
+/// How long QUIC is tried before TCP starts.
 const HEAD_START: Duration = Duration::from_millis(400);
-/// How much longer it may take where nobody answers over TCP.
-const GRACE: Duration = Duration::from_secs(1);
-/// After how long it is tried again where it did not come through.
+/// How much longer QUIC may take after the TCP attempt has failed.
+const QUIC_GRACE: Duration = Duration::from_secs(1);
+/// How long QUIC is skipped on a route on which it failed.
 const BLOCKED_FOR: Duration = Duration::from_mins(10);
-/// Networks that are remembered.
+/// The maximum number of routes that are remembered as blocking QUIC.
 const NETWORKS_MAX: usize = 64;
 
-/// Why there is no connection.
+/// Why a connection attempt failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    /// The address is none, or nobody knows its name.
+    /// The address is malformed, or its host name can't be resolved.
     #[error("failed to resolve {address}: expected HOST:PORT")]
     Address {
         /// The address.
         address: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// Nobody answers there, or not who should.
+    /// No peer answered, or the peer was not the expected one.
     #[error("no connection to {address}")]
     Connect {
         /// The address.
         address: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
 }
 
-/// Makes connections.
+/// Opens outgoing connections.
 pub struct Dialer {
     quic: quinn::ClientConfig,
     is_bbr: bool,
     tcp: TlsConnector,
     clock: Arc<dyn Clock>,
-    /// Since when QUIC is known not to come through, by this host's address and the other end's.
+    /// The time at which QUIC was found to be blocked, by local address and destination.
     blocked: Mutex<BTreeMap<(IpAddr, SocketAddr), MonotonicTime>>,
 }
 
 impl Dialer {
-    /// A dialer whose TLS decides who is believed.
+    /// Creates a dialer. `tls` decides which servers are trusted.
     pub fn new(tls: ClientConfig, clock: Arc<dyn Clock>) -> io::Result<Self> {
         let tcp = TlsConnector::from(Arc::new(tls.clone()));
         Ok(Self { quic: quic::client(tls)?, is_bbr: false, tcp, clock, blocked: Mutex::default() })
     }
 
-    /// The same, which takes what a way carries and not what losses seem to say (BBR). On a way that loses packets without
-    /// being full it is many times as fast as CUBIC, and leaves less to others.
+    /// Uses BBR congestion control, which estimates bandwidth instead of reacting to loss. On a lossy, uncongested path
+    /// it is many times faster than CUBIC, but it is less fair to other traffic.
     #[must_use]
     pub const fn with_bbr(mut self) -> Self {
         self.is_bbr = true;
         self
     }
 
-    /// Connects to `host:port`. The other end learns of it with the first bytes that it is sent.
+    /// Connects to `host:port`. The server may not see the connection until the first bytes are sent.
     pub async fn dial(&self, address: &str) -> Result<Connection, DialError> {
         let address = || address.to_owned();
         let found = tokio::net::lookup_host(address()).await;
@@ -98,9 +98,9 @@ impl Dialer {
         let (source, mtu) = route_to(to)?;
         let network = (source, to);
         if self.is_blocked(network) {
-            return in_time(self.over_tcp(to)).await;
+            return with_timeout(self.over_tcp(to)).await;
         }
-        // Polled on after its end, it says nothing more.
+        // Fused, so that polling it after it has failed stays pending.
         let mut quic = pin!(self.over_quic(to, mtu).fuse());
         let later = async {
             pause(HEAD_START).await;
@@ -111,11 +111,11 @@ impl Dialer {
                 Ok(connection) = &mut quic => Ok(connection),
                 connected = later => match connected {
                     Ok(connection) => Ok(connection),
-                    Err(error) => tokio::time::timeout(GRACE, quic).await.ok().and_then(Result::ok).ok_or(error),
+                    Err(error) => tokio::time::timeout(QUIC_GRACE, quic).await.ok().and_then(Result::ok).ok_or(error),
                 },
             }
         };
-        let connection = in_time(connecting).await?;
+        let connection = with_timeout(connecting).await?;
         if connection.way == Way::Tcp {
             tracing::info!(%to, "QUIC does not come through; this connection goes over TCP");
             self.note_blocked(network);
@@ -125,8 +125,8 @@ impl Dialer {
 
     async fn over_quic(&self, to: SocketAddr, mtu: u32) -> io::Result<Connection> {
         let any: SocketAddr = if to.is_ipv4() { ([0; 4], 0).into() } else { ([0_u16; 8], 0).into() };
-        // A socket for each connection: on a fast link several of them share no queue.
-        let endpoint = quic::outward(any)?;
+        // Each connection has its own socket, so that connections on a fast link don't share a queue.
+        let endpoint = quic::client_endpoint(any)?;
         let client = quic::for_route(self.quic.clone(), mtu, self.is_bbr);
         let connecting = endpoint.connect_with(client, to, SERVER_NAME).map_err(io::Error::other)?;
         let quic = connecting.await?;
@@ -137,11 +137,11 @@ impl Dialer {
 
     async fn over_tcp(&self, to: SocketAddr) -> io::Result<Connection> {
         let stream = TcpStream::connect(to).await?;
-        ready_tcp(&stream)?;
+        configure_tcp(&stream)?;
         let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
         let stream = self.tcp.connect(name, stream).await?;
         let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let peer = PeerIdentity::of_connection(shown).map_err(unproven)?;
+        let peer = PeerIdentity::of_connection(shown).map_err(unauthenticated)?;
         let (incoming, outgoing) = tokio::io::split(stream);
         Ok(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) })
     }
@@ -161,7 +161,7 @@ impl Dialer {
     }
 }
 
-/// The address that this host has on the way to another one, and the longest packet there, 0 if unknown. Nothing is sent.
+/// The local address for reaching `to`, and the route's MTU (0 if unknown). Nothing is sent.
 fn route_to(to: SocketAddr) -> io::Result<(IpAddr, u32)> {
     let any: SocketAddr = if to.is_ipv4() { ([0; 4], 0).into() } else { ([0_u16; 8], 0).into() };
     let socket = UdpSocket::bind(any)?;
@@ -170,7 +170,7 @@ fn route_to(to: SocketAddr) -> io::Result<(IpAddr, u32)> {
     Ok((socket.local_addr()?.ip(), mtu.unwrap_or_default()))
 }
 
-async fn in_time<T>(connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let connected = tokio::time::timeout(HANDSHAKE_TIME_MAX, connecting).await;
+async fn with_timeout<T>(connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let connected = tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await;
     connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

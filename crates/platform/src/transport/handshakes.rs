@@ -1,8 +1,9 @@
-//! Handshakes that are under way: whose there are, and which gives way when there are too many.
+//! Admission control for handshakes in progress.
 //!
-//! Owns the choice and no connection. One place has a share and no more; when all is taken, the place that has most gives
-//! way to one that has less. So a stranger who opens many and finishes none is in his own way alone. An honest handshake
-//! is over in milliseconds; one that has lasted long is the first to go.
+//! This module only decides which handshake to evict when there are too many; it holds no connections. Each origin is
+//! limited to a share of the total. When the total is reached, the origin with the most handshakes loses one to an
+//! origin with fewer. An attacker that starts many handshakes and finishes none therefore blocks only itself. A normal
+//! handshake takes milliseconds, so the oldest is evicted first.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,101 +11,101 @@ use std::time::Duration;
 use super::origin::Origin;
 use crate::clock::MonotonicTime;
 
-/// Handshakes that may be under way at once, where there are descriptors for them; each is a task and a socket.
+/// The maximum number of concurrent handshakes, if there are enough file descriptors. Each needs a task and a socket.
 pub const HANDSHAKES_MAX: usize = 1_024;
-/// One place has a quarter of them, so that it takes several to fill all.
-const PLACES_THAT_FILL_ALL: usize = 4;
-/// After how long a handshake may give way to another of the same place, or of one with as few.
-const STALLED: Duration = Duration::from_secs(3);
+/// One origin may use a quarter of the handshakes, so that no single origin can use them all.
+const ORIGIN_SHARE_DIVISOR: usize = 4;
+/// The age at which a handshake can be evicted by another from the same origin, or from one with about as many.
+const STALLED_AFTER: Duration = Duration::from_secs(3);
 
-/// What becomes of a newcomer.
+/// The decision about a new handshake.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Admission<T> {
-    /// There is room.
+    /// It is admitted, because there is room.
     Free,
-    /// There is, once this one ends.
+    /// It is admitted in place of this handshake, which the caller must abort.
     InPlaceOf(T),
-    /// There is none.
+    /// It is rejected.
     Refused,
 }
 
-/// Handshakes under way, each known by a handle.
+/// The handshakes in progress, each identified by a handle.
 pub struct Handshakes<T> {
-    under_way: BTreeMap<Origin, VecDeque<(MonotonicTime, T)>>,
+    in_progress: BTreeMap<Origin, VecDeque<(MonotonicTime, T)>>,
     number: usize,
-    /// At once, and of one place.
+    /// The limits in total and per origin.
     most: (usize, usize),
 }
 
 impl<T> Handshakes<T> {
-    /// None yet, of so many that there may be.
+    /// Creates an empty set that allows `most` concurrent handshakes.
     pub fn new(most: usize) -> Self {
-        Self { under_way: BTreeMap::new(), number: 0, most: (most, (most / PLACES_THAT_FILL_ALL).max(1)) }
+        Self { in_progress: BTreeMap::new(), number: 0, most: (most, (most / ORIGIN_SHARE_DIVISOR).max(1)) }
     }
 
-    /// Whether a newcomer from a place may begin. Those that are over are taken out when room is needed.
+    /// Decides whether a new handshake from `from` may begin. Finished handshakes are removed when room is needed.
     pub fn admit(&mut self, from: Origin, now: MonotonicTime, is_over: impl Fn(&T) -> bool) -> Admission<T> {
-        let (most, most_of_one_place) = self.most;
-        if self.number >= most || self.of(from) >= most_of_one_place {
-            self.forget(is_over);
+        let (most, most_per_origin) = self.most;
+        if self.number >= most || self.of(from) >= most_per_origin {
+            self.remove_finished(is_over);
         }
         let own = self.of(from);
-        if own >= most_of_one_place {
-            return self.take_stalled(from, now);
+        if own >= most_per_origin {
+            return self.evict_stalled(from, now);
         }
         if self.number < most {
             return Admission::Free;
         }
-        let busiest = self.under_way.iter().max_by_key(|(_, all)| all.len()).map(|(place, all)| (*place, all.len()));
+        let busiest = self.in_progress.iter().max_by_key(|(_, all)| all.len()).map(|(place, all)| (*place, all.len()));
         match busiest {
-            Some((place, most)) if most > own + 1 => self.take_oldest(place),
+            Some((place, most)) if most > own + 1 => self.evict_oldest(place),
             _ => {
                 let first = |all: &VecDeque<(MonotonicTime, T)>| all.front().map(|(since, _)| *since);
-                let oldest = self.under_way.iter().min_by_key(|(_, all)| first(all)).map(|(place, _)| *place);
-                oldest.map_or(Admission::Refused, |place| self.take_stalled(place, now))
+                let oldest = self.in_progress.iter().min_by_key(|(_, all)| first(all)).map(|(place, _)| *place);
+                oldest.map_or(Admission::Refused, |place| self.evict_stalled(place, now))
             }
         }
     }
 
-    /// Whether as many as this are under way, once those that are over are left out.
+    /// Whether at least `number` handshakes are in progress, not counting finished ones.
     pub fn are_at_least(&mut self, number: usize, is_over: impl Fn(&T) -> bool) -> bool {
         if self.number >= number {
-            self.forget(is_over);
+            self.remove_finished(is_over);
         }
         self.number >= number
     }
 
-    /// Notes a handshake that has begun.
+    /// Records a handshake that has begun.
     pub fn begin(&mut self, from: Origin, now: MonotonicTime, handle: T) {
-        self.under_way.entry(from).or_default().push_back((now, handle));
+        self.in_progress.entry(from).or_default().push_back((now, handle));
         self.number += 1;
     }
 
     fn of(&self, place: Origin) -> usize {
-        self.under_way.get(&place).map_or(0, VecDeque::len)
+        self.in_progress.get(&place).map_or(0, VecDeque::len)
     }
 
-    fn forget(&mut self, is_over: impl Fn(&T) -> bool) {
-        self.under_way.retain(|_, all| {
+    fn remove_finished(&mut self, is_over: impl Fn(&T) -> bool) {
+        self.in_progress.retain(|_, all| {
             all.retain(|(_, handle)| !is_over(handle));
             !all.is_empty()
         });
-        self.number = self.under_way.values().map(VecDeque::len).sum();
+        self.number = self.in_progress.values().map(VecDeque::len).sum();
     }
 
-    fn take_stalled(&mut self, place: Origin, now: MonotonicTime) -> Admission<T> {
-        let since = self.under_way.get(&place).and_then(VecDeque::front).map(|(since, _)| *since);
+    fn evict_stalled(&mut self, place: Origin, now: MonotonicTime) -> Admission<T> {
+        let since = self.in_progress.get(&place).and_then(VecDeque::front).map(|(since, _)| *since);
         match since {
-            Some(since) if now.since(since) >= STALLED => self.take_oldest(place),
+            Some(since) if now.since(since) >= STALLED_AFTER => self.evict_oldest(place),
             _ => Admission::Refused,
         }
     }
 
-    fn take_oldest(&mut self, place: Origin) -> Admission<T> {
-        let Some(all) = self.under_way.get_mut(&place) else { return Admission::Refused };
+    fn evict_oldest(&mut self, place: Origin) -> Admission<T> {
+        let Some(all) = self.in_progress.get_mut(&place) else { return Admission::Refused };
         let oldest = all.pop_front();
         if all.is_empty() {
-            self.under_way.remove(&place);
+            self.in_progress.remove(&place);
         }
         self.number -= usize::from(oldest.is_some());
         oldest.map_or(Admission::Refused, |(_, handle)| Admission::InPlaceOf(handle))
@@ -117,7 +118,7 @@ mod tests {
 
     use super::*;
 
-    const HANDSHAKES_OF_ONE_PLACE_MAX: usize = HANDSHAKES_MAX / PLACES_THAT_FILL_ALL;
+    const HANDSHAKES_PER_ORIGIN_MAX: usize = HANDSHAKES_MAX / ORIGIN_SHARE_DIVISOR;
 
     fn origin(number: usize) -> Origin {
         let [.., high, low] = number.to_be_bytes();
@@ -128,7 +129,7 @@ mod tests {
         MonotonicTime::ORIGIN.plus(Duration::from_millis(millis))
     }
 
-    /// Lets one begin, if it may; says what it took the place of.
+    /// Starts a handshake if it is admitted, and returns the decision.
     fn arrive(all: &mut Handshakes<usize>, from: Origin, now: MonotonicTime, handle: usize) -> Admission<usize> {
         let admission = all.admit(from, now, |_| false);
         if admission != Admission::Refused {
@@ -138,19 +139,19 @@ mod tests {
     }
 
     #[test]
-    fn a_place_that_stalls_is_in_its_own_way_alone() {
+    fn an_origin_that_stalls_blocks_only_itself() {
         let mut all = Handshakes::new(HANDSHAKES_MAX);
         for handle in 0..10_000 {
             arrive(&mut all, origin(1), at(0), handle);
         }
-        assert_eq!(all.number, HANDSHAKES_OF_ONE_PLACE_MAX);
+        assert_eq!(all.number, HANDSHAKES_PER_ORIGIN_MAX);
         assert_eq!(arrive(&mut all, origin(2), at(1), 1), Admission::Free);
         assert_eq!(arrive(&mut all, origin(1), at(2_999), 1), Admission::Refused);
         assert_eq!(arrive(&mut all, origin(1), at(3_000), 1), Admission::InPlaceOf(0), "the oldest gives way");
     }
 
     #[test]
-    fn strangers_in_many_places_give_way_before_an_honest_one_does() {
+    fn a_flood_from_many_origins_is_evicted_before_a_normal_client() {
         let mut all = Handshakes::new(HANDSHAKES_MAX);
         arrive(&mut all, origin(9), at(0), 9);
         for handle in 0..10_000 {
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn among_places_with_one_each_only_what_stalls_gives_way() {
+    fn among_origins_with_one_handshake_each_only_stalled_ones_are_evicted() {
         let mut all = Handshakes::new(HANDSHAKES_MAX);
         for handle in 0..HANDSHAKES_MAX {
             assert_eq!(arrive(&mut all, origin(handle), at(0), handle), Admission::Free);
@@ -175,12 +176,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_makes_room() {
+    fn finished_handshakes_make_room() {
         let mut all = Handshakes::new(HANDSHAKES_MAX);
-        for handle in 0..HANDSHAKES_OF_ONE_PLACE_MAX {
+        for handle in 0..HANDSHAKES_PER_ORIGIN_MAX {
             arrive(&mut all, origin(1), at(0), handle);
         }
         assert_eq!(all.admit(origin(1), at(0), |handle| *handle < 10), Admission::Free);
-        assert_eq!(all.number, HANDSHAKES_OF_ONE_PLACE_MAX - 10);
+        assert_eq!(all.number, HANDSHAKES_PER_ORIGIN_MAX - 10);
     }
 }

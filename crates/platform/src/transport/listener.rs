@@ -1,8 +1,8 @@
-//! Connections that come in.
+//! Incoming connections.
 //!
-//! Owns the door: one port for QUIC and for TLS over TCP, where handshakes share what there is for them ([`Handshakes`]).
-//! While many are under way, a client that comes over UDP first has to show that it is where it says it is, which costs it a
-//! round trip and this end no memory.
+//! One port serves both QUIC and TLS over TCP, with a common limit on handshakes ([`Handshakes`]). While many
+//! handshakes are in progress, a QUIC client must first validate its address through a Retry packet, which costs the
+//! client a round trip and the server no memory.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -18,26 +18,26 @@ use tokio_rustls::TlsAcceptor;
 use super::handshakes::{Admission, HANDSHAKES_MAX, Handshakes};
 use super::origin::Origin;
 use super::quic::ResetSecret;
-use super::seats::Seats;
-use super::{Connection, HANDSHAKE_TIME_MAX, Way, quic, ready_tcp, unproven};
+use super::seats::Slots;
+use super::{Connection, HANDSHAKE_TIMEOUT, Way, quic, configure_tcp, unauthenticated};
 use crate::clock::{Clock, pause};
 use crate::tls::{PeerIdentity, Role};
 
-/// From how many handshakes on a client has to show where it is.
-const AT_EASE: usize = 64;
-/// How long to wait when the system gives no socket.
-const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
+/// The number of handshakes in progress at which clients must validate their address.
+const ADDRESS_VALIDATION_THRESHOLD: usize = 64;
+/// The delay after a failed `accept`, for example when file descriptors have run out.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// A port at which others are let in once they have proven who they are.
+/// A port that accepts authenticated connections.
 pub struct Listener {
     address: SocketAddr,
     arrived: mpsc::Receiver<Connection>,
-    /// Ends with the listener; connections that stand go on.
+    /// The accept loops, which end when the listener is dropped. Established connections stay open.
     _accepting: JoinSet<()>,
 }
 
 impl Listener {
-    /// Listens at an address, for UDP and TCP alike. The TLS decides who is let in.
+    /// Listens at an address, on both UDP and TCP. `tls` decides which clients are accepted.
     pub async fn bind(
         address: SocketAddr,
         tls: ServerConfig,
@@ -46,21 +46,21 @@ impl Listener {
     ) -> io::Result<Self> {
         let tcp = TcpListener::bind(address).await?;
         let address = tcp.local_addr()?;
-        let endpoint = quic::inward(address, quic::server(tls.clone())?, secret)?;
+        let endpoint = quic::server_endpoint(address, quic::server(tls.clone())?, secret)?;
         let (out, arrived) = mpsc::channel(1);
-        let door = Door {
+        let acceptor = Acceptor {
             clock,
             out,
-            seats: Seats::default(),
+            slots: Slots::default(),
             handshakes: Arc::new(Mutex::new(Handshakes::new(HANDSHAKES_MAX))),
         };
         let mut accepting = JoinSet::new();
-        accepting.spawn(door.clone().accept_quic(endpoint));
-        accepting.spawn(door.accept_tcp(tcp, TlsAcceptor::from(Arc::new(tls))));
+        accepting.spawn(acceptor.clone().accept_quic(endpoint));
+        accepting.spawn(acceptor.accept_tcp(tcp, TlsAcceptor::from(Arc::new(tls))));
         Ok(Self { address, arrived, _accepting: accepting })
     }
 
-    /// Where it listens.
+    /// The bound address.
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
@@ -72,43 +72,43 @@ impl Listener {
 }
 
 #[derive(Clone)]
-struct Door {
+struct Acceptor {
     clock: Arc<dyn Clock>,
     handshakes: Arc<Mutex<Handshakes<AbortHandle>>>,
-    seats: Seats,
+    slots: Slots,
     out: mpsc::Sender<Connection>,
 }
 
-impl Door {
+impl Acceptor {
     async fn accept_quic(self, endpoint: quinn::Endpoint) {
         while let Some(incoming) = endpoint.accept().await {
             let is_busy = {
                 let mut handshakes = self.handshakes.lock().unwrap_or_else(PoisonError::into_inner);
-                handshakes.are_at_least(AT_EASE, AbortHandle::is_finished)
+                handshakes.are_at_least(ADDRESS_VALIDATION_THRESHOLD, AbortHandle::is_finished)
             };
             if is_busy && !incoming.remote_address_validated() {
-                // One that can't be asked to come again was asked already.
+                // This fails only if the client has already been sent a Retry.
                 drop(incoming.retry());
                 continue;
             }
             let from = incoming.remote_address().ip();
-            self.admit(from, welcome(incoming, self.seats.clone()));
+            self.admit(from, handshake_quic(incoming, self.slots.clone()));
         }
     }
 
     async fn accept_tcp(self, tcp: TcpListener, tls: TlsAcceptor) {
         loop {
             match tcp.accept().await {
-                Ok((stream, from)) => self.admit(from.ip(), welcome_over_tcp(stream, tls.clone(), self.seats.clone())),
+                Ok((stream, from)) => self.admit(from.ip(), handshake_tcp(stream, tls.clone(), self.slots.clone())),
                 Err(error) => {
                     tracing::warn!(%error, "temporarily unable to accept TCP connections");
-                    pause(EXHAUSTED_PAUSE).await;
+                    pause(ACCEPT_RETRY_DELAY).await;
                 }
             }
         }
     }
 
-    /// Lets a handshake go on in a task of its own, unless there are too many. Dropped, it is refused.
+    /// Runs a handshake in its own task, unless there are too many. Dropping the future rejects the connection.
     fn admit(&self, from: IpAddr, handshake: impl Future<Output = io::Result<Connection>> + Send + 'static) {
         let (origin, now) = (Origin::of(from), self.clock.monotonic());
         let mut handshakes = self.handshakes.lock().unwrap_or_else(PoisonError::into_inner);
@@ -119,8 +119,9 @@ impl Door {
         }
         let out = self.out.clone();
         let shaking = tokio::spawn(async move {
-            match tokio::time::timeout(HANDSHAKE_TIME_MAX, handshake).await {
-                // What comes after the handshake holds up no newcomer. Nobody takes it only if the listener is gone.
+            match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
+                // Deliver in a separate task, to free the handshake's slot. The send fails only if the listener is
+                // gone.
                 Ok(Ok(connection)) => drop(tokio::spawn(async move { out.send(connection).await })),
                 Ok(Err(error)) => tracing::debug!(%from, %error, "a connection did not come to be"),
                 Err(_) => tracing::debug!(%from, "a handshake took too long"),
@@ -130,27 +131,27 @@ impl Door {
     }
 }
 
-/// A connection with its one stream, which begins when the client says something.
-async fn welcome(incoming: quinn::Incoming, seats: Seats) -> io::Result<Connection> {
+/// Completes a QUIC handshake and accepts the connection's only stream, which opens when the client first sends data.
+async fn handshake_quic(incoming: quinn::Incoming, slots: Slots) -> io::Result<Connection> {
     let quic = incoming.accept()?.await?;
     let peer = quic::peer(&quic)?;
-    let seat = seats.take(&peer, quic::window_wanted(&quic))?;
-    let granted = seat.grant(&quic);
+    let slot = slots.take(&peer, quic::window_wanted(&quic))?;
+    let granted = slot.grant(&quic);
     let mut connection = quic::connection(peer, quic.accept_bi().await?);
     if connection.peer.id.role != Role::Agent {
         connection.incoming = quic::without_migration(quic.clone(), connection.incoming);
     }
-    Ok(seat.keep_for(connection, Some((quic, granted))))
+    Ok(slot.attach_to(connection, Some((quic, granted))))
 }
 
-async fn welcome_over_tcp(stream: TcpStream, tls: TlsAcceptor, seats: Seats) -> io::Result<Connection> {
-    ready_tcp(&stream)?;
+async fn handshake_tcp(stream: TcpStream, tls: TlsAcceptor, slots: Slots) -> io::Result<Connection> {
+    configure_tcp(&stream)?;
     let stream = tls.accept(stream).await?;
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let peer = PeerIdentity::of_connection(shown).map_err(unproven)?;
-    // Its window is the kernel's, and under the kernel's budget.
-    let seat = seats.take(&peer, 0)?;
+    let peer = PeerIdentity::of_connection(shown).map_err(unauthenticated)?;
+    // The kernel manages and budgets a TCP connection's window.
+    let slot = slots.take(&peer, 0)?;
     let (incoming, outgoing) = tokio::io::split(stream);
-    Ok(seat
-        .keep_for(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) }, None))
+    Ok(slot
+        .attach_to(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) }, None))
 }

@@ -1,21 +1,21 @@
-//! Where a connection comes from, as far as strangers are counted by it.
+//! The origin of a connection, by which unauthenticated peers are counted.
 //!
-//! Owns what counts as one place: an address of version 4, and the 64 bits of one of version 6 that a network has, within
-//! which anybody can have any number of addresses. Nobody is believed for where he comes from.
+//! An origin is an IPv4 address or an IPv6 /64 prefix, because a host can use any number of addresses within its /64.
+//! An origin is never a reason to trust a peer.
 
 use std::net::IpAddr;
 
-/// One place in the network.
+/// A network origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
-    /// An address of version 4.
+    /// An IPv4 address.
     Address([u8; 4]),
-    /// A network of version 6.
+    /// An IPv6 /64 prefix.
     Network([u8; 8]),
 }
 
 impl Origin {
-    /// The place of an address. One of version 4 that was written as one of version 6 is what it was.
+    /// The origin of an address. An IPv4-mapped IPv6 address counts as IPv4.
     pub fn of(address: IpAddr) -> Self {
         match address.to_canonical() {
             IpAddr::V4(address) => Self::Address(address.octets()),
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_an_address_or_a_network_that_anybody_can_fill() {
+    fn an_origin_is_an_ipv4_address_or_an_ipv6_prefix() {
         let of = |text: &str| Origin::of(text.parse().unwrap());
         assert_ne!(of("10.0.0.1"), of("10.0.0.2"));
         assert_eq!(of("::ffff:10.0.0.1"), of("10.0.0.1"));

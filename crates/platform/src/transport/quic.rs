@@ -1,7 +1,7 @@
-//! QUIC, as Strongroom speaks it.
+//! QUIC parameters and sockets.
 //!
-//! Owns its parameters, and the sockets below: large buffers, since a datagram that finds none is lost, and each loss
-//! costs a round trip and half of the speed.
+//! The sockets have large buffers, because a datagram that arrives at a full buffer is lost, and each loss costs a
+//! round trip and half of the throughput.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -26,33 +26,34 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use super::seats::WINDOW_BYTES_MIN;
-use super::{ALIVE_EVERY, Connection, Incoming, SILENCE_MAX, WINDOW_BYTES, Way, unproven};
+use super::{KEEP_ALIVE_INTERVAL, Connection, Incoming, IDLE_TIMEOUT, WINDOW_BYTES, Way, unauthenticated};
 use crate::tls::PeerIdentity;
 
-/// What a socket is to hold: some 30 ms of 1 Gbit/s.
+/// The requested socket buffer size: about 30 ms at 1 Gbit/s.
 pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
 /// 1 Gbit/s.
 const BYTES_PER_US: u128 = 125;
-/// How many packets of a client its server answers at once: each answer costs both as much as a packet.
-const PACKETS_AN_ANSWER: u32 = 10;
-/// How long an answer waits for that many. A window that losses keep small has fewer, and this is added to its round trip.
-const ANSWER_DELAY_MAX: Duration = Duration::from_millis(5);
-/// The longest datagram, where a route has jumbo frames. `quinn` hands ten at once to the system, which takes 65,507 bytes in
-/// one call: a longer one passes as a probe, and then all data is lost without a word.
+/// The number of client packets per acknowledgement. An acknowledgement costs both sides as much as a data packet.
+const PACKETS_PER_ACK: u32 = 10;
+/// How long an acknowledgement waits for that many packets. If losses keep the window smaller than that, this delay is
+/// added to each round trip.
+const ACK_DELAY_MAX: Duration = Duration::from_millis(5);
+/// The largest datagram on a route with jumbo frames. `quinn` passes ten at once to the system, which accepts 65,507
+/// bytes per call. A larger size would succeed as a single MTU probe, and then all data would be lost silently.
 const DATAGRAM_BYTES_MAX: u16 = 6_500;
-/// What IPv6 and UDP put before it.
+/// The size of the IPv6 and UDP headers.
 const HEADER_BYTES: u32 = 48;
-/// Handshakes that wait to be looked at, and bytes that they may have sent by then.
+/// Limits on the connection attempts that wait to be accepted, and on the bytes buffered for each.
 const WAITING_MAX: usize = 256;
 const WAITING_BYTES_MAX: u64 = 16 * 1024;
 
-/// The buffers for receiving and sending that the system gives a socket which asks for [`SOCKET_BUFFER_BYTES`].
+/// The receive and send buffer sizes that the system grants to a socket that requests [`SOCKET_BUFFER_BYTES`].
 pub fn socket_buffers() -> io::Result<(usize, usize)> {
     buffers(&bind(SocketAddr::from(([127, 0, 0, 1], 0)))?)
 }
 
-/// The same for a process without privileges, whichever this one has.
+/// Like [`socket_buffers`], but for an unprivileged process, whatever privileges this process has.
 pub fn socket_buffers_of_services() -> io::Result<(usize, usize)> {
     let socket = UdpSocket::bind(SocketAddr::from(([127, 0, 0, 1], 0)))?;
     sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER_BYTES)?;
@@ -66,7 +67,7 @@ fn buffers(socket: &UdpSocket) -> io::Result<(usize, usize)> {
 
 fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = UdpSocket::bind(address)?;
-    // Beyond what all may have, only with the right to administer networks.
+    // Exceeding the system-wide limit requires `CAP_NET_ADMIN`.
     if sockopt::set_socket_recv_buffer_size_force(&socket, SOCKET_BUFFER_BYTES).is_err() {
         sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER_BYTES)?;
     }
@@ -76,19 +77,19 @@ fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket)
 }
 
-/// What a listener shares with the one that takes its place after a crash. Whoever speaks to the one that is gone is told by
-/// the next that the connection is over (RFC 9000 §10.3), and need not wait until silence has lasted too long.
+/// The stateless reset secret, which a listener keeps across restarts. After a crash, the new listener can then reset
+/// the old one's connections (RFC 9000 §10.3), so that peers need not wait for the idle timeout.
 #[derive(Zeroize, ZeroizeOnDrop)]
 pub struct ResetSecret([u8; 32]);
 
 impl ResetSecret {
-    /// A secret that is the same in each life of the process, and known to nobody else.
+    /// Wraps a secret, which must be the same after each restart of the process and known to no other party.
     pub const fn new(secret: [u8; 32]) -> Self {
         Self(secret)
     }
 
     fn config(&self) -> EndpointConfig {
-        // The first bytes of a keyed hash: what connections are called tells nothing of the secret.
+        // Derive the key with an HMAC, so that connection ids reveal nothing about the secret.
         let key = hmac::Key::new(hmac::HMAC_SHA256, &self.0);
         let ids = hmac::sign(&key, b"ids").as_ref().iter().take(8).fold(0, |ids, byte| ids << 8 | u64::from(*byte));
         let mut config = EndpointConfig::new(Arc::new(key));
@@ -97,13 +98,13 @@ impl ResetSecret {
     }
 }
 
-/// A socket at an address for connections that go out.
-pub(super) fn outward(address: SocketAddr) -> io::Result<quinn::Endpoint> {
+/// Binds an endpoint for outgoing connections.
+pub(super) fn client_endpoint(address: SocketAddr) -> io::Result<quinn::Endpoint> {
     quinn::Endpoint::new(EndpointConfig::default(), None, bind(address)?, Arc::new(TokioRuntime))
 }
 
-/// A socket at an address that takes connections.
-pub(super) fn inward(
+/// Binds an endpoint that accepts connections.
+pub(super) fn server_endpoint(
     address: SocketAddr,
     server: quinn::ServerConfig,
     secret: &ResetSecret,
@@ -122,17 +123,17 @@ fn transport() -> TransportConfig {
         .stream_receive_window(VarInt::from_u32(WINDOW_BYTES.1))
         .receive_window(VarInt::from_u32(WINDOW_BYTES.0))
         .send_window(WINDOW_BYTES.1.into())
-        .max_idle_timeout(SILENCE_MAX.try_into().ok());
+        .max_idle_timeout(IDLE_TIMEOUT.try_into().ok());
     transport
 }
 
-/// What a peer should be let have on the way, by its distance.
+/// The receive window that suits a peer's round-trip time.
 pub(super) fn window_wanted(of: &quinn::Connection) -> u32 {
     let far = of.rtt().as_micros().saturating_mul(BYTES_PER_US);
     u32::try_from(far).unwrap_or(u32::MAX).clamp(WINDOW_BYTES.0, WINDOW_BYTES.1)
 }
 
-/// What a server needs, from its TLS.
+/// Builds the QUIC server configuration from a TLS configuration.
 pub(super) fn server(tls: rustls::ServerConfig) -> io::Result<quinn::ServerConfig> {
     let crypto = QuicServerConfig::try_from(tls).map_err(io::Error::other)?;
     let mut config = quinn::ServerConfig::with_crypto(Arc::new(crypto));
@@ -146,7 +147,7 @@ pub(super) fn server(tls: rustls::ServerConfig) -> io::Result<quinn::ServerConfi
     Ok(config)
 }
 
-/// What a client needs, from its TLS.
+/// Builds the QUIC client configuration from a TLS configuration.
 pub(super) fn client(tls: rustls::ClientConfig) -> io::Result<quinn::ClientConfig> {
     let crypto = QuicClientConfig::try_from(tls).map_err(io::Error::other)?;
     let mut config = quinn::ClientConfig::new(Arc::new(crypto));
@@ -154,13 +155,13 @@ pub(super) fn client(tls: rustls::ClientConfig) -> io::Result<quinn::ClientConfi
     Ok(config)
 }
 
-/// The same for a route whose first link takes packets of `mtu` bytes, by BBR or by CUBIC.
+/// Adapts a client configuration to a route whose first link has this `mtu`, and selects BBR or CUBIC.
 pub(super) fn for_route(mut client: quinn::ClientConfig, mtu: u32, is_bbr: bool) -> quinn::ClientConfig {
     let mut transport = outgoing();
     if is_bbr {
         transport.congestion_controller_factory(Arc::new(BbrConfig::default()));
     }
-    // Elsewhere the search for the path's limit (RFC 8899) would only take longer.
+    // On other routes, a higher bound would only slow down path MTU discovery (RFC 8899).
     if mtu >= u32::from(DATAGRAM_BYTES_MAX) + HEADER_BYTES {
         let mut search = MtuDiscoveryConfig::default();
         search.upper_bound(DATAGRAM_BYTES_MAX);
@@ -170,43 +171,44 @@ pub(super) fn for_route(mut client: quinn::ClientConfig, mtu: u32, is_bbr: bool)
     client
 }
 
-/// The transport of connections that go out.
+/// The transport parameters of outgoing connections.
 fn outgoing() -> TransportConfig {
-    let (mut transport, mut answers) = (transport(), AckFrequencyConfig::default());
-    answers.ack_eliciting_threshold(VarInt::from_u32(PACKETS_AN_ANSWER)).max_ack_delay(Some(ANSWER_DELAY_MAX));
-    transport.ack_frequency_config(Some(answers));
-    transport.max_concurrent_bidi_streams(VarInt::from_u32(0)).keep_alive_interval(Some(ALIVE_EVERY));
+    let (mut transport, mut acks) = (transport(), AckFrequencyConfig::default());
+    acks.ack_eliciting_threshold(VarInt::from_u32(PACKETS_PER_ACK)).max_ack_delay(Some(ACK_DELAY_MAX));
+    transport.ack_frequency_config(Some(acks));
+    transport.max_concurrent_bidi_streams(VarInt::from_u32(0)).keep_alive_interval(Some(KEEP_ALIVE_INTERVAL));
     transport
 }
 
-/// Who is at the other end of a connection that stands.
+/// The peer of an established connection.
 pub(super) fn peer(of: &quinn::Connection) -> io::Result<PeerIdentity> {
     let shown = of.peer_identity().and_then(|shown| shown.downcast::<Vec<CertificateDer<'static>>>().ok());
-    PeerIdentity::of_connection(&shown.unwrap_or_default()).map_err(unproven)
+    PeerIdentity::of_connection(&shown.unwrap_or_default()).map_err(unauthenticated)
 }
 
-/// The one stream of a connection.
+/// Wraps a connection's only stream.
 pub(super) fn connection(peer: PeerIdentity, (send, receive): (SendStream, RecvStream)) -> Connection {
     Connection {
         peer,
         way: Way::Quic,
         incoming: Box::new(receive),
-        outgoing: Box::new(Speaking { stream: send, end: End::Open }),
+        outgoing: Box::new(StreamWriter { stream: send, end: ShutdownState::Open }),
     }
 }
 
-/// Hears a peer only while it stays where it is. QUIC settles migration before it knows who has come, so it is refused here.
+/// Makes reads fail once the peer's address changes. QUIC negotiates migration before the peer is authenticated, so it
+/// has to be refused here.
 pub(super) fn without_migration(of: quinn::Connection, incoming: Incoming) -> Incoming {
-    Box::new(Staying { address: of.remote_address(), of, incoming })
+    Box::new(FixedAddressReader { address: of.remote_address(), of, incoming })
 }
 
-struct Staying {
+struct FixedAddressReader {
     of: quinn::Connection,
     address: SocketAddr,
     incoming: Incoming,
 }
 
-impl AsyncRead for Staying {
+impl AsyncRead for FixedAddressReader {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.of.remote_address() != self.address {
             self.of.close(VarInt::from_u32(0), b"only agents migrate");
@@ -219,22 +221,22 @@ impl AsyncRead for Staying {
     }
 }
 
-/// What is said over QUIC. Its end waits until the other end has all of it: a connection that is dropped before takes with
-/// it what is still on the way.
-struct Speaking {
+/// The sending half of a QUIC stream. Its shutdown waits until the peer has received everything, because dropping the
+/// connection earlier would discard the data in flight.
+struct StreamWriter {
     stream: SendStream,
-    end: End,
+    end: ShutdownState,
 }
 
-enum End {
-    /// There may be more to say.
+enum ShutdownState {
+    /// More data may be written.
     Open,
-    /// The other end does not have everything yet.
-    Awaited(BoxFuture<'static, ()>),
-    Over,
+    /// The stream is finished, but the peer has not received everything yet.
+    Draining(BoxFuture<'static, ()>),
+    Closed,
 }
 
-impl AsyncWrite for Speaking {
+impl AsyncWrite for StreamWriter {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, bytes).map_err(Into::into)
     }
@@ -245,14 +247,14 @@ impl AsyncWrite for Speaking {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Self { stream, end } = &mut *self;
-        if matches!(end, End::Open) {
-            // One that was broken off has nobody who waits for it.
+        if matches!(end, ShutdownState::Open) {
+            // This fails only if the stream was already reset, and then there is nothing to wait for.
             drop(stream.finish());
-            *end = End::Awaited(stream.stopped().map(drop).boxed());
+            *end = ShutdownState::Draining(stream.stopped().map(drop).boxed());
         }
-        if let End::Awaited(heard) = end {
+        if let ShutdownState::Draining(heard) = end {
             ready!(heard.poll_unpin(cx));
-            *end = End::Over;
+            *end = ShutdownState::Closed;
         }
         Poll::Ready(Ok(()))
     }

@@ -1,4 +1,4 @@
-//! Both ways over loopback, and what happens where one of them is closed.
+//! Tests of QUIC and TCP over loopback, including the fallback when UDP is blocked.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use super::*;
 use crate::tls::Role;
 use crate::tls::tests::world::World;
 
-const ANYWHERE: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+const ANY_LOOPBACK_PORT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 fn dialer(world: &World, role: Role) -> Dialer {
     Dialer::new(world.client(world.identity(role, 1), world.expect(Role::Depot)), world.clock()).unwrap()
 }
 
-/// A depot that lets agents in.
+/// A depot's listener that accepts agents.
 async fn listener(world: &World) -> Listener {
-    listener_at(world, ANYWHERE).await
+    listener_at(world, ANY_LOOPBACK_PORT).await
 }
 
 async fn listener_at(world: &World, address: SocketAddr) -> Listener {
@@ -27,9 +27,9 @@ async fn listener_at(world: &World, address: SocketAddr) -> Listener {
     Listener::bind(address, tls, &ResetSecret::new([7; 32]), world.clock()).await.unwrap()
 }
 
-/// An address at which only TCP comes through.
+/// Starts a proxy to `to` that forwards only TCP, and returns its address.
 async fn without_udp(to: SocketAddr) -> SocketAddr {
-    let outside = TcpListener::bind(ANYWHERE).await.unwrap();
+    let outside = TcpListener::bind(ANY_LOOPBACK_PORT).await.unwrap();
     let address = outside.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = outside.accept().await {
@@ -42,7 +42,7 @@ async fn without_udp(to: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Says something long over a connection, hears it back, and gives the way that it took.
+/// Sends a large message, checks its echo, and returns the transport that was used.
 async fn echo(world: &World, dialer: &Dialer, at: &mut Listener, address: SocketAddr) -> Way {
     let said: Vec<u8> = (0..3_000_000_u32).map(|byte| byte.to_be_bytes()[3]).collect();
     let speak = async {
@@ -78,7 +78,7 @@ async fn bytes_go_both_ways_over_quic() {
 }
 
 #[tokio::test]
-async fn where_udp_does_not_pass_tcp_does_and_that_is_remembered_for_a_while() {
+async fn the_dialer_falls_back_to_tcp_and_remembers_it_for_a_while() {
     let world = World::new();
     let (dialer, mut at) = (dialer(&world, Role::Agent), listener(&world).await);
     let address = without_udp(at.address()).await;
@@ -90,11 +90,11 @@ async fn where_udp_does_not_pass_tcp_does_and_that_is_remembered_for_a_while() {
 }
 
 #[tokio::test]
-async fn whoever_is_not_expected_is_not_let_in_by_either_way() {
+async fn an_unexpected_peer_is_refused_over_quic_and_tcp() {
     let world = World::new();
     let (dialer, mut at) = (dialer(&world, Role::Operator), listener(&world).await);
     for address in [at.address(), without_udp(at.address()).await] {
-        // Its own part of the handshake is over before the other end has judged it.
+        // The client's side of the handshake completes before the server has verified it.
         let refused = match dialer.dial(&address.to_string()).await {
             Ok(Connection { mut incoming, mut outgoing, .. }) => {
                 drop(outgoing.write_all(b"let me in").await);
@@ -109,14 +109,14 @@ async fn whoever_is_not_expected_is_not_let_in_by_either_way() {
 }
 
 #[tokio::test]
-async fn many_who_only_begin_keep_nobody_out() {
+async fn stalled_handshakes_do_not_block_other_clients() {
     let world = World::new();
     let (dialer, mut at) = (dialer(&world, Role::Agent), listener(&world).await);
     let mut silent = Vec::new();
     for _ in 0..300 {
         silent.push(TcpStream::connect(at.address()).await.unwrap());
     }
-    // After a while those who stand still give way, in the same place too.
+    // After a while, stalled handshakes can be evicted even by the same origin.
     world.clock.advance(Duration::from_secs(5));
     let address = at.address();
     assert_eq!(echo(&world, &dialer, &mut at, address).await, Way::Quic);
@@ -124,11 +124,11 @@ async fn many_who_only_begin_keep_nobody_out() {
 }
 
 #[tokio::test]
-async fn an_address_that_leads_nowhere_is_told() {
+async fn an_invalid_or_unreachable_address_is_reported() {
     let world = World::new();
     let dialer = dialer(&world, Role::Agent);
     assert!(matches!(dialer.dial("depot").await, Err(DialError::Address { .. })));
-    let closed = TcpListener::bind(ANYWHERE).await.unwrap().local_addr().unwrap();
+    let closed = TcpListener::bind(ANY_LOOPBACK_PORT).await.unwrap().local_addr().unwrap();
     assert!(matches!(dialer.dial(&closed.to_string()).await, Err(DialError::Connect { .. })));
 }
 
@@ -145,10 +145,10 @@ async fn a_pipe_in_memory_has_two_ends() {
 }
 
 #[test]
-fn a_depot_that_died_and_is_back_says_that_connections_are_over() {
+fn a_restarted_depot_resets_its_old_connections() {
     let world = World::new();
-    let life = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-    let (first, client) = (life(), life());
+    let new_runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let (first, client) = (new_runtime(), new_runtime());
     let mut listener = first.block_on(listener(&world));
     let address = listener.address();
     let dialer = client.block_on(async { dialer(&world, Role::Agent) });
@@ -159,13 +159,13 @@ fn a_depot_that_died_and_is_back_says_that_connections_are_over() {
     });
     assert_eq!(open.way, Way::Quic);
     let held = first.block_on(listener.accept());
-    // Nothing of this end says a word any more.
-    first.shutdown_timeout(SILENCE_MAX / 3);
+    // Simulate a crash: the server sends nothing more.
+    first.shutdown_timeout(IDLE_TIMEOUT / 3);
     drop((listener, held));
-    let second = life();
+    let second = new_runtime();
     let _back = second.block_on(async { listener_at(&world, address).await });
     client.block_on(async {
-        let told = tokio::time::timeout(SILENCE_MAX / 3, async {
+        let told = tokio::time::timeout(IDLE_TIMEOUT / 3, async {
             while open.outgoing.write_all(&[0; 1_000]).await.is_ok() {
                 tokio::task::yield_now().await;
             }
@@ -175,13 +175,13 @@ fn a_depot_that_died_and_is_back_says_that_connections_are_over() {
 }
 
 #[tokio::test]
-async fn an_agent_is_followed_to_another_address_and_nobody_else() {
+async fn only_an_agent_may_migrate_to_another_address() {
     let world = World::new();
     for role in [Role::Agent, Role::Depot, Role::Operator] {
         let tls = world.server(world.identity(Role::Depot, 2), world.expect(role));
-        let mut at = Listener::bind(ANYWHERE, tls, &ResetSecret::new([7; 32]), world.clock()).await.unwrap();
+        let mut at = Listener::bind(ANY_LOOPBACK_PORT, tls, &ResetSecret::new([7; 32]), world.clock()).await.unwrap();
         let client = quic::client(world.client(world.identity(role, 1), world.expect(Role::Depot))).unwrap();
-        let endpoint = quic::outward(ANYWHERE).unwrap();
+        let endpoint = quic::client_endpoint(ANY_LOOPBACK_PORT).unwrap();
         let connection = endpoint.connect_with(client, at.address(), "depot").unwrap().await.unwrap();
         let (mut say, mut hear) = connection.open_bi().await.unwrap();
         say.write_u8(1).await.unwrap();
@@ -195,17 +195,17 @@ async fn an_agent_is_followed_to_another_address_and_nobody_else() {
 }
 
 #[tokio::test]
-async fn datagrams_are_long_where_the_route_has_jumbo_frames_and_stay_so_under_load() {
+async fn large_datagrams_are_used_with_jumbo_frames_even_under_load() {
     let world = World::new();
     let mut at = listener(&world).await;
     let client = quic::client(world.client(world.identity(Role::Agent, 1), world.expect(Role::Depot))).unwrap();
     for (mtu, is_long) in [(1_500, false), (9_000, true)] {
-        let (client, endpoint) = (quic::for_route(client.clone(), mtu, false), quic::outward(ANYWHERE).unwrap());
+        let (client, endpoint) = (quic::for_route(client.clone(), mtu, false), quic::client_endpoint(ANY_LOOPBACK_PORT).unwrap());
         let connection = endpoint.connect_with(client, at.address(), "depot").unwrap().await.unwrap();
         let (mut say, _hear) = connection.open_bi().await.unwrap();
         say.write_u8(1).await.unwrap();
         let mut there = at.accept().await.unwrap();
-        // More than is sent in one call, and less than the smallest socket holds.
+        // More than one system call sends, and less than the smallest socket buffer holds.
         let mut burst = vec![0; 100_000];
         for _ in 0..100 {
             say.write_all(&burst).await.unwrap();
@@ -216,8 +216,8 @@ async fn datagrams_are_long_where_the_route_has_jumbo_frames_and_stay_so_under_l
     }
 }
 
-/// Begins a handshake over UDP, comes again if it is asked to, and then says no more. Tells whether it was asked to.
-async fn only_begin(client: quinn::ClientConfig, from: Ipv4Addr, to: SocketAddr) -> bool {
+/// Starts a QUIC handshake, answers a Retry if there is one, and then goes silent. Returns whether there was a Retry.
+async fn start_and_abandon_handshake(client: quinn::ClientConfig, from: Ipv4Addr, to: SocketAddr) -> bool {
     const RETRY: u8 = 0b1011_0000;
     let (socket, now) = (UdpSocket::bind((from, 0)).await.unwrap(), tokio::time::Instant::now().into_std());
     let mut endpoint = quinn_proto::Endpoint::new(Arc::default(), None, false, None);
@@ -247,15 +247,15 @@ fn peak_memory_mib() -> u64 {
 }
 
 #[tokio::test]
-async fn slow_a_flood_of_handshakes_stays_below_a_ceiling_and_keeps_no_agent_out() {
+async fn slow_a_handshake_flood_uses_bounded_memory_and_blocks_no_agent() {
     const FLOOD: u16 = 10_000;
     let world = World::new();
     let (dialer, mut at) = (dialer(&world, Role::Agent), listener(&world).await);
-    let stranger = quic::client(world.client(world.identity(Role::Operator, 1), world.expect(Role::Depot))).unwrap();
+    let unauthorised = quic::client(world.client(world.identity(Role::Operator, 1), world.expect(Role::Depot))).unwrap();
     let (address, before, mut asked_again) = (at.address(), peak_memory_mib(), 0);
     for number in 0..FLOOD {
         let [high, low] = number.to_be_bytes();
-        asked_again += u16::from(only_begin(stranger.clone(), Ipv4Addr::new(127, 1 + high, low, 1), address).await);
+        asked_again += u16::from(start_and_abandon_handshake(unauthorised.clone(), Ipv4Addr::new(127, 1 + high, low, 1), address).await);
     }
     let grown = peak_memory_mib() - before;
     println!("{FLOOD} handshakes took {grown} MiB, {asked_again} had to come again");

@@ -1,41 +1,41 @@
-//! A file whose changed pages stay in memory.
+//! A copy-on-write file whose changed pages stay in memory.
 //!
-//! Owns the pages; what was never changed is read from below, as far as the file still reaches.
+//! Unchanged pages are read from the base file, up to the shortest length to which the file has been truncated.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::disk::{DiskError, DiskRead, DiskUpdate};
 
-/// What is changed at once.
+/// The granularity of copy-on-write.
 const PAGE_BYTES: usize = 4_096;
 
-/// A file, with what was changed of it.
+/// A base file and the changes to it.
 pub(super) struct Patched {
     path: String,
     below: Option<Box<dyn DiskRead>>,
     changes: Mutex<Changes>,
 }
 
-/// What was changed.
+/// The file's current length and its changed pages.
 #[derive(Default)]
 struct Changes {
     len: u64,
-    /// Bytes of the file below that still show through where no page lies.
-    shown: u64,
+    /// Length of the base file's prefix that is still visible wherever no changed page covers it.
+    visible_len: u64,
     pages: BTreeMap<u64, Box<[u8]>>,
 }
 
 impl Patched {
-    /// A new file.
+    /// Creates a new, empty file.
     pub(super) fn empty(path: &str) -> Self {
         Self { path: path.to_owned(), below: None, changes: Mutex::default() }
     }
 
-    /// A file of the disk below.
+    /// Wraps a file of the base disk.
     pub(super) fn over(path: &str, below: Box<dyn DiskRead>) -> Result<Self, DiskError> {
         let len = below.len()?;
-        let changes = Changes { len, shown: len, pages: BTreeMap::new() };
+        let changes = Changes { len, visible_len: len, pages: BTreeMap::new() };
         Ok(Self { path: path.to_owned(), below: Some(below), changes: Mutex::new(changes) })
     }
 
@@ -43,18 +43,18 @@ impl Patched {
         self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What shows from below, and zeros behind it.
+    /// Reads from the visible part of the base file, and fills the rest of `bytes` with zeros.
     fn read_below(&self, changes: &Changes, offset: u64, bytes: &mut [u8]) -> Result<(), DiskError> {
-        let shown = usize::try_from(changes.shown.saturating_sub(offset)).unwrap_or(usize::MAX).min(bytes.len());
-        let (showing, behind) = bytes.split_at_mut(shown);
+        let visible_len = usize::try_from(changes.visible_len.saturating_sub(offset)).unwrap_or(usize::MAX).min(bytes.len());
+        let (showing, behind) = bytes.split_at_mut(visible_len);
         behind.fill(0);
         match &self.below {
-            Some(file) if shown > 0 => file.read_at(offset, showing),
+            Some(file) if visible_len > 0 => file.read_at(offset, showing),
             _ => Ok(()),
         }
     }
 
-    /// A page as it is now.
+    /// The current content of a page.
     fn page(&self, changes: &Changes, number: u64) -> Result<Box<[u8]>, DiskError> {
         if let Some(page) = changes.pages.get(&number) {
             return Ok(page.clone());
@@ -65,7 +65,7 @@ impl Patched {
     }
 }
 
-/// The parts of a range by page: the page's number, where in the page, and which bytes of the range.
+/// Splits a range by page. Yields the page number, the offset in the page, and the corresponding part of the range.
 fn parts(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
     let mut done = 0;
     std::iter::from_fn(move || {
@@ -126,7 +126,7 @@ impl DiskUpdate for Patched {
             }
             changes.pages.split_off(&number);
             changes.pages.insert(number, last);
-            changes.shown = changes.shown.min(len);
+            changes.visible_len = changes.visible_len.min(len);
         }
         changes.len = len;
         Ok(())

@@ -1,7 +1,7 @@
-//! The bytes of one simulated file, and what a crash can do to them.
+//! The content of one simulated file, and the effects of a crash on it.
 //!
-//! Owns the difference between what the process sees and what is durable: bytes past the synced length, and sectors in
-//! front of it that were written over since the last sync, each kept as it was.
+//! Tracks how the content that the process sees differs from the durable content: the bytes beyond the synced length,
+//! and the old content of each earlier sector that was overwritten since the last sync.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +10,21 @@ use rand_chacha::rand_core::Rng;
 
 use super::crash::{Unsynced, up_to};
 
-/// The unit in which a device writes: it is written whole, or not.
+/// The unit that a device writes atomically.
 const SECTOR_BYTES: usize = 512;
 
 /// The bytes of a file.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     bytes: Vec<u8>,
-    /// Bytes from the start on that a crash can't touch, but for the sectors in `replaced`.
+    /// Length of the prefix that survives a crash, except for the sectors in `replaced`.
     synced: usize,
-    /// What durable sectors held before they were written over, by number.
+    /// The old content of durable sectors that were overwritten, by sector number.
     replaced: BTreeMap<usize, Vec<u8>>,
-    /// What the medium holds of sectors that are shown as written, and were given up.
-    shown: BTreeMap<usize, Vec<u8>>,
-    /// The length that is durable, if the file was cut below it since.
-    cut_from: Option<Vec<u8>>,
+    /// The on-disk content of sectors whose write-back failed, although reads still return the new content.
+    unwritten: BTreeMap<usize, Vec<u8>>,
+    /// The durable content, if the file has been truncated below its synced length since the last sync.
+    before_truncation: Option<Vec<u8>>,
 }
 
 impl Content {
@@ -32,28 +32,29 @@ impl Content {
         self.bytes.len() as u64
     }
 
-    /// Appends as many of `bytes` as fit, and says how many that were.
+    /// Appends as many of `bytes` as fit, and returns their number.
     pub(super) fn append(&mut self, bytes: &[u8], free: u64) -> usize {
         let fitting = bytes.len().min(usize::try_from(free).unwrap_or(usize::MAX));
         self.bytes.extend_from_slice(bytes.get(..fitting).unwrap_or(bytes));
         fitting
     }
 
-    /// Writes over what is there, and past the end; nothing, and `false`, if the file would not fit.
+    /// Writes at `offset`, extending the file if necessary. Returns `false` and changes nothing if the file would not
+    /// fit.
     pub(super) fn write_at(&mut self, offset: u64, bytes: &[u8], free: u64) -> bool {
         let Some(start) = usize::try_from(offset).ok() else { return false };
         let Some(end) = start.checked_add(bytes.len()) else { return false };
         if !self.grow(end, free) {
             return false;
         }
-        self.remember(start, end);
+        self.save_old_sectors(start, end);
         if let Some(target) = self.bytes.get_mut(start..end) {
             target.copy_from_slice(bytes);
         }
         true
     }
 
-    /// Cuts the file or lets it grow by zeros; nothing, and `false`, if it would not fit.
+    /// Truncates the file or extends it with zeros. Returns `false` and changes nothing if it would not fit.
     pub(super) fn set_len(&mut self, len: u64, free: u64) -> bool {
         let Ok(len) = usize::try_from(len) else { return false };
         if len >= self.bytes.len() {
@@ -61,11 +62,11 @@ impl Content {
         }
         if len < self.synced {
             let durable = self.durable();
-            self.cut_from.get_or_insert(durable);
+            self.before_truncation.get_or_insert(durable);
             self.replaced.retain(|sector, _| sector * SECTOR_BYTES < len);
             self.synced = len;
         }
-        self.shown.retain(|sector, _| sector * SECTOR_BYTES < len);
+        self.unwritten.retain(|sector, _| sector * SECTOR_BYTES < len);
         self.bytes.truncate(len);
         true
     }
@@ -73,23 +74,23 @@ impl Content {
     pub(super) fn sync(&mut self) {
         self.synced = self.bytes.len();
         self.replaced.clear();
-        self.cut_from = None;
+        self.before_truncation = None;
     }
 
-    /// Fills `bytes` from `offset` on, or says that the file ends before.
+    /// Fills `bytes` from `offset`. Returns `false` if the file is too short.
     pub(super) fn read_at(&self, offset: u64, bytes: &mut [u8]) -> bool {
         let range = usize::try_from(offset).ok().and_then(|start| Some(start..start.checked_add(bytes.len())?));
         let found = range.and_then(|range| self.bytes.get(range));
         found.inspect(|found| bytes.copy_from_slice(found)).is_some()
     }
 
-    /// Turns a bit over, on the medium itself: no crash brings the old one back.
+    /// Flips a bit on the medium itself, so that no crash restores it.
     pub(super) fn flip_bit(&mut self, bit: u64) -> bool {
         let byte = usize::try_from(bit / 8).ok().and_then(|at| self.bytes.get_mut(at));
         byte.map(|byte| *byte ^= 1 << (bit % 8)).is_some()
     }
 
-    /// Writes a sector's content over another one's on the medium itself, or zeros if it comes from nowhere.
+    /// Overwrites sector `to` on the medium itself with sector `from`, or with zeros if `from` is `None`.
     pub(super) fn put_sector(&mut self, from: Option<u64>, to: u64) -> bool {
         let range = |sector: u64| {
             let start = usize::try_from(sector).ok()?.checked_mul(SECTOR_BYTES)?;
@@ -103,12 +104,12 @@ impl Content {
         new.zip(target).map(|(new, target)| target.copy_from_slice(&new)).is_some()
     }
 
-    /// Decides about what was not synced; what is left of it is durable.
-    pub(super) fn settle(&mut self, unsynced: Unsynced, stream: &mut ChaCha12Rng) {
+    /// Applies a crash to the unsynced data. Whatever survives becomes durable.
+    pub(super) fn apply_crash(&mut self, unsynced: Unsynced, stream: &mut ChaCha12Rng) {
         match unsynced {
             Unsynced::Lost => self.bytes = self.before(),
             Unsynced::Kept => {}
-            Unsynced::Shown => self.give_up(),
+            Unsynced::Shown => self.fail_write_back(),
             Unsynced::BySeed => match up_to(stream, 2) {
                 0 => self.bytes = self.before(),
                 1 => {}
@@ -116,27 +117,27 @@ impl Content {
             },
         }
         if matches!(unsynced, Unsynced::Lost | Unsynced::BySeed) {
-            for (sector, medium) in std::mem::take(&mut self.shown) {
+            for (sector, medium) in std::mem::take(&mut self.unwritten) {
                 self.put(sector, &medium);
             }
         }
         self.sync();
     }
 
-    /// Goes on showing what was not synced, and forgets to write it.
-    fn give_up(&mut self) {
+    /// Simulates a failed write-back: unsynced data stays readable, but will never be written.
+    fn fail_write_back(&mut self) {
         for (sector, old) in std::mem::take(&mut self.replaced) {
-            self.shown.entry(sector).or_insert(old);
+            self.unwritten.entry(sector).or_insert(old);
         }
         for sector in self.synced / SECTOR_BYTES..self.bytes.len().div_ceil(SECTOR_BYTES) {
             let at = sector * SECTOR_BYTES;
             let mut medium = self.bytes.get(at..self.synced.max(at)).unwrap_or_default().to_vec();
             medium.resize(SECTOR_BYTES, 0);
-            self.shown.entry(sector).or_insert(medium);
+            self.unwritten.entry(sector).or_insert(medium);
         }
     }
 
-    /// Puts as much of a sector's content as the file has room for.
+    /// Overwrites a sector, without extending the file.
     fn put(&mut self, sector: usize, content: &[u8]) {
         let at = sector * SECTOR_BYTES;
         let end = (at + content.len()).min(self.bytes.len());
@@ -156,8 +157,8 @@ impl Content {
         true
     }
 
-    /// Keeps the durable sectors between two offsets as they are, unless that was done since the last sync.
-    fn remember(&mut self, start: usize, end: usize) {
+    /// Saves the durable content of the sectors between two offsets, unless it has been saved since the last sync.
+    fn save_old_sectors(&mut self, start: usize, end: usize) {
         let end = end.min(self.synced);
         if start >= end {
             return;
@@ -165,7 +166,7 @@ impl Content {
         for sector in start / SECTOR_BYTES..=(end - 1) / SECTOR_BYTES {
             let at = sector * SECTOR_BYTES;
             let len = (at + SECTOR_BYTES).min(self.synced) - at;
-            let mut medium = self.shown.remove(&sector).or_else(|| Some(self.bytes.get(at..at + len)?.to_vec()));
+            let mut medium = self.unwritten.remove(&sector).or_else(|| Some(self.bytes.get(at..at + len)?.to_vec()));
             if let Some(medium) = &mut medium {
                 medium.truncate(len);
             }
@@ -175,7 +176,7 @@ impl Content {
 
     /// The file as it was at the last sync.
     fn before(&self) -> Vec<u8> {
-        self.cut_from.clone().unwrap_or_else(|| self.durable())
+        self.before_truncation.clone().unwrap_or_else(|| self.durable())
     }
 
     fn durable(&self) -> Vec<u8> {
@@ -190,7 +191,7 @@ impl Content {
     }
 
     fn tear(&mut self, stream: &mut ChaCha12Rng) {
-        if let Some(before) = self.cut_from.take()
+        if let Some(before) = self.before_truncation.take()
             && up_to(stream, 1) == 0
         {
             self.bytes = before;

@@ -1,7 +1,7 @@
-//! What a crash leaves of a simulated volume.
+//! The effect of a crash on a simulated volume.
 //!
-//! Every choice is drawn from the volume's own stream, in an order that depends only on names and on what was done, so
-//! that the same operations under the same seed always end in the same remains.
+//! Every choice comes from the volume's own random stream, in an order that depends only on paths and earlier
+//! operations. The same operations with the same seed therefore always leave the same state.
 
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng;
@@ -9,22 +9,22 @@ use rand_chacha::rand_core::Rng;
 use super::lock;
 use super::volume::{Node, Volume, apply};
 
-/// What becomes of that which was not synced when the power is cut.
+/// What happens to unsynced data in a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unsynced {
-    /// All of it is gone: the machine died before it wrote anything on its own.
+    /// All unsynced data is lost: the machine died before any write-back.
     Lost,
-    /// All of it is there: only the process died.
+    /// All unsynced data is kept: only the process died.
     Kept,
-    /// Only the process died, after a sync that failed: the system gave up what it could not write. It shows it to all
-    /// who read, and takes it for written, but it is gone after the next power cut unless it was written again.
+    /// Only the process died, after a failed sync. The kernel treats the unwritten pages as clean and still returns
+    /// them to readers, but the next power failure loses them unless they are rewritten.
     Shown,
-    /// The seed decides, for each file and each folder.
+    /// The seed decides, for each file and each directory.
     BySeed,
 }
 
 impl Volume {
-    /// Ends the life of every process that uses the volume.
+    /// Crashes every process that uses the volume.
     pub(super) fn crash(&mut self, unsynced: Unsynced) {
         for (_, steps) in std::mem::take(&mut self.pending) {
             let kept = match unsynced {
@@ -38,17 +38,17 @@ impl Volume {
         }
         for node in self.durable.values() {
             if let Node::File(file) = node {
-                lock(file).settle(unsynced, &mut self.stream);
+                lock(file).apply_crash(unsynced, &mut self.stream);
             }
         }
         self.names.clone_from(&self.durable);
-        self.life += 1;
+        self.generation += 1;
         self.unlock_all();
-        self.is_forgetful = false;
+        self.ignores_syncs = false;
     }
 }
 
-/// A number from zero to `most`, both possible.
+/// A random number from zero to `most`, inclusive.
 pub(super) fn up_to(stream: &mut ChaCha12Rng, most: usize) -> usize {
     let choices = (most as u64).saturating_add(1);
     usize::try_from(stream.next_u64() % choices).unwrap_or(most)

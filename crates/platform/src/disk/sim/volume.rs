@@ -1,7 +1,7 @@
-//! The names and files of a simulated volume, as the process sees them and as a crash would leave them.
+//! The directory tree of a simulated volume, in its visible and its durable state.
 //!
-//! Owns the split between the two. A folder's pending changes are the steps by which its names differ from the durable
-//! ones, in the order in which they were made; each step is whole or not at all.
+//! A directory's pending changes are the ordered steps that lead from its durable entries to its visible ones. Each
+//! step is atomic.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,17 +14,17 @@ use super::lock;
 use crate::disk::path;
 use crate::disk::{DirEntry, DiskError, DiskOp};
 
-/// A file, apart from its names; it lives as long as a name or an open file refers to it.
+/// A file's content, independent of its names. It lives as long as a name or an open file refers to it.
 pub(super) type FileHandle = Arc<Mutex<Content>>;
 
-/// What a name stands for.
+/// The target of a directory entry.
 #[derive(Debug, Clone)]
 pub(super) enum Node {
     Dir,
     File(FileHandle),
 }
 
-/// One step on the names of one folder: what each path stands for after it, if anything.
+/// An atomic change to one directory: the new target of each affected path, or `None` for a removal.
 type Step = Vec<(String, Option<Node>)>;
 
 /// A simulated volume.
@@ -34,23 +34,23 @@ pub(super) struct Volume {
     pub(super) durable: BTreeMap<String, Node>,
     pub(super) pending: BTreeMap<String, Vec<Step>>,
     pub(super) stream: ChaCha12Rng,
-    /// Counts the crashes: a file that was opened in an earlier life belongs to a dead process.
-    pub(super) life: u64,
+    /// The number of crashes so far. A file opened in an earlier generation belongs to a dead process.
+    pub(super) generation: u64,
     capacity: u64,
-    /// Who holds which lock; a holder that is gone has given it back.
+    /// The holder of each lock. A dropped holder has released its lock.
     locks: BTreeMap<String, Weak<()>>,
-    /// Syncs say that they are done and do nothing, until the next crash.
-    pub(super) is_forgetful: bool,
+    /// Until the next crash, syncs report success and do nothing.
+    pub(super) ignores_syncs: bool,
 }
 
 impl Volume {
     pub(super) fn empty(stream: ChaCha12Rng) -> Self {
         let (names, durable, pending, locks) = Default::default();
-        Self { names, durable, pending, stream, life: 0, capacity: u64::MAX, locks, is_forgetful: false }
+        Self { names, durable, pending, stream, generation: 0, capacity: u64::MAX, locks, ignores_syncs: false }
     }
 
-    pub(super) fn life(&self) -> u64 {
-        self.life
+    pub(super) fn generation(&self) -> u64 {
+        self.generation
     }
 
     pub(super) fn set_capacity(&mut self, bytes: u64) {
@@ -77,7 +77,7 @@ impl Volume {
         Ok(file)
     }
 
-    /// Takes a lock for as long as what it gives lives.
+    /// Takes a lock, which is held until the returned value is dropped.
     pub(super) fn lock(&mut self, path: &str) -> Result<Arc<()>, DiskError> {
         path::check_file(path)?;
         if !self.names.contains_key(path) {
@@ -92,7 +92,7 @@ impl Volume {
         Ok(holder)
     }
 
-    /// The processes that held locks are dead.
+    /// Releases all locks, because their holders have crashed.
     pub(super) fn unlock_all(&mut self) {
         self.locks.clear();
     }
@@ -155,7 +155,7 @@ impl Volume {
                 Some(Node::File(_)) => return Err(DiskError::AlreadyExists { path: dir.into() }),
                 None => self.change(vec![(dir.to_owned(), Some(Node::Dir))]),
             }
-            self.settle(path::parent(dir));
+            self.persist_dir(path::parent(dir));
         }
         Ok(())
     }
@@ -163,8 +163,8 @@ impl Volume {
     pub(super) fn sync_dir(&mut self, dir: &str) -> Result<(), DiskError> {
         path::check_dir(dir)?;
         self.require_dir(DiskOp::SyncDir, dir)?;
-        if !self.is_forgetful {
-            self.settle(dir);
+        if !self.ignores_syncs {
+            self.persist_dir(dir);
         }
         Ok(())
     }
@@ -178,7 +178,7 @@ impl Volume {
         }
     }
 
-    /// Writes a sector's content over another one's, or zeros if it comes from nowhere.
+    /// Overwrites sector `to` with sector `from`, or with zeros if `from` is `None`.
     pub(super) fn put_sector(&mut self, path: &str, from: Option<u64>, to: u64) -> Result<(), DiskError> {
         let file = self.find_file(path)?;
         if lock(&file).put_sector(from, to) {
@@ -188,15 +188,15 @@ impl Volume {
         }
     }
 
-    /// Makes a step in the sight of the process; it waits for a sync of its folder to be durable.
+    /// Applies a step to the visible state. It becomes durable when its directory is synced.
     fn change(&mut self, step: Step) {
         let dir = step.first().map_or("", |(path, _)| path::parent(path)).to_owned();
         apply(&mut self.names, &step);
         self.pending.entry(dir).or_default().push(step);
     }
 
-    /// Makes all steps on a folder durable.
-    fn settle(&mut self, dir: &str) {
+    /// Makes all pending steps of a directory durable.
+    fn persist_dir(&mut self, dir: &str) {
         for step in self.pending.remove(dir).unwrap_or_default() {
             apply(&mut self.durable, &step);
         }
@@ -224,7 +224,7 @@ impl Volume {
     }
 }
 
-/// Puts the outcome of a step into a table of names.
+/// Applies a step to a table of paths.
 pub(super) fn apply(names: &mut BTreeMap<String, Node>, step: &Step) {
     for (path, node) in step {
         match node {

@@ -1,4 +1,5 @@
-//! One suite that every disk passes: a real one, the simulated one, and either behind a fail point that never strikes.
+//! The conformance suite that every disk passes: real, simulated, overlay, and behind a failpoint that injects no
+//! fault.
 
 use std::sync::Arc;
 
@@ -14,21 +15,21 @@ type Check = fn(&Arc<dyn Disk>);
 const SUITE: &[(&str, Check)] = &[
     ("bytes are read as they were written", reads_what_was_written),
     ("a file can be changed in place", changes_in_place),
-    ("a file is made only under a free name", makes_only_new_files),
+    ("a file is made only under a free name", creates_only_new_files),
     ("a range past the end is refused", refuses_ranges_past_the_end),
     ("a file that is too long is not read whole", refuses_to_read_too_much),
     ("a rename respects what has the name", renames),
-    ("a rename needs its file and its folder", renames_only_what_is_there),
-    ("folders are made all the way down", makes_folders),
+    ("a rename needs its file and its folder", renames_only_existing_files),
+    ("folders are made all the way down", creates_directories),
     ("a folder is listed in order, without what lies deeper", lists_in_order),
     ("a removed file is gone, and still open to its reader", removes),
-    ("a folder is no file, and a file no folder", tells_files_from_folders),
+    ("a folder is no file, and a file no folder", distinguishes_files_from_directories),
     ("no path leads out of the root", stays_below_the_root),
-    ("a lock has one holder at a time", locks_for_one),
+    ("a lock has one holder at a time", locks_exclusively),
     ("there is space", has_space),
     ("a durable write is whole and leaves nothing else", writes_durably),
-    ("a durable file can be given up", gives_up_a_durable_file),
-    ("two writers of one name do not meet", keeps_writers_apart),
+    ("a durable file can be given up", discards_an_uncommitted_file),
+    ("two writers of one name do not meet", isolates_concurrent_writers),
     ("temporary files can be cleared away", clears_temporaries),
 ];
 
@@ -51,7 +52,7 @@ fn the_real_disk_conforms() {
 }
 
 #[test]
-fn a_fail_point_that_never_strikes_changes_nothing() {
+fn a_failpoint_disk_without_a_fault_conforms() {
     let dir = TempDir::new().unwrap();
     let new_real = real_disks(&dir);
     run_suite(|| Arc::new(FailpointDisk::counting(Arc::new(SimDisk::from_seed(1)))));
@@ -59,11 +60,11 @@ fn a_fail_point_that_never_strikes_changes_nothing() {
 }
 
 #[test]
-fn a_disk_whose_changes_stay_in_memory_conforms() {
+fn the_overlay_disk_conforms() {
     run_suite(|| Arc::new(OverlayDisk::over(Arc::new(SimDisk::from_seed(1)))));
 }
 
-/// Gives an empty real disk each time, below one temporary folder.
+/// Returns a factory of empty real disks under one temporary directory.
 fn real_disks(dir: &TempDir) -> impl Fn() -> Arc<dyn Disk> {
     || {
         let root = TempDir::new_in(dir.path()).unwrap().keep();
@@ -112,7 +113,7 @@ fn reads_what_was_written(disk: &Arc<dyn Disk>) {
     assert_eq!(disk.read("a", 7).unwrap(), b"one two");
 }
 
-fn makes_only_new_files(disk: &Arc<dyn Disk>) {
+fn creates_only_new_files(disk: &Arc<dyn Disk>) {
     write(disk, "a", b"first");
     assert!(matches!(disk.create_new("a"), Err(DiskError::AlreadyExists { .. })));
     assert!(matches!(disk.create_new("missing/a"), Err(DiskError::NotFound { .. })));
@@ -150,7 +151,7 @@ fn renames(disk: &Arc<dyn Disk>) {
     assert_eq!(names(disk, ""), ["dir"]);
 }
 
-fn renames_only_what_is_there(disk: &Arc<dyn Disk>) {
+fn renames_only_existing_files(disk: &Arc<dyn Disk>) {
     assert!(matches!(disk.rename_no_replace("a", "b"), Err(DiskError::NotFound { .. })));
     assert!(matches!(disk.rename_replace("a", "b"), Err(DiskError::NotFound { .. })));
     write(disk, "a", b"");
@@ -158,7 +159,7 @@ fn renames_only_what_is_there(disk: &Arc<dyn Disk>) {
     assert!(disk.exists("a").unwrap());
 }
 
-fn makes_folders(disk: &Arc<dyn Disk>) {
+fn creates_directories(disk: &Arc<dyn Disk>) {
     disk.create_dir_all("").unwrap();
     disk.create_dir_all("a/b/c").unwrap();
     disk.create_dir_all("a/b/c").unwrap();
@@ -200,7 +201,7 @@ fn removes(disk: &Arc<dyn Disk>) {
     write(disk, "a", b"again");
 }
 
-fn tells_files_from_folders(disk: &Arc<dyn Disk>) {
+fn distinguishes_files_from_directories(disk: &Arc<dyn Disk>) {
     disk.create_dir_all("dir").unwrap();
     write(disk, "file", b"");
     assert!(matches!(disk.open_read("dir"), Err(DiskError::Io { .. })));
@@ -233,7 +234,7 @@ fn stays_below_the_root(disk: &Arc<dyn Disk>) {
     assert!(is_refused(disk.remove("")));
 }
 
-fn locks_for_one(disk: &Arc<dyn Disk>) {
+fn locks_exclusively(disk: &Arc<dyn Disk>) {
     let is_locked = |path: &str| matches!(disk.lock(path), Err(DiskError::Locked { .. }));
     let held = disk.lock("lock").unwrap();
     assert!(is_locked("lock"));
@@ -264,7 +265,7 @@ fn writes_durably(disk: &Arc<dyn Disk>) {
     assert_eq!(names(disk, "dir"), ["head"]);
 }
 
-fn gives_up_a_durable_file(disk: &Arc<dyn Disk>) {
+fn discards_an_uncommitted_file(disk: &Arc<dyn Disk>) {
     let mut file = DurableFile::create(disk, "pack").unwrap();
     assert!(file.is_empty());
     file.write_all(b"half").unwrap();
@@ -273,7 +274,7 @@ fn gives_up_a_durable_file(disk: &Arc<dyn Disk>) {
     assert!(disk.list("").unwrap().is_empty());
 }
 
-fn keeps_writers_apart(disk: &Arc<dyn Disk>) {
+fn isolates_concurrent_writers(disk: &Arc<dyn Disk>) {
     let mut first = DurableFile::create(disk, "pack").unwrap();
     let mut second = DurableFile::create(disk, "pack").unwrap();
     first.write_all(b"first").unwrap();

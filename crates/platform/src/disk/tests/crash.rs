@@ -1,4 +1,4 @@
-//! What a crash spares and what it takes, and that writers which forget a step are caught.
+//! Tests which data survives a crash, and that writers which skip a step are detected.
 
 use std::sync::Arc;
 
@@ -9,13 +9,13 @@ fn content() -> Vec<u8> {
     (0..3_000_u16).flat_map(u16::to_le_bytes).collect()
 }
 
-/// How many seeds are tried before a writer counts as right.
+/// Number of seeds that a writer must pass to count as correct.
 const SEEDS: u64 = 64;
 
-/// A way to write a file that claims, when it returns, that the file survives a crash.
+/// A function that writes a file and claims, by returning, that the file survives a crash.
 type Writer = fn(&Arc<dyn Disk>, &str, &[u8]) -> Result<(), DiskError>;
 
-/// Gives the first seed under which a crash after `writer` has acknowledged does not leave the file as it was written.
+/// Returns the first seed for which a crash after `writer` has returned loses or corrupts the file.
 fn seed_that_breaks(writer: Writer) -> Option<u64> {
     (0..SEEDS).find(|seed| {
         let sim = SimDisk::from_seed(*seed);
@@ -49,7 +49,7 @@ fn a_writer_that_does_not_sync_the_file_is_caught() {
 }
 
 #[test]
-fn a_writer_that_does_not_sync_the_folder_is_caught() {
+fn a_writer_that_does_not_sync_the_directory_is_caught() {
     let broken: Writer = |disk, path, bytes| {
         disk.create_dir_all("packs")?;
         let mut file = disk.create_new("packs/.0a.0.tmp")?;
@@ -75,7 +75,7 @@ fn a_writer_that_syncs_before_the_last_write_is_caught() {
 }
 
 #[test]
-fn a_writer_that_syncs_the_folder_before_the_rename_is_caught() {
+fn a_writer_that_syncs_the_directory_before_the_rename_is_caught() {
     let broken: Writer = |disk, path, bytes| {
         disk.create_dir_all("packs")?;
         let mut file = disk.create_new("packs/.0a.0.tmp")?;
@@ -99,7 +99,7 @@ fn half_synced(seed: u64) -> SimDisk {
 }
 
 #[test]
-fn a_power_cut_can_lose_all_that_was_not_synced() {
+fn a_power_failure_can_lose_all_unsynced_data() {
     let sim = half_synced(1);
     durable_write(&(Arc::new(sim.clone()) as Arc<dyn Disk>), "b", b"whole").unwrap();
     sim.create_new("c").unwrap();
@@ -111,7 +111,7 @@ fn a_power_cut_can_lose_all_that_was_not_synced() {
 }
 
 #[test]
-fn the_death_of_a_process_loses_nothing() {
+fn a_process_crash_loses_nothing() {
     let sim = half_synced(1);
     sim.create_new("c").unwrap();
     sim.crash_with(Unsynced::Kept);
@@ -120,7 +120,7 @@ fn the_death_of_a_process_loses_nothing() {
 }
 
 #[test]
-fn synced_bytes_are_never_torn_and_others_are() {
+fn only_unsynced_bytes_are_torn() {
     let mut lengths = Vec::new();
     let mut has_rubbish = false;
     for seed in 0..SEEDS {
@@ -151,7 +151,7 @@ fn a_crash_is_a_function_of_its_seed() {
 }
 
 #[test]
-fn a_file_that_was_open_is_dead_after_a_crash() {
+fn an_open_file_is_unusable_after_a_crash() {
     let sim = SimDisk::from_seed(1);
     let mut file = sim.create_new("a").unwrap();
     file.sync().unwrap();
@@ -165,7 +165,7 @@ fn a_file_that_was_open_is_dead_after_a_crash() {
 }
 
 #[test]
-fn folders_are_durable_as_they_are_made() {
+fn directories_are_durable_on_creation() {
     let sim = SimDisk::from_seed(1);
     sim.create_dir_all("a/b").unwrap();
     sim.crash_with(Unsynced::Lost);
@@ -173,7 +173,7 @@ fn folders_are_durable_as_they_are_made() {
 }
 
 #[test]
-fn a_rename_between_folders_needs_a_sync_of_both() {
+fn a_rename_between_directories_needs_a_sync_of_both() {
     let remains = |seed| {
         let sim = SimDisk::from_seed(seed);
         sim.create_dir_all("a").unwrap();
@@ -190,7 +190,7 @@ fn a_rename_between_folders_needs_a_sync_of_both() {
 }
 
 #[test]
-fn a_full_volume_takes_what_fits() {
+fn a_write_to_a_full_volume_is_partial() {
     let sim = SimDisk::from_seed(1);
     sim.set_capacity(10);
     let mut file = sim.create_new("a").unwrap();
@@ -203,7 +203,7 @@ fn a_full_volume_takes_what_fits() {
 }
 
 #[test]
-fn a_bit_of_a_file_can_rot() {
+fn a_bit_of_a_file_can_be_flipped() {
     let sim = half_synced(1);
     sim.flip_bit("a", 9).unwrap();
     let mut bytes = [0; 4];
@@ -212,7 +212,8 @@ fn a_bit_of_a_file_can_rot() {
     assert!(matches!(sim.flip_bit("a", 2_004 * 8), Err(DiskError::UnexpectedEnd { .. })));
 }
 
-/// A file of eight durable sectors of ones, changed in place to twos, and grown by two more sectors, before the power goes.
+/// Overwrites part of a file of eight durable sectors of ones with twos, extends it by two sectors, crashes, and
+/// returns the content.
 fn changed_in_place(seed: u64, is_synced: bool) -> Vec<u8> {
     let sim = SimDisk::from_seed(seed);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
@@ -234,7 +235,7 @@ fn a_change_in_place_survives_once_it_is_synced() {
 }
 
 #[test]
-fn sectors_that_were_not_synced_are_old_or_new_each_for_itself() {
+fn unsynced_sectors_are_independently_old_or_new() {
     let (mut mixed, mut old, mut new) = (0, 0, 0);
     for seed in 0..SEEDS {
         let left = changed_in_place(seed, false);
@@ -253,7 +254,7 @@ fn sectors_that_were_not_synced_are_old_or_new_each_for_itself() {
 }
 
 #[test]
-fn a_cut_that_was_not_synced_may_be_undone() {
+fn an_unsynced_truncation_may_be_undone() {
     let lengths: Vec<usize> = (0..SEEDS)
         .map(|seed| {
             let sim = SimDisk::from_seed(seed);
@@ -268,7 +269,7 @@ fn a_cut_that_was_not_synced_may_be_undone() {
 }
 
 #[test]
-fn a_disk_that_forgets_syncs_loses_what_it_confirmed_and_no_more() {
+fn a_disk_that_ignores_syncs_loses_only_the_writes_of_that_period() {
     let sim = SimDisk::from_seed(7);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     durable_write(&disk, "before", &content()).unwrap();
@@ -284,7 +285,7 @@ fn a_disk_that_forgets_syncs_loses_what_it_confirmed_and_no_more() {
 }
 
 #[test]
-fn a_sector_can_land_elsewhere_or_nowhere() {
+fn a_sector_write_can_be_misdirected_or_lost() {
     let sim = SimDisk::from_seed(8);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     durable_write(&disk, "file", &content()).unwrap();
@@ -299,14 +300,14 @@ fn a_sector_can_land_elsewhere_or_nowhere() {
 }
 
 #[test]
-fn a_lock_dies_with_its_process() {
+fn a_crash_releases_locks() {
     for unsynced in [Unsynced::Lost, Unsynced::Kept, Unsynced::BySeed] {
         let disk = SimDisk::from_seed(1);
         let held = disk.lock("lock").unwrap();
         assert!(matches!(disk.lock("lock"), Err(DiskError::Locked { .. })));
         disk.crash_with(unsynced);
         let again = disk.lock("lock").unwrap();
-        // What the dead process held does not count any more, and giving it back gives nothing of anybody else's away.
+        // The dead process's guard is stale: dropping it must not release the new holder's lock.
         drop(held);
         assert!(matches!(disk.lock("lock"), Err(DiskError::Locked { .. })));
         drop(again);
@@ -315,7 +316,7 @@ fn a_lock_dies_with_its_process() {
 }
 
 #[test]
-fn what_was_given_up_is_shown_until_the_next_power_cut() {
+fn data_of_a_failed_sync_is_readable_until_the_next_power_failure() {
     let sim = SimDisk::from_seed(1);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     durable_write(&disk, "a", &content()).unwrap();
@@ -323,7 +324,7 @@ fn what_was_given_up_is_shown_until_the_next_power_cut() {
     sim.open_update("a").unwrap().write_at(0, &new).unwrap();
     sim.crash_with(Unsynced::Shown);
     assert_eq!(sim.read("a", 1 << 20).unwrap(), new);
-    // A sync has nothing to do, as far as the system knows. What is written again is another matter.
+    // The kernel considers the pages clean, so a sync writes nothing. Only rewritten data becomes durable.
     let file = sim.open_update("a").unwrap();
     file.sync_data().unwrap();
     file.write_at(512, &new[512..1_024]).unwrap();

@@ -7,13 +7,13 @@ use crate::disk::{Disk, DiskError, DiskOp, FailpointDisk, Fault, SimDisk, Unsync
 
 const OLD: &[u8] = b"the old head";
 const FAULTS: [Fault; 5] = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails, Fault::Kill];
-const REMAINS: [Unsynced; 3] = [Unsynced::Lost, Unsynced::Kept, Unsynced::BySeed];
+const CRASH_MODES: [Unsynced; 3] = [Unsynced::Lost, Unsynced::Kept, Unsynced::BySeed];
 
 fn new_head() -> Vec<u8> {
     vec![b'n'; 2_000]
 }
 
-/// A simulated disk on which `head` is durably the old one.
+/// A simulated disk on which `head` durably holds the old content.
 fn disk_with_head(seed: u64) -> SimDisk {
     let sim = SimDisk::from_seed(seed);
     durable_write(&shared(&sim), "head", OLD).unwrap();
@@ -31,7 +31,7 @@ fn count_ops(disk: &SimDisk, scenario: impl Fn(&Arc<dyn Disk>) -> Result<(), Dis
     counting.log().len()
 }
 
-/// Runs `scenario` with each fault at each operation, cuts the power, and hands over the outcome and what is left.
+/// Runs `scenario` with each fault at each operation, crashes the disk, and passes the disk and the result to `check`.
 fn sweep(
     start: impl Fn(u64) -> SimDisk,
     scenario: impl Fn(&Arc<dyn Disk>) -> Result<(), DiskError> + Copy,
@@ -40,7 +40,7 @@ fn sweep(
     let ops = count_ops(&start(0), scenario);
     assert!(ops >= 5, "create, write, sync, rename, sync of the folder");
     for (at, fault) in (0..ops).flat_map(|at| FAULTS.map(|fault| (at, fault))) {
-        for (unsynced, seed) in REMAINS.into_iter().flat_map(|unsynced| [(unsynced, 1), (unsynced, 2), (unsynced, 3)]) {
+        for (unsynced, seed) in CRASH_MODES.into_iter().flat_map(|unsynced| [(unsynced, 1), (unsynced, 2), (unsynced, 3)]) {
             let sim = start(seed);
             let failing = FailpointDisk::failing(shared(&sim), at, fault);
             let outcome = scenario(&(Arc::new(failing) as Arc<dyn Disk>));
@@ -63,7 +63,7 @@ fn a_replaced_file_is_the_old_or_the_new_one_whatever_fails() {
 }
 
 #[test]
-fn a_new_file_is_whole_or_absent_whatever_fails() {
+fn a_new_file_is_complete_or_absent_whatever_fails() {
     let scenario = |disk: &Arc<dyn Disk>| durable_write(disk, "head", &new_head());
     sweep(SimDisk::from_seed, scenario, |sim, outcome, case| {
         let is_there = sim.exists("head").unwrap();
@@ -121,7 +121,7 @@ fn a_killed_process_does_nothing_more() {
 }
 
 #[test]
-fn a_torn_write_carries_half_of_its_bytes() {
+fn a_torn_write_stores_half_of_its_bytes() {
     let sim = SimDisk::from_seed(1);
     let disk = FailpointDisk::failing(shared(&sim), 0, Fault::TornWrite);
     let mut file = disk.create_new("a").unwrap();

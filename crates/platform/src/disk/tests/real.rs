@@ -1,4 +1,4 @@
-//! What only a real folder can show: permissions, roots, and paths in errors.
+//! Tests that need a real directory: permissions, roots, and paths in errors.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -13,7 +13,7 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
-fn files_and_folders_are_the_owners_alone() {
+fn files_and_directories_are_private_to_their_owner() {
     let dir = TempDir::new().unwrap();
     let root = dir.path().join("rooms/one/depot");
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(&root).unwrap());
@@ -26,7 +26,7 @@ fn files_and_folders_are_the_owners_alone() {
 }
 
 #[test]
-fn a_root_that_is_there_is_used_as_it_is() {
+fn an_existing_root_is_used_unchanged() {
     let dir = TempDir::new().unwrap();
     std::fs::write(dir.path().join("a"), b"kept").unwrap();
     for disk in [RealDisk::create(dir.path()).unwrap(), RealDisk::open(dir.path()).unwrap()] {
@@ -36,7 +36,7 @@ fn a_root_that_is_there_is_used_as_it_is() {
 }
 
 #[test]
-fn a_root_must_be_a_folder() {
+fn a_root_must_be_a_directory() {
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("file");
     std::fs::write(&file, b"").unwrap();
@@ -47,7 +47,7 @@ fn a_root_must_be_a_folder() {
 }
 
 #[test]
-fn an_error_names_the_path_that_an_operator_would_look_for() {
+fn an_error_reports_the_full_path() {
     let dir = TempDir::new().unwrap();
     let disk = RealDisk::open(dir.path()).unwrap();
     let Err(error) = disk.read("packs/0a", 1) else { panic!("there is no such file") };
@@ -56,7 +56,7 @@ fn an_error_names_the_path_that_an_operator_would_look_for() {
 }
 
 #[test]
-fn a_lock_holds_against_whoever_opens_the_folder_anew() {
+fn a_lock_excludes_a_separately_opened_disk() {
     let dir = TempDir::new().unwrap();
     let held = RealDisk::open(dir.path()).unwrap().lock("lock").unwrap();
     let other = RealDisk::open(dir.path()).unwrap();

@@ -1,6 +1,6 @@
-//! An issuer: the authority of one member, which signs short-lived certificates and no other authority.
+//! An issuer: the intermediate authority of one member. It signs short-lived certificates, and never another authority.
 //!
-//! Its name carries the member's id, so that all that a member signed can be refused at once by denying that name.
+//! Its name contains the member's id, so denying that name rejects everything that the member has signed.
 
 use std::fmt;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use crate::tls::spiffe::{Role, SpiffeId};
 use crate::tls::validity::Validity;
 use crate::tls::verify::TrustBundle;
 
-/// No leaf is good for longer: what was stolen is worth little by tomorrow.
+/// The maximum lifetime of a leaf certificate, which limits how long a stolen key is useful.
 pub const CERTIFICATE_TTL_MAX: Duration = Duration::from_hours(24);
 
 impl Role {
-    /// How long a certificate of this role is good, unless policy says less.
+    /// The lifetime of a certificate with this role, unless policy sets a shorter one.
     pub const fn certificate_ttl(self) -> Duration {
         match self {
             Self::Agent => Duration::from_hours(24),
@@ -38,7 +38,7 @@ impl Role {
 /// The key and certificate of an issuer.
 pub struct Issuer {
     certificate: CertificateDer<'static>,
-    facts: NamedCertificate,
+    parsed: NamedCertificate,
     key: PrivateKey,
 }
 
@@ -46,39 +46,39 @@ impl Issuer {
     /// Reads an issuer's files.
     pub fn from_pem(certificate_pem: &str, key_pem: &str) -> Result<Self, AuthorityError> {
         let certificate = pem::read_certificate(certificate_pem)?;
-        let facts = NamedCertificate::read(&certificate).map_err(|source| AuthorityError::Certificate { source })?;
-        Self::assemble(&facts.id, certificate, PrivateKey::from_pem(key_pem)?)
+        let parsed = NamedCertificate::read(&certificate).map_err(|source| AuthorityError::Certificate { source })?;
+        Self::assemble(&parsed.id, certificate, PrivateKey::from_pem(key_pem)?)
     }
 
-    /// Puts together what a ceremony gave back and the key that stayed here.
+    /// Combines a certificate that the root has signed with the key that was kept on this member.
     pub(in crate::tls) fn assemble(
         id: &SpiffeId,
         certificate: CertificateDer<'static>,
         key: PrivateKey,
     ) -> Result<Self, AuthorityError> {
-        let facts = NamedCertificate::read(&certificate).map_err(|source| AuthorityError::Certificate { source })?;
-        if facts.id != *id || facts.id.role != Role::Issuer || !facts.is_authority {
+        let parsed = NamedCertificate::read(&certificate).map_err(|source| AuthorityError::Certificate { source })?;
+        if parsed.id != *id || parsed.id.role != Role::Issuer || !parsed.is_authority {
             return Err(AuthorityError::NotItsCertificate);
         }
-        if facts.public != key.public()? {
+        if parsed.public != key.public()? {
             return Err(AuthorityError::NotItsKey);
         }
-        Ok(Self { certificate, facts, key })
+        Ok(Self { certificate, parsed, key })
     }
 
-    /// Who the issuer is.
+    /// The issuer's SPIFFE id.
     pub const fn id(&self) -> &SpiffeId {
-        &self.facts.id
+        &self.parsed.id
     }
 
-    /// When its certificate is good.
+    /// The validity period of the issuer's certificate.
     pub const fn validity(&self) -> Validity {
-        self.facts.validity
+        self.parsed.validity
     }
 
-    /// What its certificate says.
+    /// The issuer's parsed certificate.
     pub const fn certificate(&self) -> &NamedCertificate {
-        &self.facts
+        &self.parsed
     }
 
     /// The same issuer with another certificate, which one of the roots must have signed for its name and key.
@@ -87,20 +87,20 @@ impl Issuer {
         if !roots.has_signed(&certificate) {
             return Err(AuthorityError::OtherRoot);
         }
-        Self::assemble(&self.facts.id, certificate, PrivateKey::from_pem(&self.key.to_pem())?)
+        Self::assemble(&self.parsed.id, certificate, PrivateKey::from_pem(&self.key.to_pem())?)
     }
 
-    /// The certificate as a file, for everybody.
+    /// The certificate in PEM. It is public.
     pub fn certificate_pem(&self) -> String {
         pem::write("CERTIFICATE", &self.certificate).to_string()
     }
 
-    /// The key as a file, to be kept by the member alone.
+    /// The private key in PEM. It must not leave the member.
     pub fn key_pem(&self) -> Zeroizing<String> {
         self.key.to_pem()
     }
 
-    /// Signs a leaf that is good for `ttl`, or as long as the issuer has left.
+    /// Signs a leaf that is valid for `ttl`, or until the issuer expires if that is sooner.
     pub fn issue(
         &self,
         request: &CheckedRequest,
@@ -112,11 +112,11 @@ impl Issuer {
         if id.role == Role::Issuer {
             return Err(AuthorityError::RoleNotSigned { role: id.role });
         }
-        check_scope(&self.facts.id.trust_domain, self.facts.validity, id, now)?;
+        check_scope(&self.parsed.id.trust_domain, self.parsed.validity, id, now)?;
         if ttl < Duration::from_secs(1) || ttl > CERTIFICATE_TTL_MAX {
             return Err(AuthorityError::TtlOutOfRange { ttl });
         }
-        let validity = Validity::around(now, BACKDATED, ttl)?.ending_within(self.facts.validity);
+        let validity = Validity::around(now, BACKDATED, ttl)?.ending_within(self.parsed.validity);
         let mut params = params(&id.to_string(), validity, entropy)?;
         params.serial_number = Some(SerialNumber::from_slice(&request.bind_serial(draw_serial(entropy)?)));
         params.is_ca = IsCa::ExplicitNoCa;
@@ -130,6 +130,6 @@ impl Issuer {
 
 impl fmt::Debug for Issuer {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "Issuer({}, key not shown)", self.facts.id)
+        write!(out, "Issuer({}, key not shown)", self.parsed.id)
     }
 }

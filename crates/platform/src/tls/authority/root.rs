@@ -1,7 +1,7 @@
-//! The root of a trust domain: it signs issuers, and nothing else.
+//! The root authority of a trust domain, which signs only issuers.
 //!
-//! Its key is needed only to sign and to renew issuers, and itself. The root's certificate is what
-//! all others trust; a join token pins it by its hash.
+//! Its key is needed only to sign or renew issuers and its own certificate. The root certificate is the trust anchor,
+//! and a join token pins it by its hash.
 
 use std::fmt;
 use std::time::Duration;
@@ -23,12 +23,12 @@ use crate::tls::validity::Validity;
 /// The key and certificate of a root.
 pub struct RootAuthority {
     certificate: CertificateDer<'static>,
-    facts: RootCertificate,
+    parsed: RootCertificate,
     key: PrivateKey,
 }
 
 impl RootAuthority {
-    /// Founds a trust domain: a new key, and a certificate that it signs itself.
+    /// Bootstraps a trust domain with a new key and a self-signed certificate.
     pub fn found(trust_domain: &TrustDomain, now: WallTime, entropy: &dyn Entropy) -> Result<Self, AuthorityError> {
         Self::self_signed(PrivateKey::generate()?, trust_domain, Validity::around(now, BACKDATED, ROOT_TTL)?, entropy)
     }
@@ -36,8 +36,8 @@ impl RootAuthority {
     /// The same root with a certificate that lasts ten years from `now`. Peers trust a root by its name and key, so those
     /// that hold the earlier certificate need no change.
     pub fn renewed(&self, now: WallTime, entropy: &dyn Entropy) -> Result<Self, AuthorityError> {
-        let validity = Validity::around(now, BACKDATED, ROOT_TTL)?.starting_with(self.facts.validity);
-        Self::self_signed(PrivateKey::from_pem(&self.key.to_pem())?, &self.facts.trust_domain, validity, entropy)
+        let validity = Validity::around(now, BACKDATED, ROOT_TTL)?.starting_with(self.parsed.validity);
+        Self::self_signed(PrivateKey::from_pem(&self.key.to_pem())?, &self.parsed.trust_domain, validity, entropy)
     }
 
     fn self_signed(
@@ -58,19 +58,19 @@ impl RootAuthority {
     }
 
     fn assemble(certificate: CertificateDer<'static>, key: PrivateKey) -> Result<Self, AuthorityError> {
-        let facts = RootCertificate::read(&certificate).map_err(|source| AuthorityError::Certificate { source })?;
-        if facts.public != key.public()? {
+        let parsed = RootCertificate::read(&certificate).map_err(|source| AuthorityError::Certificate { source })?;
+        if parsed.public != key.public()? {
             return Err(AuthorityError::NotItsKey);
         }
-        Ok(Self { certificate, facts, key })
+        Ok(Self { certificate, parsed, key })
     }
 
-    /// The certificate as a file, for everybody.
+    /// The certificate in PEM. It is public.
     pub fn certificate_pem(&self) -> String {
         pem::write("CERTIFICATE", &self.certificate).to_string()
     }
 
-    /// The key as a file, to be kept where no network reaches.
+    /// The private key in PEM. It should be kept offline.
     pub fn key_pem(&self) -> Zeroizing<String> {
         self.key.to_pem()
     }
@@ -80,23 +80,23 @@ impl RootAuthority {
         &self.certificate
     }
 
-    /// The organisation that the root stands for.
+    /// The trust domain of this root.
     pub const fn trust_domain(&self) -> &TrustDomain {
-        &self.facts.trust_domain
+        &self.parsed.trust_domain
     }
 
-    /// When the root's certificate is good.
+    /// The validity period of the root certificate.
     pub const fn validity(&self) -> Validity {
-        self.facts.validity
+        self.parsed.validity
     }
 
     /// Whether a root certificate in DER is for this root's key.
     pub fn has_key_of(&self, certificate: &[u8]) -> bool {
-        RootCertificate::read(certificate).is_ok_and(|other| other.public == self.facts.public)
+        RootCertificate::read(certificate).is_ok_and(|other| other.public == self.parsed.public)
     }
 
-    /// Signs a new certificate for the name and key of an issuer's certificate, which this root must have signed. That one
-    /// may have expired. Both are in PEM.
+    /// Signs a new certificate for the name and key in an issuer's certificate. This root must have signed the old
+    /// certificate, which may have expired. Both are in PEM.
     pub fn renew_issuer(
         &self,
         certificate_pem: &str,
@@ -106,15 +106,16 @@ impl RootAuthority {
     ) -> Result<String, AuthorityError> {
         let der = pem::read_certificate(certificate_pem)?;
         let old = NamedCertificate::read(&der).map_err(|source| AuthorityError::Certificate { source })?;
-        if !is_signed_by(&der, &self.facts.public) {
+        if !is_signed_by(&der, &self.parsed.public) {
             return Err(AuthorityError::OtherRoot);
         }
-        // With the old start, a renewal under a clock that is ahead stays valid when the clock is corrected.
+        // Keeping the old start means that a renewal made while the clock is ahead stays valid once it is corrected.
         let validity = Validity::around(now, BACKDATED, lifetime.min(ISSUER_TTL))?.starting_with(old.validity);
         self.sign(&CheckedRequest { id: old.id, public: old.public }, validity, now, entropy)
     }
 
-    /// Signs an issuer's request, for five years or as long as the root has left. Gives the certificate's file.
+    /// Signs an issuer's request, for five years or until the root expires if that is sooner. Returns the certificate
+    /// in PEM.
     pub fn sign_issuer(
         &self,
         request: &CheckedRequest,
@@ -135,8 +136,8 @@ impl RootAuthority {
         if id.role != Role::Issuer {
             return Err(AuthorityError::RoleNotSigned { role: id.role });
         }
-        check_scope(&self.facts.trust_domain, self.facts.validity, id, now)?;
-        let mut params = params(&id.to_string(), validity.ending_within(self.facts.validity), entropy)?;
+        check_scope(&self.parsed.trust_domain, self.parsed.validity, id, now)?;
+        let mut params = params(&id.to_string(), validity.ending_within(self.parsed.validity), entropy)?;
         make_authority(&mut params, &format!("Strongroom issuer {}", id.subject), &id.trust_domain, 0);
         let signer = Signer::from_ca_cert_der(&self.certificate, &self.key).map_err(AuthorityError::not_written)?;
         let certificate = params.signed_by(&request.public, &signer).map_err(AuthorityError::not_written)?;
@@ -146,6 +147,6 @@ impl RootAuthority {
 
 impl fmt::Debug for RootAuthority {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "RootAuthority({}, key not shown)", self.facts.trust_domain)
+        write!(out, "RootAuthority({}, key not shown)", self.parsed.trust_domain)
     }
 }

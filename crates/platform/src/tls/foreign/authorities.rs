@@ -1,8 +1,8 @@
-//! Who may vouch for a server: the certificates of one file, as operators keep them.
+//! The certificate authorities that are trusted for third-party servers, read from an operator's CA file.
 //!
-//! Chains are checked by rustls's own webpki. Some certificates that PostgreSQL's clients take are none to it, and are
-//! checked here by the shortest rule that is safe: one that stands in the file itself needs no other word, and one of
-//! version 1, or with an authority's rights, must have been signed by an authority of the file itself.
+//! Chains are verified by rustls's webpki. It rejects some certificates that PostgreSQL's clients accept, so those are
+//! checked here by the simplest safe rule. A certificate that is itself in the file needs no signature. A version 1
+//! certificate or a CA certificate must be signed directly by an authority in the file.
 
 use rustls::RootCertStore;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
@@ -18,7 +18,7 @@ use super::refused::ServerRefused;
 use crate::tls::pem::NotPem;
 use crate::tls::validity::{Validity, wall};
 
-/// The certificates of a file that may vouch for servers.
+/// The trusted certificates of a CA file.
 #[derive(Clone, Debug)]
 pub struct Authorities {
     certificates: Vec<CertificateDer<'static>>,
@@ -26,8 +26,7 @@ pub struct Authorities {
 }
 
 impl Authorities {
-    /// Reads a PEM file. Systems collect hundreds of authorities in one, and what nobody can read among them vouches for
-    /// nobody.
+    /// Reads a PEM file. System bundles contain hundreds of authorities, so those that can't be parsed are ignored.
     pub fn read(pem: &[u8]) -> Result<Self, NotPem> {
         let bad = NotPem { what: "certificates" };
         let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().map_err(|_| bad)?;
@@ -36,9 +35,9 @@ impl Authorities {
         if read == 0 { Err(bad) } else { Ok(Self { certificates, roots }) }
     }
 
-    /// Checks that a server's certificate is good now, and that one of these has signed it, over those that came with it,
-    /// or is it.
-    pub(super) fn vouch_for(
+    /// Checks that a server's certificate is valid at `now`, and that it is one of these certificates or chains to one
+    /// through `above`.
+    pub(super) fn verify_chain(
         &self,
         leaf: &CertificateDer<'_>,
         above: &[CertificateDer<'_>],
@@ -56,7 +55,7 @@ impl Authorities {
         chain.map_err(ServerRefused::of_chain)
     }
 
-    /// Whether one of these has signed a certificate itself, by a hash that is safe.
+    /// Whether one of these authorities has signed a certificate directly, with a hash other than SHA-1.
     fn have_signed(&self, certificate: &X509Certificate<'_>) -> bool {
         let weak = [OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA];
         let has_signed = |authority: &X509Certificate<'_>| {
@@ -69,7 +68,7 @@ impl Authorities {
     }
 }
 
-/// Reads a certificate of whatever version.
+/// Parses a certificate of any X.509 version.
 pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, ServerRefused> {
     match x509_parser::parse_x509_certificate(der) {
         Ok(([], certificate)) => Ok(certificate),

@@ -1,4 +1,5 @@
-//! The channel binding `tls-server-end-point` (RFC 5929, section 4.1): a password's proof that counts on one connection.
+//! The `tls-server-end-point` channel binding (RFC 5929, section 4.1), which ties password authentication to the
+//! server's certificate.
 
 use aws_lc_rs::digest;
 use x509_parser::oid_registry::{
@@ -8,8 +9,8 @@ use x509_parser::oid_registry::{
 
 use super::authorities::parse;
 
-/// The hash of a server's certificate by the function that its signature names, and never by one weaker than SHA-256.
-/// Where the signature names none (Ed25519), there is no such binding.
+/// Hashes a server's certificate with the hash function of its signature, but at least SHA-256. Returns `None` if the
+/// signature names no hash function (Ed25519).
 pub fn server_end_point(certificate: &[u8]) -> Option<Vec<u8>> {
     let signed = parse(certificate).ok()?.signature_algorithm.algorithm;
     let is_one_of = |known: &[_]| known.contains(&signed);

@@ -1,4 +1,4 @@
-//! The certificate by which a client proves itself to a server that asks for one.
+//! The client certificate for a third-party server that requires one.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use super::authorities::parse;
 use crate::tls::config::provider;
 use crate::tls::pem::NotPem;
 
-/// Why a certificate and a key make no client.
+/// Why a client certificate and its key can't be used.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ClientCertificateError {
-    /// One of the files holds something else.
+    /// One of the files does not have the expected PEM content.
     #[error(transparent)]
     NotPem(#[from] NotPem),
-    /// The key is of a kind that TLS does not use, or of a size that is not safe.
+    /// The key has a type that TLS does not support, or an unsafe size.
     #[error("the private key has an unsupported type")]
     Key,
     /// The key belongs to another certificate.
@@ -26,12 +26,12 @@ pub enum ClientCertificateError {
     OtherKey,
 }
 
-/// A certificate, those above it, and its key.
+/// A certificate chain and its private key.
 #[derive(Clone, Debug)]
 pub struct ClientCertificate(Arc<CertifiedKey>);
 
 impl ClientCertificate {
-    /// Reads PEM files: the certificate, with those above it if the server needs them, and its key without a passphrase.
+    /// Reads PEM files: the certificate, followed by any intermediates that the server needs, and its unencrypted key.
     pub fn read(certificates: &[u8], key: &[u8]) -> Result<Self, ClientCertificateError> {
         let chain = CertificateDer::pem_slice_iter(certificates).collect::<Result<Vec<_>, _>>();
         let (leaf, chain) = match chain {
@@ -42,7 +42,7 @@ impl ClientCertificate {
         let key = PrivateKeyDer::from_pem_slice(key);
         let key = key.map_err(|_| NotPem { what: "a private key that needs no passphrase" })?;
         let key = provider().key_provider.load_private_key(key).map_err(|_| ClientCertificateError::Key)?;
-        // The library compares the two for certificates of version 3 alone.
+        // rustls compares key and certificate only for version 3 certificates.
         let certified = parse(&leaf).map_err(|_| NotPem { what: "a certificate" })?;
         if key.public_key().is_none_or(|public| public.as_ref() != certified.public_key().raw) {
             return Err(ClientCertificateError::OtherKey);

@@ -1,4 +1,4 @@
-//! Why a server is not believed, in words that help whoever runs it.
+//! Why a third-party server's certificate is rejected, worded for the server's operator.
 
 use std::sync::Arc;
 
@@ -8,28 +8,28 @@ use thiserror::Error;
 
 use crate::tls::validity::wall;
 
-/// Why a server is not believed.
+/// Why a server's certificate is rejected.
 #[derive(Clone, Debug, PartialEq, Error)]
 pub enum ServerRefused {
-    /// What it showed can't be read.
+    /// The certificate can't be parsed.
     #[error("the server's certificate can't be read")]
     Unreadable,
-    /// The certificate, or one above it, is over.
+    /// A certificate in the chain has expired.
     #[error("the server's certificate expired on {on}")]
     Ended {
-        /// Its last second.
+        /// The last second of its validity.
         on: WallTime,
     },
-    /// The certificate, or one above it, is not good yet.
+    /// A certificate in the chain is not yet valid.
     #[error("the server's certificate is not valid before {from}")]
     NotYet {
-        /// Its first second.
+        /// The first second of its validity.
         from: WallTime,
     },
-    /// Nobody who is trusted has signed it.
+    /// No trusted authority has signed the certificate.
     #[error("the server's certificate is not signed by a trusted certificate authority")]
     UnknownAuthority,
-    /// It is the certificate of another host.
+    /// The certificate is for another host.
     #[error("the server's certificate is for {named}, not for {called}")]
     OtherName {
         /// The name in the URL.
@@ -37,17 +37,17 @@ pub enum ServerRefused {
         /// The names in the certificate.
         named: String,
     },
-    /// It must not be used as a server's.
+    /// The certificate is not usable as a server certificate.
     #[error("the server's certificate can't be used")]
     Unfit {
-        /// Why.
+        /// The cause.
         #[source]
         source: rustls::Error,
     },
 }
 
 impl ServerRefused {
-    /// Finds the refusal in an error of rustls.
+    /// Extracts the reason from a rustls error.
     pub fn find(error: &rustls::Error) -> Option<&Self> {
         match error {
             rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(inner))) => inner.downcast_ref(),
@@ -55,7 +55,7 @@ impl ServerRefused {
         }
     }
 
-    /// What the library's check of a chain found.
+    /// Converts an error from rustls's chain verification.
     pub(super) fn of_chain(error: rustls::Error) -> Self {
         match error {
             rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
@@ -64,7 +64,7 @@ impl ServerRefused {
             rustls::Error::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. }) => {
                 Self::NotYet { from: wall(not_before) }
             }
-            // Another authority of the same name has another key.
+            // An untrusted authority with the same name as a trusted one shows up as a bad signature.
             rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
                 Self::UnknownAuthority
             }

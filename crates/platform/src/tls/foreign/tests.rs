@@ -1,4 +1,4 @@
-//! Servers with certificates of all kinds, under each proof that can be asked for.
+//! Tests each kind of server certificate at each verification level.
 
 use std::sync::Arc;
 
@@ -10,9 +10,9 @@ use rustls::{ProtocolVersion, SupportedProtocolVersion};
 
 use super::*;
 use crate::clock::SimClock;
-use crate::tls::tests::world::{Failure, NOW, shake_with};
+use crate::tls::tests::world::{Failure, NOW, run_handshake_with};
 
-/// An authority, and servers below it.
+/// A test authority that signs server certificates.
 struct Acme {
     issuer: Issuer<'static, KeyPair>,
     pem: String,
@@ -38,7 +38,7 @@ impl Acme {
         (params.signed_by(&key, &self.issuer).unwrap().into(), key)
     }
 
-    /// The same as `openssl x509 -req` makes it: of version 1, without extensions.
+    /// Signs a version 1 certificate without extensions, as `openssl x509 -req` does.
     fn sign_version_1(&self, params: &CertificateParams) -> (CertificateDer<'static>, KeyPair) {
         let (certificate, key) = self.sign(params);
         let outer = elements(&certificate)[0].1;
@@ -55,7 +55,7 @@ impl Acme {
     }
 }
 
-/// Tag, content and whole of each element of DER.
+/// Returns the tag, the content and the full encoding of each DER element.
 fn elements(mut der: &[u8]) -> Vec<(u8, &[u8], &[u8])> {
     let mut found = Vec::new();
     while let [tag, first, rest @ ..] = der {
@@ -80,46 +80,46 @@ fn server(
 ) -> ServerConfig {
     let der = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialized_der()));
     let key = rustls::crypto::aws_lc_rs::sign::any_supported_type(&der).unwrap();
-    let shown = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
+    let presented = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));
     let builder = ServerConfig::builder_with_provider(Arc::new(provider())).with_protocol_versions(&[version]);
-    builder.unwrap().with_no_client_auth().with_cert_resolver(Arc::new(shown))
+    builder.unwrap().with_no_client_auth().with_cert_resolver(Arc::new(presented))
 }
 
-/// Shakes hands with a server that is called `db.acme.example`.
-fn meet(proof: ServerProof, server: ServerConfig) -> Result<Option<ProtocolVersion>, rustls::Error> {
-    call("db.acme.example", proof, server)
+/// Performs a handshake with a server named `db.acme.example`.
+fn connect(proof: ServerProof, server: ServerConfig) -> Result<Option<ProtocolVersion>, rustls::Error> {
+    connect_to("db.acme.example", proof, server)
 }
 
-fn call(
+fn connect_to(
     host: &'static str,
     proof: ServerProof,
     server: ServerConfig,
 ) -> Result<Option<ProtocolVersion>, rustls::Error> {
     let client = foreign_client_config(proof, None, Arc::new(SimClock::starting_at(NOW))).unwrap();
-    let met = shake_with(host, client, server).map_err(Failure::by_client);
+    let met = run_handshake_with(host, client, server).map_err(Failure::by_client);
     met.map(|(client, _)| client.protocol_version())
 }
 
-fn refused(proof: ServerProof, shown: (CertificateDer<'static>, KeyPair)) -> ServerRefused {
-    let error = meet(proof, server(shown, &TLS13)).unwrap_err();
+fn refused(proof: ServerProof, presented: (CertificateDer<'static>, KeyPair)) -> ServerRefused {
+    let error = connect(proof, server(presented, &TLS13)).unwrap_err();
     ServerRefused::find(&error).unwrap_or_else(|| panic!("another error: {error}")).clone()
 }
 
 #[test]
-fn old_and_new_certificates_are_believed_by_old_and_new_versions() {
+fn old_and_new_certificates_are_accepted_with_tls_1_2_and_1_3() {
     let acme = Acme::new();
     let (by_name, common) = (params("db", &["db.acme.example"]), params("*.acme.example", &[]));
-    let mut mighty = by_name.clone();
-    mighty.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let mut with_ca_flag = by_name.clone();
+    with_ca_flag.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     for (version, spoken) in [(&TLS12, ProtocolVersion::TLSv1_2), (&TLS13, ProtocolVersion::TLSv1_3)] {
-        for shown in [acme.sign(&by_name), acme.sign(&mighty), acme.sign(&common), acme.sign_version_1(&common)] {
-            let key = || KeyPair::from_pem(&shown.1.serialize_pem()).unwrap();
+        for presented in [acme.sign(&by_name), acme.sign(&with_ca_flag), acme.sign(&common), acme.sign_version_1(&common)] {
+            let key = || KeyPair::from_pem(&presented.1.serialize_pem()).unwrap();
             for proof in [
                 ServerProof::Nothing,
                 ServerProof::Authority(acme.authorities()),
                 ServerProof::Name(acme.authorities()),
             ] {
-                let met = meet(proof, server((shown.0.clone(), key()), version));
+                let met = connect(proof, server((presented.0.clone(), key()), version));
                 assert_eq!(met, Ok(Some(spoken)));
             }
         }
@@ -127,14 +127,14 @@ fn old_and_new_certificates_are_believed_by_old_and_new_versions() {
 }
 
 #[test]
-fn each_reason_for_disbelief_is_told_apart() {
+fn each_reason_for_rejection_is_distinguished() {
     let (acme, other) = (Acme::new(), Acme::new());
     let name = || ServerProof::Name(acme.authorities());
     let here = params("db", &["db.acme.example"]);
-    let mut mighty = here.clone();
-    mighty.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    for shown in [other.sign(&here), other.sign(&mighty), other.sign_version_1(&here)] {
-        assert_eq!(refused(name(), shown), ServerRefused::UnknownAuthority);
+    let mut with_ca_flag = here.clone();
+    with_ca_flag.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    for presented in [other.sign(&here), other.sign(&with_ca_flag), other.sign_version_1(&here)] {
+        assert_eq!(refused(name(), presented), ServerRefused::UnknownAuthority);
     }
     for (elsewhere, named) in [
         (params("db.acme.example", &["b.example", "10.0.0.1"]), "b.example, 10.0.0.1"),
@@ -142,7 +142,7 @@ fn each_reason_for_disbelief_is_told_apart() {
     ] {
         let (called, named) = ("db.acme.example".to_owned(), named.to_owned());
         assert_eq!(refused(name(), acme.sign(&elsewhere)), ServerRefused::OtherName { called, named });
-        meet(ServerProof::Authority(acme.authorities()), server(acme.sign(&elsewhere), &TLS13)).unwrap();
+        connect(ServerProof::Authority(acme.authorities()), server(acme.sign(&elsewhere), &TLS13)).unwrap();
     }
     let mut ended = params("db.acme.example", &[]);
     ended.not_after = date_time_ymd(2025, 12, 31);
@@ -155,47 +155,47 @@ fn each_reason_for_disbelief_is_told_apart() {
 }
 
 #[test]
-fn a_common_name_counts_unless_there_is_another_of_its_kind() {
+fn the_common_name_is_used_unless_an_alternative_name_of_its_kind_exists() {
     let acme = Acme::new();
-    for (host, common, others, is_believed) in [
+    for (host, common, others, is_accepted) in [
         ("db.acme.example", "db.acme.example", &["10.0.0.1"][..], true),
         ("10.0.0.1", "10.0.0.1", &["db.acme.example"], true),
         ("db.acme.example", "db.acme.example", &["10.0.0.1", "b.example"], false),
         ("10.0.0.1", "10.0.0.1", &["db.acme.example", "10.0.0.2"], false),
         ("10.0.0.1", "c.example", &["db.acme.example"], false),
     ] {
-        let shown = acme.sign(&params(common, others));
-        let met = call(host, ServerProof::Name(acme.authorities()), server(shown, &TLS13));
-        assert_eq!(met.is_ok(), is_believed, "{host}: {common}, {others:?}");
+        let presented = acme.sign(&params(common, others));
+        let met = connect_to(host, ServerProof::Name(acme.authorities()), server(presented, &TLS13));
+        assert_eq!(met.is_ok(), is_accepted, "{host}: {common}, {others:?}");
     }
 }
 
 #[test]
-fn who_shows_a_certificate_must_hold_its_key_even_if_nothing_else_is_asked() {
+fn a_server_must_hold_its_certificates_key_even_without_verification() {
     let acme = Acme::new();
     let params = params("db.acme.example", &[]);
     for version in [&TLS12, &TLS13] {
         for (stolen, _) in [acme.sign(&params), acme.sign_version_1(&params)] {
             let thief = KeyPair::generate().unwrap();
-            assert!(meet(ServerProof::Nothing, server((stolen, thief), version)).is_err());
+            assert!(connect(ServerProof::Nothing, server((stolen, thief), version)).is_err());
         }
     }
 }
 
 #[test]
-fn a_certificate_in_the_file_vouches_for_itself_and_for_no_other() {
+fn a_self_signed_certificate_is_accepted_only_if_it_is_in_the_ca_file() {
     let mut params = params("db.acme.example", &[]);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let own = || KeyPair::generate().map(|key| (params.self_signed(&key).unwrap(), key)).unwrap();
     let (pinned, key) = own();
     let proof = || ServerProof::Name(Authorities::read(pinned.pem().as_bytes()).unwrap());
-    meet(proof(), server((pinned.der().clone(), key), &TLS13)).unwrap();
+    connect(proof(), server((pinned.der().clone(), key), &TLS13)).unwrap();
     let (other, key) = own();
-    assert!(meet(proof(), server((other.der().clone(), key), &TLS13)).is_err());
+    assert!(connect(proof(), server((other.der().clone(), key), &TLS13)).is_err());
 }
 
 #[test]
-fn the_binding_is_hashed_as_the_certificate_is_signed() {
+fn the_channel_binding_uses_the_hash_of_the_signature() {
     let length = |algorithm| {
         let key = KeyPair::generate_for(algorithm).unwrap();
         server_end_point(params("db", &[]).self_signed(&key).unwrap().der()).map(|hash| hash.len())
@@ -207,7 +207,7 @@ fn the_binding_is_hashed_as_the_certificate_is_signed() {
 }
 
 #[test]
-fn a_client_is_a_certificate_and_its_own_key() {
+fn a_client_certificate_needs_its_matching_key() {
     let acme = Acme::new();
     let [(own, key), (_, other)] = [acme.sign(&params("ann", &[])), acme.sign_version_1(&params("bob", &[]))];
     let pem = crate::tls::pem::write("CERTIFICATE", &own);

@@ -1,7 +1,7 @@
-//! The check of a server's certificate in a handshake, as far as its operator asked for one.
+//! Verifies a third-party server's certificate during the handshake, at the level that the operator chose.
 //!
-//! Whatever is asked for, the server must hold the key of the certificate that it shows: a password's proof is bound to
-//! that certificate ([`server_end_point`](super::server_end_point)), and would else count on a stranger's connection.
+//! At every level, the server must hold the key of the certificate that it presents. Password authentication is bound
+//! to that certificate ([`server_end_point`](super::server_end_point)), and could otherwise be relayed by an attacker.
 
 use std::net::IpAddr;
 
@@ -43,17 +43,17 @@ impl ServerCertVerifier for ServerVerifier {
         match &self.proof {
             ServerProof::Nothing => {}
             ServerProof::Authority(authorities) => {
-                authorities.vouch_for(end_entity, intermediates, now, &self.algorithms)?;
+                authorities.verify_chain(end_entity, intermediates, now, &self.algorithms)?;
             }
             ServerProof::Name(authorities) => {
-                authorities.vouch_for(end_entity, intermediates, now, &self.algorithms)?;
+                authorities.verify_chain(end_entity, intermediates, now, &self.algorithms)?;
                 check_name(end_entity, server_name)?;
             }
         }
         Ok(ServerCertVerified::assertion())
     }
 
-    /// The library's own function reads certificates of version 3 alone, so the key is taken out here.
+    /// The rustls function parses only version 3 certificates, so the key is extracted here.
     fn verify_tls12_signature(
         &self,
         message: &[u8],
@@ -63,7 +63,7 @@ impl ServerCertVerifier for ServerVerifier {
         let certificate = parse(cert)?;
         let key = &certificate.public_key().subject_public_key.data;
         let mut fitting = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == dss.scheme);
-        // In version 1.2 a scheme does not name the curve, and a key fits one of them at most.
+        // A TLS 1.2 scheme does not name the curve, so try each one. A key matches at most one.
         let is_valid = fitting.any(|(_, algorithms)| {
             algorithms.iter().any(|algorithm| algorithm.verify_signature(key, message, dss.signature()).is_ok())
         });
@@ -86,8 +86,9 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// Checks that a certificate names the server as it was called. The common name counts where there is no alternative
-/// one of the same kind, host or address: browsers have given that up, and PostgreSQL's clients have not.
+/// Checks that a certificate matches the name that the client connects to. The common name is used if there is no
+/// alternative name of the same kind (host name or IP address). Browsers have dropped this fallback, but PostgreSQL's
+/// clients have not.
 fn check_name(leaf: &CertificateDer<'_>, called: &ServerName<'_>) -> Result<(), ServerRefused> {
     let certificate = parse(leaf)?;
     let alternative = alternative_names(&certificate)?;
@@ -98,7 +99,7 @@ fn check_name(leaf: &CertificateDer<'_>, called: &ServerName<'_>) -> Result<(), 
     } else {
         let common = certificate.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
         named.extend(common);
-        common.is_some_and(|common| is_called(common, &text))
+        common.is_some_and(|common| matches_common_name(common, &text))
     };
     if is_named { Ok(()) } else { Err(other_name(&text, &named.join(", "))) }
 }
@@ -108,7 +109,7 @@ fn other_name(called: &str, named: &str) -> ServerRefused {
     ServerRefused::OtherName { called: called.to_owned(), named: named.to_owned() }
 }
 
-/// Hosts and addresses for which a certificate is, and of each whether it is an address.
+/// The host names and IP addresses in a certificate, each with a flag that is true for an address.
 fn alternative_names(certificate: &X509Certificate<'_>) -> Result<Vec<(String, bool)>, ServerRefused> {
     let names = certificate.subject_alternative_name().map_err(|_| ServerRefused::Unreadable)?;
     let Some(names) = names else { return Ok(Vec::new()) };
@@ -124,8 +125,8 @@ fn alternative_names(certificate: &X509Certificate<'_>) -> Result<Vec<(String, b
     Ok(names.value.general_names.iter().filter_map(text).collect())
 }
 
-/// Whether a common name is that of a host; `*` stands for its first label.
-fn is_called(common: &str, called: &str) -> bool {
+/// Whether a common name matches a host. `*` matches the host's first label.
+fn matches_common_name(common: &str, called: &str) -> bool {
     let same = |one: &str, other: &str| !one.is_empty() && one.eq_ignore_ascii_case(other);
     match common.strip_prefix("*.") {
         Some(domain) => {
@@ -138,14 +139,14 @@ fn is_called(common: &str, called: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::is_called;
+    use super::matches_common_name;
 
     #[test]
-    fn a_common_name_is_a_host_or_all_of_one_domain() {
+    fn a_common_name_matches_exactly_or_by_wildcard() {
         for (common, called) in
             [("db.example", "DB.example"), ("*.acme.example", "db.acme.example"), ("10.0.0.1", "10.0.0.1")]
         {
-            assert!(is_called(common, called), "{common} {called}");
+            assert!(matches_common_name(common, called), "{common} {called}");
         }
         for (common, called) in [
             ("db.example", "db.example.org"),
@@ -156,7 +157,7 @@ mod tests {
             ("", ""),
             ("*.0.0.1", "10.0.0.1"),
         ] {
-            assert!(!is_called(common, called), "{common} {called}");
+            assert!(!matches_common_name(common, called), "{common} {called}");
         }
     }
 }

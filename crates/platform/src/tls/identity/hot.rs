@@ -1,8 +1,8 @@
-//! An identity that is renewed while connections come and go.
+//! An identity that can be replaced while the process is running.
 //!
-//! The configurations of rustls hold a [`HotIdentity`] and ask it at each handshake, so that the newest certificate is
-//! served without a restart. Connections that are open keep the one that they began with. The name never changes: what
-//! is exchanged is the certificate of one subject.
+//! The rustls configurations hold a [`HotIdentity`] and query it at each handshake, so the newest certificate is served
+//! without a restart. Open connections keep the certificate that they started with. A replacement must have the same
+//! SPIFFE id.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -15,13 +15,13 @@ use thiserror::Error;
 use super::Identity;
 use crate::tls::spiffe::SpiffeId;
 
-/// An identity that takes no other one's place.
+/// The replacement identity has a different SPIFFE id.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("the new certificate is for {found}, but this process is {own}")]
 pub struct ReplaceError {
     /// The name in the certificate.
     pub found: Box<SpiffeId>,
-    /// Whose process this is.
+    /// The id of this process.
     pub own: Box<SpiffeId>,
 }
 
@@ -32,7 +32,7 @@ pub struct HotIdentity {
 }
 
 impl HotIdentity {
-    /// Begins with an identity.
+    /// Creates a holder with an initial identity.
     pub fn new(identity: Identity) -> Self {
         Self { current: RwLock::new(Arc::new(identity)) }
     }

@@ -1,4 +1,4 @@
-//! When an identity is renewed, and how it stands.
+//! Tests of an identity's renewal time and status.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn after(time: WallTime, duration: Duration) -> WallTime {
     WallTime(time.0 + i64::try_from(duration.as_micros()).unwrap())
 }
 
-/// Agents of one region whose certificates were made in the same second.
+/// Agents of one region whose certificates were issued in the same second.
 fn fleet(size: u8) -> Vec<Identity> {
     let entropy = SimEntropy::from_seed(1);
     let root = RootAuthority::found(&"acme.example".parse().unwrap(), NOW, &entropy).unwrap();
@@ -34,7 +34,7 @@ fn fleet(size: u8) -> Vec<Identity> {
 }
 
 #[test]
-fn a_fleet_renews_at_half_of_its_life_and_not_in_one_minute() {
+fn renewals_are_spread_around_half_of_the_lifetime() {
     let fleet = fleet(40);
     let (first, last) = (fleet[0].validity().not_before().0, fleet[0].validity().not_after().0);
     let part = |at: WallTime| (at.0 - first) * 100 / (last - first);
@@ -56,7 +56,7 @@ fn the_time_of_renewal_is_a_function_of_name_and_validity() {
 }
 
 #[test]
-fn an_identity_goes_from_not_yet_good_to_expired() {
+fn an_identity_goes_from_not_yet_valid_to_expired() {
     let agent = fleet(1).remove(0);
     let (first, due, end) = (agent.validity().not_before(), agent.renewal_at(), agent.validity().not_after());
     let second = Duration::from_secs(1);
@@ -80,7 +80,7 @@ fn an_identity_goes_from_not_yet_good_to_expired() {
 }
 
 #[test]
-fn an_identity_survives_its_files() {
+fn an_identity_round_trips_through_pem() {
     let agent = fleet(1).remove(0);
     let read = Identity::from_pem(&agent.chain_pem(), &agent.key_pem()).unwrap();
     assert_eq!((read.certificate(), read.chain()), (agent.certificate(), agent.chain()));

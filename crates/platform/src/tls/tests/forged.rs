@@ -1,4 +1,4 @@
-//! Certificates that somebody with a stolen key might sign, shown as a client and as a server.
+//! Certificates that an attacker with a stolen key might sign, presented as a client and as a server.
 
 use std::sync::Arc;
 
@@ -10,23 +10,23 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, Error, RootCertStore};
 
-use super::world::{Forger, NOW, World, forged_params, new_issuer, shown, uri};
+use super::world::{Forger, NOW, World, forged_params, new_issuer, presented, uri};
 use crate::tls::Role;
 use crate::tls::name::{NameError, NamedCertificate};
 use crate::tls::validity::unix;
 use crate::tls::verify::{PeerIdentity, PeerRefused};
 
-/// Both sides refuse what is shown, and say why.
-fn refused(world: &World, shown: &CertifiedKey, why: &PeerRefused) {
-    for answer in world.says_to(shown, &world.expect(Role::Operator)) {
+/// Asserts that both a server and a client reject the presented chain with the reason `why`.
+fn refused(world: &World, presented: &CertifiedKey, why: &PeerRefused) {
+    for answer in world.verify_both_ways(presented, &world.expect(Role::Operator)) {
         let error = answer.unwrap_err();
         assert_eq!(PeerRefused::find(&error), Some(why), "{error}");
     }
 }
 
-/// Both sides refuse the chain of what is shown.
-fn unchained(world: &World, shown: &CertifiedKey, is_expected: impl Fn(&CertificateError) -> bool) {
-    for answer in world.says_to(shown, &world.expect(Role::Operator)) {
+/// Asserts that chain verification fails on both a server and a client.
+fn chain_is_refused(world: &World, presented: &CertifiedKey, is_expected: impl Fn(&CertificateError) -> bool) {
+    for answer in world.verify_both_ways(presented, &world.expect(Role::Operator)) {
         match answer {
             Err(Error::InvalidCertificate(why)) if is_expected(&why) => {}
             answer => panic!("another answer: {answer:?}"),
@@ -45,10 +45,10 @@ fn make_ca(params: &mut CertificateParams) {
 }
 
 #[test]
-fn a_forgery_in_the_right_form_is_believed_so_that_the_refusals_mean_something() {
+fn a_well_formed_forgery_is_accepted_as_a_control() {
     let world = World::new();
-    let shown = world.forger().show(&[operator(&world)], plain);
-    assert!(world.says_to(&shown, &world.expect(Role::Operator)).iter().all(Result::is_ok));
+    let presented = world.forger().forge_chain(&[operator(&world)], plain);
+    assert!(world.verify_both_ways(&presented, &world.expect(Role::Operator)).iter().all(Result::is_ok));
 }
 
 #[test]
@@ -66,26 +66,26 @@ fn a_certificate_that_does_not_name_one_subject_is_refused() {
         (vec![id, SanType::IpAddress([127, 0, 0, 1].into())], NameError::ForeignName),
     ];
     for (names, source) in cases {
-        refused(&world, &world.forger().show(&names, plain), &PeerRefused::Certificate { source });
+        refused(&world, &world.forger().forge_chain(&names, plain), &PeerRefused::Certificate { source });
     }
 }
 
 #[test]
-fn a_uri_that_is_no_name_of_ours_is_refused() {
+fn a_uri_that_is_not_a_strongroom_id_is_refused() {
     let world = World::new();
     for text in ["https://acme.example/", "spiffe://acme.example", "spiffe://acme.example/eu/root/1"] {
-        let shown = world.forger().show(&[uri(text)], plain);
+        let presented = world.forger().forge_chain(&[uri(text)], plain);
         let source = text.parse::<crate::tls::SpiffeId>().unwrap_err();
-        refused(&world, &shown, &PeerRefused::Certificate { source: NameError::NotSpiffe { source } });
+        refused(&world, &presented, &PeerRefused::Certificate { source: NameError::NotSpiffe { source } });
     }
 }
 
 #[test]
-fn an_issuer_does_not_vouch_for_another_trust_domain() {
+fn an_issuer_cannot_sign_for_another_trust_domain() {
     let world = World::new();
     let names = [uri(&super::world::name("other.example", Role::Operator, 1).to_string())];
     let (found, expected) = ("other.example".parse().unwrap(), "acme.example".parse().unwrap());
-    refused(&world, &world.forger().show(&names, plain), &PeerRefused::OtherTrustDomain { found, expected });
+    refused(&world, &world.forger().forge_chain(&names, plain), &PeerRefused::OtherTrustDomain { found, expected });
 }
 
 #[test]
@@ -93,27 +93,27 @@ fn a_self_signed_certificate_is_refused() {
     let world = World::new();
     let key = KeyPair::generate().unwrap();
     let leaf = forged_params(&[operator(&world)], plain).self_signed(&key).unwrap();
-    let alone = shown(vec![leaf.der().clone()], &key);
+    let alone = presented(vec![leaf.der().clone()], &key);
     refused(&world, &alone, &PeerRefused::ChainLength { found: 1 });
-    let dressed = shown(vec![leaf.der().clone(), world.forger().certificate], &key);
-    unchained(&world, &dressed, |why| *why == CertificateError::UnknownIssuer);
+    let dressed = presented(vec![leaf.der().clone(), world.forger().certificate], &key);
+    chain_is_refused(&world, &dressed, |why| *why == CertificateError::UnknownIssuer);
 }
 
 #[test]
-fn a_leaf_signs_no_leaf() {
+fn a_leaf_cannot_sign_another_leaf() {
     let world = World::new();
     let agent = world.identity(Role::Agent, 3);
     let leaf = pem_of(agent.chain().leaf());
     let thief = Forger::new(&leaf, &agent.key_pem());
     let id = agent.id().clone();
-    refused(&world, &thief.show(&[operator(&world)], plain), &PeerRefused::NotAnIssuer { id });
-    // With the true issuer shown above it, the signature is not that issuer's.
+    refused(&world, &thief.forge_chain(&[operator(&world)], plain), &PeerRefused::NotAnIssuer { id });
+    // If the real issuer is presented as the parent, the leaf's signature does not match it.
     let (forged, key) = thief.sign(&[operator(&world)], plain);
-    let dressed = shown(vec![forged, world.forger().certificate], &key);
-    unchained(&world, &dressed, |why| *why == CertificateError::UnknownIssuer || is_bad_signature(why));
-    // Three certificates are one too many, whatever they are.
+    let dressed = presented(vec![forged, world.forger().certificate], &key);
+    chain_is_refused(&world, &dressed, |why| *why == CertificateError::UnknownIssuer || is_bad_signature(why));
+    // A chain of three certificates is rejected whatever it contains.
     let (forged, key) = thief.sign(&[operator(&world)], plain);
-    let long = shown(vec![forged, thief.certificate.clone(), world.forger().certificate], &key);
+    let long = presented(vec![forged, thief.certificate.clone(), world.forger().certificate], &key);
     refused(&world, &long, &PeerRefused::ChainLength { found: 3 });
 }
 
@@ -126,18 +126,18 @@ fn is_bad_signature(why: &CertificateError) -> bool {
 }
 
 #[test]
-fn an_issuer_makes_no_other_issuer() {
+fn an_issuer_cannot_sign_another_issuer() {
     let world = World::new();
     let sub = [uri(&world.name(Role::Issuer, 66).to_string())];
     let (certificate, key) = world.forger().sign(&sub, make_ca);
     let thief = Forger::new(&pem_of(&certificate), &key.serialize_pem());
-    let below = thief.show(&[operator(&world)], plain);
-    unchained(&world, &below, |why| *why == CertificateError::UnknownIssuer);
+    let below = thief.forge_chain(&[operator(&world)], plain);
+    chain_is_refused(&world, &below, |why| *why == CertificateError::UnknownIssuer);
     let (leaf, key) = thief.sign(&[operator(&world)], plain);
     let chain = vec![leaf, certificate, world.forger().certificate];
-    refused(&world, &shown(chain.clone(), &key), &PeerRefused::ChainLength { found: 3 });
+    refused(&world, &presented(chain.clone(), &key), &PeerRefused::ChainLength { found: 3 });
 
-    // The library would refuse it too, by the path length in the true issuer's certificate.
+    // webpki would also reject it, because of the path length in the real issuer's certificate.
     let mut roots = RootCertStore::empty();
     roots.add(world.root.certificate().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -151,19 +151,19 @@ fn an_issuer_makes_no_other_issuer() {
 }
 
 #[test]
-fn the_certificate_of_an_authority_makes_no_connection() {
+fn an_authority_certificate_cannot_be_used_to_connect() {
     let world = World::new();
     let issuer = new_issuer(&world.root, "acme.example", 5, NOW, &world.entropy);
     let key = KeyPair::from_pem(&issuer.key_pem()).unwrap();
     let certificate = Forger::new(&issuer.certificate_pem(), &issuer.key_pem()).certificate;
-    let alone = shown(vec![certificate.clone()], &key);
+    let alone = presented(vec![certificate.clone()], &key);
     refused(&world, &alone, &PeerRefused::ChainLength { found: 1 });
-    let shown = shown(vec![certificate, world.forger().certificate], &key);
-    let answers = world.says_to(&shown, &world.expect(Role::Issuer));
+    let presented = presented(vec![certificate, world.forger().certificate], &key);
+    let answers = world.verify_both_ways(&presented, &world.expect(Role::Issuer));
     assert!(answers.iter().all(Result::is_err), "{answers:?}");
-    // Nor does a leaf that calls itself an issuer, even where somebody expects one.
-    let forged = world.forger().show(&[uri(&world.name(Role::Issuer, 6).to_string())], plain);
-    for answer in world.says_to(&forged, &world.expect(Role::Issuer)) {
+    // A leaf with the issuer role is rejected too, even if that role is expected.
+    let forged = world.forger().forge_chain(&[uri(&world.name(Role::Issuer, 6).to_string())], plain);
+    for answer in world.verify_both_ways(&forged, &world.expect(Role::Issuer)) {
         let id = world.name(Role::Issuer, 6);
         assert_eq!(PeerRefused::find(&answer.unwrap_err()), Some(&PeerRefused::WrongRole { id }));
     }
@@ -175,26 +175,26 @@ fn an_authority_without_an_issuers_name_is_refused() {
     let agent = world.name(Role::Agent, 7);
     let (certificate, key) = world.root_forger().sign(&[uri(&agent.to_string())], make_ca);
     let thief = Forger::new(&pem_of(&certificate), &key.serialize_pem());
-    refused(&world, &thief.show(&[operator(&world)], plain), &PeerRefused::NotAnIssuer { id: agent });
-    // A leaf right below the root shows the root as its issuer, which has no issuer's name either.
-    let below = world.root_forger().show(&[operator(&world)], plain);
-    for answer in world.says_to(&below, &world.expect(Role::Operator)) {
+    refused(&world, &thief.forge_chain(&[operator(&world)], plain), &PeerRefused::NotAnIssuer { id: agent });
+    // A leaf signed directly by the root presents the root as its issuer, and the root has no issuer id either.
+    let below = world.root_forger().forge_chain(&[operator(&world)], plain);
+    for answer in world.verify_both_ways(&below, &world.expect(Role::Operator)) {
         let error = answer.unwrap_err();
         assert!(matches!(PeerRefused::find(&error), Some(PeerRefused::Certificate { .. })), "{error}");
     }
 }
 
 #[test]
-fn a_key_does_only_what_its_certificate_allows() {
+fn extended_key_usage_is_enforced() {
     let world = World::new();
     let only =
         |usage: ExtendedKeyUsagePurpose| move |params: &mut CertificateParams| params.extended_key_usages = vec![usage];
     let expect = world.expect(Role::Operator);
-    let as_client = world.forger().show(&[operator(&world)], only(ExtendedKeyUsagePurpose::ClientAuth));
-    let [by_server, by_client] = world.says_to(&as_client, &expect);
+    let as_client = world.forger().forge_chain(&[operator(&world)], only(ExtendedKeyUsagePurpose::ClientAuth));
+    let [by_server, by_client] = world.verify_both_ways(&as_client, &expect);
     assert!(by_server.is_ok() && by_client.is_err());
-    let as_server = world.forger().show(&[operator(&world)], only(ExtendedKeyUsagePurpose::ServerAuth));
-    let [by_server, by_client] = world.says_to(&as_server, &expect);
+    let as_server = world.forger().forge_chain(&[operator(&world)], only(ExtendedKeyUsagePurpose::ServerAuth));
+    let [by_server, by_client] = world.verify_both_ways(&as_server, &expect);
     assert!(by_server.is_err() && by_client.is_ok());
 }
 

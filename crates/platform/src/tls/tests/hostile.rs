@@ -1,4 +1,4 @@
-//! Bytes that nobody honest sends: no panic, and nobody becomes somebody else.
+//! Tests that malformed certificates cause neither a panic nor a change of identity.
 
 use std::sync::{Arc, LazyLock};
 
@@ -14,43 +14,43 @@ use crate::tls::validity::unix;
 use crate::tls::verify::{Expect, PeerVerifier, TrustBundle};
 use crate::tls::{CertificateChain, Identity, NamedCertificate, PinnedVerifier, Role, RootPin};
 
-/// One trust domain for all cases: making keys takes longer than reading certificates.
+/// One trust domain shared by all cases, because generating keys is slower than parsing certificates.
 static WORLD: LazyLock<(World, Identity)> = LazyLock::new(|| {
     let world = World::new();
     let agent = world.identity(Role::Agent, 1);
     (world, agent)
 });
 
-/// What was done to bytes on their way.
+/// A corruption applied to the bytes.
 #[derive(Clone, Debug)]
-enum Harm {
+enum Mutation {
     Flip(usize, u8),
     Cut(usize),
     Insert(usize, Vec<u8>),
     Repeat(usize, usize),
 }
 
-fn harm() -> impl Strategy<Value = Harm> {
+fn mutation() -> impl Strategy<Value = Mutation> {
     prop_oneof![
-        (any::<usize>(), 1u8..).prop_map(|(at, flip)| Harm::Flip(at, flip)),
-        any::<usize>().prop_map(Harm::Cut),
-        (any::<usize>(), prop::collection::vec(any::<u8>(), 1..8)).prop_map(|(at, bytes)| Harm::Insert(at, bytes)),
-        (any::<usize>(), 1usize..64).prop_map(|(at, len)| Harm::Repeat(at, len)),
+        (any::<usize>(), 1u8..).prop_map(|(at, flip)| Mutation::Flip(at, flip)),
+        any::<usize>().prop_map(Mutation::Cut),
+        (any::<usize>(), prop::collection::vec(any::<u8>(), 1..8)).prop_map(|(at, bytes)| Mutation::Insert(at, bytes)),
+        (any::<usize>(), 1usize..64).prop_map(|(at, len)| Mutation::Repeat(at, len)),
     ]
 }
 
-fn harmed(der: &[u8], harms: &[Harm]) -> CertificateDer<'static> {
+fn mutated(der: &[u8], mutations: &[Mutation]) -> CertificateDer<'static> {
     let mut bytes = der.to_vec();
-    for harm in harms {
+    for mutation in mutations {
         let len = bytes.len().max(1);
-        match harm {
-            Harm::Flip(at, flip) => bytes.iter_mut().skip(at % len).take(1).for_each(|byte| *byte ^= flip),
-            Harm::Cut(at) => bytes.truncate(at % len),
-            Harm::Insert(at, extra) => {
+        match mutation {
+            Mutation::Flip(at, flip) => bytes.iter_mut().skip(at % len).take(1).for_each(|byte| *byte ^= flip),
+            Mutation::Cut(at) => bytes.truncate(at % len),
+            Mutation::Insert(at, extra) => {
                 let at = (at % len).min(bytes.len());
                 bytes.splice(at..at, extra.iter().copied());
             }
-            Harm::Repeat(at, run) => {
+            Mutation::Repeat(at, run) => {
                 let at = (at % len).min(bytes.len());
                 let part = bytes[at..(at + run).min(bytes.len())].to_vec();
                 bytes.splice(at..at, part);
@@ -60,8 +60,8 @@ fn harmed(der: &[u8], harms: &[Harm]) -> CertificateDer<'static> {
     CertificateDer::from(bytes)
 }
 
-/// Whom a check that expects any role takes the holder of these certificates for.
-fn believed(leaf: &CertificateDer<'_>, issuer: &CertificateDer<'_>) -> bool {
+/// Whether a verifier that accepts any role accepts this chain.
+fn is_accepted(leaf: &CertificateDer<'_>, issuer: &CertificateDer<'_>) -> bool {
     let (world, _) = &*WORLD;
     let expect = Expect { roles: Role::ALL.into(), ..world.expect(Role::Agent) };
     let verifier = PeerVerifier::new(expect, &world.bundles(), Arc::clone(&world.denied)).unwrap();
@@ -77,28 +77,28 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn a_harmed_leaf_is_nobody_else(harms in prop::collection::vec(harm(), 1..4)) {
+    fn a_mutated_leaf_is_never_accepted_as_another_subject(mutations in prop::collection::vec(mutation(), 1..4)) {
         let (_, agent) = &*WORLD;
-        let leaf = harmed(agent.chain().leaf(), &harms);
-        if believed(&leaf, agent.chain().issuer()) {
+        let leaf = mutated(agent.chain().leaf(), &mutations);
+        if is_accepted(&leaf, agent.chain().issuer()) {
             let named = NamedCertificate::read(&leaf).unwrap();
             prop_assert_eq!(&named, agent.certificate());
         }
     }
 
     #[test]
-    fn a_harmed_issuer_vouches_for_nobody(harms in prop::collection::vec(harm(), 1..4)) {
+    fn a_mutated_issuer_is_refused(mutations in prop::collection::vec(mutation(), 1..4)) {
         let (_, agent) = &*WORLD;
-        let issuer = harmed(agent.chain().issuer(), &harms);
-        if believed(agent.chain().leaf(), &issuer) {
+        let issuer = mutated(agent.chain().issuer(), &mutations);
+        if is_accepted(agent.chain().leaf(), &issuer) {
             prop_assert_eq!(&issuer, agent.chain().issuer());
         }
     }
 
     #[test]
-    fn a_harmed_root_is_not_the_pinned_one(harms in prop::collection::vec(harm(), 1..4)) {
+    fn a_mutated_root_does_not_match_the_pin(mutations in prop::collection::vec(mutation(), 1..4)) {
         let (world, agent) = &*WORLD;
-        let root = harmed(world.root.certificate(), &harms);
+        let root = mutated(world.root.certificate(), &mutations);
         let _ = RootCertificate::read(&root);
         let _ = TrustBundle::new(std::slice::from_ref(&root));
         let verifier = PinnedVerifier::new(RootPin::of(world.root.certificate()));
@@ -110,7 +110,7 @@ proptest! {
     }
 
     #[test]
-    fn noise_names_nobody(noise in prop::collection::vec(any::<u8>(), 0..600)) {
+    fn random_bytes_are_not_a_certificate(noise in prop::collection::vec(any::<u8>(), 0..600)) {
         prop_assert!(NamedCertificate::read(&noise).is_err());
         let text = String::from_utf8_lossy(&noise);
         prop_assert!(CertificateChain::from_pem(&text).is_err());
@@ -118,11 +118,11 @@ proptest! {
 }
 
 #[test]
-fn the_unharmed_chain_is_believed() {
+fn the_intact_chain_is_accepted() {
     let (_, agent) = &*WORLD;
-    assert!(believed(agent.chain().leaf(), agent.chain().issuer()));
-    // The two in the wrong order, and each twice, are no chain.
-    assert!(!believed(agent.chain().issuer(), agent.chain().leaf()));
-    assert!(!believed(agent.chain().leaf(), agent.chain().leaf()));
-    assert!(!believed(agent.chain().issuer(), agent.chain().issuer()));
+    assert!(is_accepted(agent.chain().leaf(), agent.chain().issuer()));
+    // The chain is invalid in reverse order, or with one certificate repeated.
+    assert!(!is_accepted(agent.chain().issuer(), agent.chain().leaf()));
+    assert!(!is_accepted(agent.chain().leaf(), agent.chain().leaf()));
+    assert!(!is_accepted(agent.chain().issuer(), agent.chain().issuer()));
 }

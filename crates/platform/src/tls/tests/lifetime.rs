@@ -1,4 +1,4 @@
-//! What time does to certificates: before, within, in grace, over.
+//! Tests of certificates that are not yet valid, valid, in their grace period, and expired.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustls::{CertificateError, Error};
 use strongroom_core::time::WallTime;
 
-use super::world::{ALPN, Failure, NOW, World, new_issuer, shake};
+use super::world::{ALPN, Failure, NOW, World, new_issuer, run_handshake};
 use crate::clock::SimClock;
 use crate::tls::authority::{AuthorityError, BACKDATED, CERTIFICATE_TTL_MAX, ISSUER_TTL};
 use crate::tls::identity::RENEWAL_GRACE;
@@ -19,20 +19,20 @@ fn after(time: WallTime, duration: Duration) -> WallTime {
     WallTime(time.0 + i64::try_from(duration.as_micros()).unwrap())
 }
 
-/// What a depot says at `at` to an agent whose certificate was made at [`NOW`]. By the agent's own clock it is still
-/// [`NOW`], so that only the depot can refuse.
-fn depot_says(at: WallTime, grace: bool) -> Result<(), Error> {
-    depot_says_to(at, |expect| if grace { expect.with_grace() } else { expect })
+/// The result of a depot verifying, at `at`, an agent whose certificate was issued at [`NOW`]. The agent's clock stays
+/// at [`NOW`], so only the depot can reject the handshake.
+fn verify_at_depot(at: WallTime, grace: bool) -> Result<(), Error> {
+    verify_at_depot_with(at, |expect| if grace { expect.with_grace() } else { expect })
 }
 
-fn depot_says_to(at: WallTime, how: impl FnOnce(Expect) -> Expect) -> Result<(), Error> {
+fn verify_at_depot_with(at: WallTime, how: impl FnOnce(Expect) -> Expect) -> Result<(), Error> {
     let world = World::new();
     let client = world.client(world.identity(Role::Agent, 1), world.expect(Role::Depot));
     let other = SimClock::starting_at(at);
     let expect = how(world.expect(Role::Agent));
     let own = Arc::new(HotIdentity::new(world.identity(Role::Depot, 2)));
     let server = server_config(own, world.verifier(expect), Arc::new(other), ALPN).unwrap();
-    shake(client, server).map(|_| ()).map_err(Failure::by_server)
+    run_handshake(client, server).map(|_| ()).map_err(Failure::by_server)
 }
 
 fn is_expired(answer: &Result<(), Error>) -> bool {
@@ -40,75 +40,75 @@ fn is_expired(answer: &Result<(), Error>) -> bool {
 }
 
 #[test]
-fn a_certificate_is_good_from_its_first_to_its_last_second() {
+fn a_certificate_is_valid_from_its_first_to_its_last_second() {
     let (first, last) = (WallTime(NOW.0 - 300_000_000), after(NOW, CERTIFICATE_TTL_MAX));
-    assert_eq!(depot_says(first, false), Ok(()));
-    assert_eq!(depot_says(last, false), Ok(()));
-    assert!(is_expired(&depot_says(after(last, SECOND), false)));
-    let early = depot_says(WallTime(first.0 - 1_000_000), false);
+    assert_eq!(verify_at_depot(first, false), Ok(()));
+    assert_eq!(verify_at_depot(last, false), Ok(()));
+    assert!(is_expired(&verify_at_depot(after(last, SECOND), false)));
+    let early = verify_at_depot(WallTime(first.0 - 1_000_000), false);
     assert!(matches!(early, Err(Error::InvalidCertificate(CertificateError::NotValidYetContext { .. }))));
 }
 
 #[test]
-fn grace_lets_in_for_seven_days_where_it_is_asked_for_and_nowhere_else() {
+fn the_grace_period_lasts_seven_days_and_applies_only_if_enabled() {
     let end = after(NOW, CERTIFICATE_TTL_MAX);
     for past in [SECOND, RENEWAL_GRACE] {
-        assert_eq!(depot_says(after(end, past), true), Ok(()), "{past:?}");
-        assert!(is_expired(&depot_says(after(end, past), false)), "{past:?}");
+        assert_eq!(verify_at_depot(after(end, past), true), Ok(()), "{past:?}");
+        assert!(is_expired(&verify_at_depot(after(end, past), false)), "{past:?}");
     }
-    assert!(is_expired(&depot_says(after(end, RENEWAL_GRACE + SECOND), true)));
-    // What was made while a clock was ahead is good for the next one at once.
-    assert_eq!(depot_says(WallTime(NOW.0 - 301_000_000), true), Ok(()));
+    assert!(is_expired(&verify_at_depot(after(end, RENEWAL_GRACE + SECOND), true)));
+    // A certificate issued while a clock was ahead can be used for a renewal immediately.
+    assert_eq!(verify_at_depot(WallTime(NOW.0 - 301_000_000), true), Ok(()));
 }
 
-/// What a member says at `at`, by its own clock, to somebody who comes for more than the next certificate.
-fn member_says(at: WallTime, role: Role) -> Result<(), Error> {
+/// The result of a member verifying, at `at` by its own clock, a peer that connects for something other than a renewal.
+fn verify_at_member(at: WallTime, role: Role) -> Result<(), Error> {
     let world = World::new();
     let client = world.client(world.identity(role, 1), world.expect(Role::Coordinator));
     let expect = world.expect(role).with_grace_for_members();
     let own = Arc::new(HotIdentity::new(world.identity(Role::Coordinator, 2)));
     let server = server_config(own, world.verifier(expect), Arc::new(SimClock::starting_at(at)), ALPN).unwrap();
-    shake(client, server).map(|_| ()).map_err(Failure::by_server)
+    run_handshake(client, server).map(|_| ()).map_err(Failure::by_server)
 }
 
 #[test]
-fn members_meet_before_and_after_their_certificates_and_nobody_else_does() {
+fn only_members_are_accepted_outside_their_validity_period() {
     let end = after(NOW, Role::Coordinator.certificate_ttl());
     let weeks_before = WallTime(NOW.0 - i64::try_from(Duration::from_hours(21 * 24).as_micros()).unwrap());
     for at in [NOW, weeks_before, after(end, SECOND), after(end, RENEWAL_GRACE)] {
-        assert_eq!(member_says(at, Role::Coordinator), Ok(()), "{at}");
+        assert_eq!(verify_at_member(at, Role::Coordinator), Ok(()), "{at}");
         for other in [Role::Agent, Role::Depot, Role::Operator] {
             let is_good = World::new().identity(other, 1).validity().holds_at(at);
-            assert_eq!(member_says(at, other).is_ok(), is_good, "{other} at {at}");
+            assert_eq!(verify_at_member(at, other).is_ok(), is_good, "{other} at {at}");
         }
     }
-    assert!(is_expired(&member_says(after(end, RENEWAL_GRACE + SECOND), Role::Coordinator)));
+    assert!(is_expired(&verify_at_member(after(end, RENEWAL_GRACE + SECOND), Role::Coordinator)));
 }
 
 #[test]
-fn whoever_does_not_know_the_time_may_ask_for_it_in_any_year() {
+fn time_queries_ignore_the_validity_period() {
     let years = Duration::from_hours(10 * 365 * 24);
     for at in [after(NOW, years), WallTime(NOW.0 - i64::try_from(years.as_micros()).unwrap())] {
-        assert!(depot_says(at, false).is_err());
-        assert_eq!(depot_says_to(at, Expect::whenever), Ok(()));
+        assert!(verify_at_depot(at, false).is_err());
+        assert_eq!(verify_at_depot_with(at, Expect::whenever), Ok(()));
     }
 }
 
 #[test]
-fn grace_does_not_help_whoever_is_denied() {
+fn a_denied_peer_gets_no_grace_period() {
     let world = World::new();
     let agent = world.identity(Role::Agent, 1);
     let id = agent.id().clone();
     let client = world.client(agent, world.expect(Role::Depot));
     world.clock.advance(CERTIFICATE_TTL_MAX + SECOND);
     let server = world.server(world.identity(Role::Depot, 2), world.expect(Role::Agent).with_grace());
-    assert!(shake(client.clone(), server.clone()).is_ok());
+    assert!(run_handshake(client.clone(), server.clone()).is_ok());
     world.deny(&[&id], &[]);
-    assert!(shake(client, server).is_err());
+    assert!(run_handshake(client, server).is_err());
 }
 
 #[test]
-fn grace_holds_where_the_issuer_ended_with_the_leaf() {
+fn the_grace_period_applies_if_the_issuer_expired_with_the_leaf() {
     let world = World::new();
     world.clock.advance(ISSUER_TTL.checked_sub(Duration::from_mins(1)).unwrap());
     let agent = world.identity(Role::Agent, 1);
@@ -118,7 +118,7 @@ fn grace_holds_where_the_issuer_ended_with_the_leaf() {
     world.clock.advance(Duration::from_hours(3 * 24));
     let depot = leaf_of(&issuer, &world, Role::Depot);
     let server = world.server(depot, world.expect(Role::Agent).with_grace());
-    assert!(shake(client, server).is_ok());
+    assert!(run_handshake(client, server).is_ok());
 }
 
 fn leaf_of(issuer: &Issuer, world: &World, role: Role) -> Identity {
@@ -129,7 +129,7 @@ fn leaf_of(issuer: &Issuer, world: &World, role: Role) -> Identity {
 }
 
 #[test]
-fn an_issuer_that_is_over_signs_nothing_and_nothing_outlives_one() {
+fn an_issuer_signs_only_within_its_validity_period() {
     let world = World::new();
     let pending = PendingIdentity::new(world.name(Role::Agent, 1)).unwrap();
     let request = pending.request().check(pending.id()).unwrap();
@@ -159,7 +159,7 @@ fn no_issuer_outlives_its_root() {
 }
 
 #[test]
-fn an_agent_that_was_cut_off_for_a_week_renews_by_itself() {
+fn an_agent_that_was_offline_for_a_week_can_renew() {
     let world = World::new();
     let agent = world.identity(Role::Agent, 1);
     world.clock.advance(Duration::from_hours(7 * 24));
@@ -167,10 +167,10 @@ fn an_agent_that_was_cut_off_for_a_week_renews_by_itself() {
     let pending = agent.renewal().unwrap();
     let client = world.client(agent, world.expect(Role::Coordinator));
     let renewal = world.server(world.identity(Role::Coordinator, 1), world.expect(Role::Agent).with_grace());
-    assert!(shake(client, renewal).is_ok());
+    assert!(run_handshake(client, renewal).is_ok());
     let renewed = world.certify(pending);
     assert!(!renewed.renewal_due(world.now()));
     let client = world.client(renewed, world.expect(Role::Coordinator));
     let ordinary = world.server(world.identity(Role::Coordinator, 1), world.expect(Role::Agent));
-    assert!(shake(client, ordinary).is_ok());
+    assert!(run_handshake(client, ordinary).is_ok());
 }

@@ -1,6 +1,6 @@
 //! Renewed issuer and root certificates, and the key that a serial number identifies.
 
-use super::world::{NOW, World, shake};
+use super::world::{NOW, World, run_handshake};
 use crate::tls::authority::{AuthorityError, CERTIFICATE_TTL_MAX, ISSUER_TTL, ROOT_TTL};
 use crate::tls::{PendingIdentity, Role, TrustBundle};
 
@@ -25,7 +25,7 @@ fn peers_that_hold_an_expired_root_certificate_accept_what_its_renewal_signs() {
             .unwrap()
     });
     assert!(
-        shake(world.client(agent, world.expect(Role::Depot)), world.server(depot, world.expect(Role::Agent))).is_ok()
+        run_handshake(world.client(agent, world.expect(Role::Depot)), world.server(depot, world.expect(Role::Agent))).is_ok()
     );
 
     let once = roots(&world).with_renewed(&root.certificate_pem()).unwrap();

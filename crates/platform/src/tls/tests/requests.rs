@@ -1,4 +1,4 @@
-//! How certificates come to be: requests, ceremonies and what no authority signs.
+//! Tests of certificate requests, offline signing, and the requests that authorities reject.
 
 use std::time::Duration;
 
@@ -14,16 +14,16 @@ use crate::tls::request::RequestError;
 use crate::tls::{CertificateRequest, Identity, Issuer, NamedCertificate, PendingIdentity, Role, RootAuthority};
 
 #[test]
-fn an_issuer_is_made_in_a_ceremony_that_passes_files_alone() {
+fn an_issuer_can_be_signed_offline_by_exchanging_files() {
     let entropy = SimEntropy::from_seed(3);
     let founded = RootAuthority::found(&"acme.example".parse().unwrap(), NOW, &entropy).unwrap();
     let (safe, key) = (founded.certificate_pem(), founded.key_pem());
-    // On the member: the key stays, the request goes out.
+    // On the member: keep the key and export the request.
     let id = name("acme.example", Role::Issuer, 1);
     let pending = PendingIdentity::new(id.clone()).unwrap();
     let (request_file, key_file) = (pending.request().to_pem(), pending.key_pem());
     assert!(request_file.starts_with("-----BEGIN CERTIFICATE REQUEST-----\n"));
-    // Beside the safe: the request comes in, somebody looks at its name, the certificate goes out.
+    // On the offline machine: import the request, review its name, and export the certificate.
     let root = RootAuthority::from_pem(&safe, &key).unwrap();
     let request = CertificateRequest::from_pem(&request_file).unwrap();
     assert_eq!(request.requested_id(), Ok(id.clone()));
@@ -49,11 +49,11 @@ fn a_request_that_its_key_did_not_sign_is_refused() {
     let id = name("acme.example", Role::Agent, 1);
     let pending = PendingIdentity::new(id.clone()).unwrap();
     let mut broken = pending.request().as_der().to_vec();
-    // The last byte belongs to the signature, which covers everything else but its own frame.
+    // The last byte is part of the signature.
     *broken.last_mut().unwrap() ^= 1;
     assert_eq!(CertificateRequest::from_der(&broken).check(&id).err(), Some(RequestError::NotProven));
 
-    // Somebody else's public key in a request that one signed oneself.
+    // A request that contains another party's public key, but is signed with the sender's own key.
     let other = PendingIdentity::new(id.clone()).unwrap();
     let point = |pending: &PendingIdentity| {
         let der = pending.request().as_der().to_vec();
@@ -66,7 +66,7 @@ fn a_request_that_its_key_did_not_sign_is_refused() {
 }
 
 #[test]
-fn a_request_of_another_form_is_refused() {
+fn a_malformed_request_is_refused() {
     let id = name("acme.example", Role::Agent, 1);
     let san = || uri(&id.to_string());
     let request = |names: &[SanType], key: &KeyPair| {
@@ -91,7 +91,7 @@ fn a_request_of_another_form_is_refused() {
 }
 
 #[test]
-fn each_authority_signs_its_own_kind_and_trust_domain() {
+fn each_authority_signs_only_its_roles_and_trust_domain() {
     let (world, entropy) = (World::new(), SimEntropy::from_seed(9));
     let checked = |trust_domain: &str, role| {
         let pending = PendingIdentity::new(name(trust_domain, role, 1)).unwrap();
@@ -117,7 +117,7 @@ fn each_authority_signs_its_own_kind_and_trust_domain() {
 }
 
 #[test]
-fn a_leaf_says_what_was_authorised_and_no_more() {
+fn a_leaf_contains_only_what_was_authorised() {
     let world = World::new();
     let first = world.identity(Role::Agent, 1);
     let facts = first.certificate();
@@ -139,7 +139,7 @@ fn a_leaf_says_what_was_authorised_and_no_more() {
 }
 
 #[test]
-fn authorities_are_limited_in_their_certificates() {
+fn authority_certificates_limit_path_length_and_lifetime() {
     let world = World::new();
     let limits = |der: &[u8]| {
         let (_, parsed) = x509_parser::parse_x509_certificate(der).unwrap();
@@ -155,7 +155,7 @@ fn authorities_are_limited_in_their_certificates() {
 }
 
 #[test]
-fn key_and_certificate_have_to_belong_together() {
+fn key_and_certificate_must_match() {
     let world = World::new();
     let (one, two) = (world.identity(Role::Agent, 1), world.identity(Role::Agent, 1));
     assert_eq!(Identity::from_pem(&one.chain_pem(), &two.key_pem()).err(), Some(IdentityError::NotItsKey));
@@ -168,7 +168,7 @@ fn key_and_certificate_have_to_belong_together() {
 }
 
 #[test]
-fn a_certificate_does_not_pass_for_one_of_another_kind() {
+fn a_certificate_is_not_accepted_as_another_kind() {
     let world = World::new();
     let agent = world.identity(Role::Agent, 1);
     let issuer = &world.issuer;
@@ -180,7 +180,7 @@ fn a_certificate_does_not_pass_for_one_of_another_kind() {
     assert_eq!(Identity::from_pem(&twice, &issuer.key_pem()).err(), Some(IdentityError::Authority));
     let alone = issuer.certificate_pem();
     assert_eq!(Identity::from_pem(&alone, &agent.key_pem()).err(), Some(IdentityError::ChainLength { found: 1 }));
-    // A certificate for somebody else does not complete a pending identity.
+    // A certificate for another subject does not complete a pending identity.
     let pending = PendingIdentity::new(world.name(Role::Agent, 2)).unwrap();
     let wrong = pending.into_identity(agent.chain().clone());
     assert!(matches!(wrong, Err(IdentityError::OtherName { .. })));
@@ -190,7 +190,7 @@ fn a_certificate_does_not_pass_for_one_of_another_kind() {
 }
 
 #[test]
-fn a_ca_that_calls_itself_an_issuer_has_to_be_one() {
+fn an_issuer_certificate_must_be_a_ca_certificate() {
     let world = World::new();
     let (certificate, key) = world.root_forger().sign(&[uri(&world.name(Role::Issuer, 4).to_string())], |_| {});
     let pem = crate::tls::pem::write("CERTIFICATE", &certificate);
@@ -203,7 +203,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
     #[test]
-    fn a_request_with_a_changed_byte_asks_for_nothing_else(at in 0usize..2_000, flip in 1u8..) {
+    fn a_request_with_a_changed_byte_never_yields_another_id(at in 0usize..2_000, flip in 1u8..) {
         let id = name("acme.example", Role::Agent, 1);
         let mut der = PendingIdentity::new(id.clone()).unwrap().request().as_der().to_vec();
         let at = at % der.len();

@@ -1,4 +1,4 @@
-//! What holds a key and can be printed: none of it prints the key.
+//! Tests that no `Debug` output contains a private key or a token's secret.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use crate::rng::SimEntropy;
 use crate::tls::pem;
 use crate::tls::{HotIdentity, JoinToken, PendingIdentity, Role, TokenBinding};
 
-/// Bytes in a row of which none may be seen.
+/// The number of consecutive secret bytes that counts as a leak.
 const WINDOW: usize = 5;
 
-/// Says whether text shows any part of a secret: in hexadecimal, as numbers, or as characters.
+/// Whether `text` contains part of a secret: in hexadecimal, in decimal, or as raw characters.
 fn shows(text: &str, secret: &[u8]) -> bool {
     let lower = text.to_ascii_lowercase().replace(['\n', ' '], "");
     secret.windows(WINDOW).any(|part| {
@@ -30,7 +30,7 @@ fn conceals(holder: &(impl Debug + ?Sized), secrets: &[&[u8]]) {
     }
 }
 
-/// A line of the file, and the number that it is about.
+/// Two forms of a key's secret: a line of its PEM file, and its private scalar.
 fn secrets_of(key_pem: &str) -> [Vec<u8>; 2] {
     let der = pem::read_key(key_pem).unwrap();
     let der = der.secret_pkcs8_der();
@@ -46,7 +46,7 @@ fn conceals_key(holder: &(impl Debug + ?Sized), key_pem: &str) {
 }
 
 #[test]
-fn the_search_finds_a_secret_that_is_shown() {
+fn the_leak_check_finds_a_printed_secret() {
     let secret = [0xab, 0xcd, 0xef, 1, 2, 3, 4, 200];
     assert!(shows(&format!("{secret:?}"), &secret) && shows(&format!("{secret:#?}"), &secret));
     assert!(shows(&hex::encode_upper(secret), &secret) && shows("the word", b"the word"));
@@ -54,7 +54,7 @@ fn the_search_finds_a_secret_that_is_shown() {
 }
 
 #[test]
-fn no_holder_of_a_key_shows_it() {
+fn no_debug_output_contains_a_key() {
     let world = World::new();
     conceals_key(&world.root, &world.root.key_pem());
     conceals_key(&world.issuer, &world.issuer.key_pem());
@@ -73,11 +73,11 @@ fn no_holder_of_a_key_shows_it() {
 }
 
 #[test]
-fn a_token_is_shown_without_its_secret_and_kept_without_it() {
+fn neither_a_token_nor_its_record_prints_the_secret() {
     let expires = WallTime(NOW.0 + i64::try_from(Duration::from_mins(1).as_micros()).unwrap());
     let binding = TokenBinding { role: Role::Agent, region: "eu".parse().unwrap(), host: None, expires };
     let (token, record) = JoinToken::mint(binding, b"root", NOW, &SimEntropy::from_seed(1)).unwrap();
-    // The id before the secret may be seen.
+    // The id before the secret is public.
     let text = token.to_text();
     let (_, digits) = text.split_at("srjoin1.".len() + 16);
     for holder in [&token as &dyn Debug, &record] {

@@ -1,4 +1,4 @@
-//! A small trust domain on a simulated clock, a forger who holds its keys, and a wire between two ends.
+//! Test fixtures: a small trust domain on a simulated clock, a forger with its keys, and in-memory handshakes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::tls::{
 /// 2026-11-22T12:00:00Z.
 pub(in crate::tls) const NOW: WallTime = WallTime(1_795_348_800_000_000);
 
-/// The protocol that both ends speak.
+/// The ALPN protocol of both ends.
 pub(in crate::tls) const ALPN: &[&[u8]] = &[b"strongroom/1"];
 
 pub(in crate::tls) fn name(trust_domain: &str, role: Role, subject: u8) -> SpiffeId {
@@ -58,7 +58,7 @@ impl World {
         name(&self.trust_domain, role, subject)
     }
 
-    /// An identity as a host gets one.
+    /// Issues an identity through a certificate request, as for a real host.
     pub(crate) fn identity(&self, role: Role, subject: u8) -> Identity {
         let pending = PendingIdentity::new(self.name(role, subject)).unwrap();
         self.certify(pending)
@@ -84,7 +84,7 @@ impl World {
         TrustBundles::default().with(roots)
     }
 
-    /// Anybody of this role in this trust domain.
+    /// Expects any peer with this role in this trust domain.
     pub(crate) fn expect(&self, role: Role) -> Expect {
         Expect::roles(self.trust_domain.parse().unwrap(), [role])
     }
@@ -108,28 +108,27 @@ impl World {
         client_config(Arc::new(HotIdentity::new(own)), self.verifier(expect), self.clock(), ALPN).unwrap()
     }
 
-    /// What an honest end of this world says to somebody who shows these certificates: as a server to a client, and as a
-    /// client to a server.
-    pub(in crate::tls) fn says_to(&self, shown: &CertifiedKey, expect: &Expect) -> [Result<(), rustls::Error>; 2] {
-        let shown = Arc::new(SingleCertAndKey::from(shown.clone()));
+    /// Presents a chain to an honest server and then to an honest client, and returns both results.
+    pub(in crate::tls) fn verify_both_ways(&self, presented: &CertifiedKey, expect: &Expect) -> [Result<(), rustls::Error>; 2] {
+        let presented = Arc::new(SingleCertAndKey::from(presented.clone()));
         let mut client = self.client(self.identity(Role::Agent, 200), self.expect(Role::Depot));
-        client.client_auth_cert_resolver = shown.clone();
+        client.client_auth_cert_resolver = presented.clone();
         let server = self.server(self.identity(Role::Depot, 201), expect.clone());
-        let as_client = shake(client, server).map(|_| ()).map_err(Failure::by_server);
+        let as_client = run_handshake(client, server).map(|_| ()).map_err(Failure::by_server);
 
         let client = self.client(self.identity(Role::Agent, 200), expect.clone());
         let mut server = self.server(self.identity(Role::Depot, 201), self.expect(Role::Agent));
-        server.cert_resolver = shown;
-        let as_server = shake(client, server).map(|_| ()).map_err(Failure::by_client);
+        server.cert_resolver = presented;
+        let as_server = run_handshake(client, server).map(|_| ()).map_err(Failure::by_client);
         [as_client, as_server]
     }
 
-    /// Somebody who has stolen the issuer's key.
+    /// A forger with the issuer's key.
     pub(in crate::tls) fn forger(&self) -> Forger {
         Forger::new(&self.issuer.certificate_pem(), &self.issuer.key_pem())
     }
 
-    /// Somebody who has stolen the root's key.
+    /// A forger with the root's key.
     pub(in crate::tls) fn root_forger(&self) -> Forger {
         Forger::new(&self.root.certificate_pem(), &self.root.key_pem())
     }
@@ -148,7 +147,7 @@ pub(in crate::tls) fn new_issuer(
     pending.into_issuer(&certificate).unwrap()
 }
 
-/// Signs whatever is asked for, below a certificate that need not be an authority's.
+/// Signs arbitrary certificates under a parent certificate, which need not be an authority's.
 pub(in crate::tls) struct Forger {
     pub(in crate::tls) certificate: CertificateDer<'static>,
     certificate_pem: String,
@@ -161,7 +160,7 @@ impl Forger {
         Self { certificate, certificate_pem: certificate_pem.to_owned(), key_pem: key_pem.to_owned() }
     }
 
-    /// A certificate with these names, changed as the caller likes, and its key.
+    /// Signs a certificate with these names, after `change` has modified its parameters. Returns it with its key.
     pub(in crate::tls) fn sign(
         &self,
         names: &[SanType],
@@ -174,14 +173,14 @@ impl Forger {
         (params.signed_by(&key, &signer).unwrap().into(), key)
     }
 
-    /// The same, shown with the forger's own certificate above it.
-    pub(in crate::tls) fn show(&self, names: &[SanType], change: impl FnOnce(&mut CertificateParams)) -> CertifiedKey {
+    /// Like `sign`, but returns a chain that ends with the forger's own certificate.
+    pub(in crate::tls) fn forge_chain(&self, names: &[SanType], change: impl FnOnce(&mut CertificateParams)) -> CertifiedKey {
         let (leaf, key) = self.sign(names, change);
-        shown(vec![leaf, self.certificate.clone()], &key)
+        presented(vec![leaf, self.certificate.clone()], &key)
     }
 }
 
-/// Good for a day around [`NOW`].
+/// Parameters for a certificate that is valid for about a day around [`NOW`].
 pub(in crate::tls) fn forged_params(
     names: &[SanType],
     change: impl FnOnce(&mut CertificateParams),
@@ -201,12 +200,12 @@ pub(in crate::tls) fn uri(text: &str) -> SanType {
     SanType::URI(text.try_into().unwrap())
 }
 
-pub(in crate::tls) fn shown(chain: Vec<CertificateDer<'static>>, key: &KeyPair) -> CertifiedKey {
+pub(in crate::tls) fn presented(chain: Vec<CertificateDer<'static>>, key: &KeyPair) -> CertifiedKey {
     let der = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialized_der()));
     CertifiedKey::new(chain, rustls::crypto::aws_lc_rs::sign::any_supported_type(&der).unwrap())
 }
 
-/// The side that ended a handshake, and why.
+/// The side that aborted a handshake, and its error.
 #[derive(Debug)]
 pub(in crate::tls) enum Failure {
     Client(rustls::Error),
@@ -229,16 +228,16 @@ impl Failure {
     }
 }
 
-/// Carries bytes between two ends until both have shaken hands, or one of them refuses.
-pub(in crate::tls) fn shake(
+/// Exchanges bytes between a client and a server until the handshake completes or one of them rejects it.
+pub(in crate::tls) fn run_handshake(
     client: ClientConfig,
     server: ServerConfig,
 ) -> Result<(ClientConnection, ServerConnection), Failure> {
-    shake_with(SERVER_NAME, client, server)
+    run_handshake_with(SERVER_NAME, client, server)
 }
 
-/// The same with a server that is called by a name.
-pub(in crate::tls) fn shake_with(
+/// Like `run_handshake`, with the server name `host`.
+pub(in crate::tls) fn run_handshake_with(
     host: &'static str,
     client: ClientConfig,
     server: ServerConfig,

@@ -1,7 +1,7 @@
-//! What the coordinator keeps of a join token, and whether it lets its bearer in.
+//! The coordinator's record of a join token, and the check of a join attempt.
 //!
-//! Owns the rule, which is a function of record, claim and time; that a token is used once is seen to by whoever keeps
-//! the records. Nobody can make the token from its record.
+//! The check is a pure function of the record, the claim and the time. The code that stores the records enforces single
+//! use. The token can't be reconstructed from its record.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,25 +13,25 @@ use thiserror::Error;
 use super::{TokenId, sha256};
 use crate::tls::spiffe::{Region, Role};
 
-/// No name of a host is longer in bytes (RFC 1035, section 2.3.4, less what the wire adds).
+/// The maximum length of a host name (RFC 1035, section 2.3.4, minus the overhead of the wire encoding).
 pub const HOST_NAME_BYTES_MAX: usize = 253;
 
-/// Why a token does not let somebody in. What a stranger is told is only that it does not.
+/// Why a join attempt is rejected. The reason is not disclosed to an unauthenticated peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum JoinRefused {
-    /// The secret is not that of the token.
+    /// The secret does not match the token.
     #[error("the secret does not match the token")]
     WrongSecret,
-    /// The token is over.
+    /// The token has expired.
     #[error("the token expired at {expires}")]
     Expired {
-        /// Its end.
+        /// The token's expiry.
         expires: WallTime,
     },
     /// The token is for another role.
     #[error("the token is for the role {expected}")]
     OtherRole {
-        /// The role that it is for.
+        /// The token's role.
         expected: Role,
     },
     /// The token is for another region.
@@ -42,11 +42,11 @@ pub enum JoinRefused {
     OtherHost,
 }
 
-/// What a host calls itself. Nobody vouches for it: it guards against mix-ups, not against attackers.
+/// The name that a host reports for itself. It is not verified, so it prevents mistakes but not attacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostName(String);
 
-/// Text that is no name of a host.
+/// The text is not a valid host name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("not a host's name: 1 to {HOST_NAME_BYTES_MAX} letters, digits, dots and hyphens are expected")]
 pub struct NotAHostName;
@@ -67,46 +67,46 @@ impl fmt::Display for HostName {
     }
 }
 
-/// What a token is good for.
+/// The restrictions on a token's use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenBinding {
-    /// What its bearer becomes.
+    /// The role that the joining host gets.
     pub role: Role,
-    /// Where its bearer stands.
+    /// The region of the joining host.
     pub region: Region,
-    /// The only host that may bear it, if there is one.
+    /// The only host that may use the token, if it is restricted to one.
     pub host: Option<HostName>,
-    /// Until when it is good.
+    /// The token's expiry.
     pub expires: WallTime,
 }
 
-/// What the bearer of a token says of itself.
+/// The details that a joining host reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinClaim {
-    /// What it wants to become.
+    /// The requested role.
     pub role: Role,
-    /// Where it stands.
+    /// The host's region.
     pub region: Region,
-    /// What it calls itself.
+    /// The host's name.
     pub host: HostName,
 }
 
-/// What the coordinator keeps of a token.
+/// The coordinator's record of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenRecord {
-    /// Which token.
+    /// The token's id.
     pub id: TokenId,
     /// The SHA-256 of its secret.
     pub secret_hash: [u8; 32],
-    /// What it is good for.
+    /// The restrictions on its use.
     pub binding: TokenBinding,
 }
 
 impl TokenRecord {
-    /// Says whether the bearer of this secret gets in with this claim at `now`. Whether the token was used already is
-    /// not known here.
+    /// Checks a join attempt with this secret and claim at `now`. It does not check whether the token has already been
+    /// used.
     pub fn check(&self, secret: &[u8; 32], claim: &JoinClaim, now: WallTime) -> Result<(), JoinRefused> {
-        // First, so that only a bearer of the secret learns what the token is for.
+        // Check the secret first, so that only its holder learns the token's restrictions.
         verify_slices_are_equal(&sha256(secret), &self.secret_hash).map_err(|_| JoinRefused::WrongSecret)?;
         let binding = &self.binding;
         if now > binding.expires {

@@ -1,4 +1,4 @@
-//! Join tokens as text, and what lets their bearers in.
+//! Tests of the join token format and of join checks.
 
 use proptest::prelude::*;
 use strongroom_core::time::WallTime;
@@ -9,7 +9,8 @@ use crate::tls::spiffe::Role;
 
 const NOW: WallTime = WallTime(1_795_348_800_000_000);
 
-/// The id 0 to 7, the secret of 32 times 11, the pin of 32 times 22; the checksum was computed elsewhere.
+/// The id is the bytes 0 to 7, the secret 32 times 0x11, and the pin 32 times 0x22. The checksum was computed
+/// independently.
 const GOLDEN: &str = "srjoin1.0001020304050607111111111111111111111111111111111111111111111111111111111111111122222222\
     22222222222222222222222222222222222222222222222222222222.c235bf23";
 
@@ -27,7 +28,7 @@ fn claim() -> JoinClaim {
 }
 
 #[test]
-fn a_token_has_the_form_that_is_written_down() {
+fn a_token_has_the_documented_format() {
     let token = JoinToken::from_text(GOLDEN).unwrap();
     assert_eq!(token.id(), TokenId([0, 1, 2, 3, 4, 5, 6, 7]));
     assert_eq!((token.secret(), token.pin()), (&[0x11; 32], RootPin([0x22; 32])));
@@ -35,7 +36,7 @@ fn a_token_has_the_form_that_is_written_down() {
 }
 
 #[test]
-fn a_token_survives_being_carried() {
+fn a_token_round_trips_through_text() {
     let (token, record) = mint();
     let carried = JoinToken::from_text(&format!("  {}\n", *token.to_text())).unwrap();
     assert_eq!((carried.id(), carried.secret(), carried.pin()), (token.id(), token.secret(), token.pin()));
@@ -43,14 +44,14 @@ fn a_token_survives_being_carried() {
 }
 
 #[test]
-fn the_pin_is_that_of_one_root() {
+fn the_pin_matches_only_its_root() {
     let (token, _) = mint();
     assert!(token.pin_matches(b"the root"));
     assert!(!token.pin_matches(b"the Root") && !token.pin_matches(b""));
 }
 
 #[test]
-fn a_typing_error_is_told_from_a_wrong_token() {
+fn a_typing_error_is_distinguished_from_a_wrong_token() {
     let (token, record) = mint();
     let text = token.to_text();
     for at in "srjoin1.".len()..text.len() {
@@ -65,7 +66,7 @@ fn a_typing_error_is_told_from_a_wrong_token() {
 }
 
 #[test]
-fn other_text_is_no_token() {
+fn other_text_is_not_a_token() {
     for text in ["", "hello", "SRJOIN1.00", "sr"] {
         assert!(matches!(JoinToken::from_text(text), Err(TokenError::NotAToken)), "{text}");
     }
@@ -77,7 +78,7 @@ fn other_text_is_no_token() {
 }
 
 #[test]
-fn a_token_is_good_for_what_it_was_made_for() {
+fn a_token_is_valid_only_within_its_binding() {
     let (token, record) = mint();
     let check = |claim: &JoinClaim, now| record.check(token.secret(), claim, now);
     let expires = record.binding.expires;
@@ -89,12 +90,12 @@ fn a_token_is_good_for_what_it_was_made_for() {
     assert_eq!(check(&other_region, NOW), Err(JoinRefused::OtherRegion));
     let other_host = JoinClaim { host: "cmdb-2".parse().unwrap(), ..claim() };
     assert_eq!(check(&other_host, NOW), Err(JoinRefused::OtherHost));
-    // Without the secret nobody learns any of this.
+    // Without the secret, none of these reasons is disclosed.
     assert_eq!(record.check(&[0; 32], &other_role, NOW), Err(JoinRefused::WrongSecret));
 }
 
 #[test]
-fn a_token_is_short_lived_and_makes_no_issuer() {
+fn a_token_is_short_lived_and_never_for_an_issuer() {
     let mint = |role, expires| {
         let binding = TokenBinding { role, expires: WallTime(expires), ..binding() };
         JoinToken::mint(binding, b"the root", NOW, &SimEntropy::from_seed(4)).map(|_| ())
@@ -107,7 +108,7 @@ fn a_token_is_short_lived_and_makes_no_issuer() {
 }
 
 #[test]
-fn a_name_of_a_host_is_bounded() {
+fn invalid_host_names_are_refused() {
     for text in ["", "a b", "a/b", "ä", &"a".repeat(254)] {
         assert!(text.parse::<super::HostName>().is_err(), "{text}");
     }
@@ -115,7 +116,7 @@ fn a_name_of_a_host_is_bounded() {
 
 proptest! {
     #[test]
-    fn no_text_breaks_the_reader(text in "(srjoin1)?[.a-f0-9é]{0,200}") {
+    fn parsing_arbitrary_text_never_panics(text in "(srjoin1)?[.a-f0-9é]{0,200}") {
         if let Ok(token) = JoinToken::from_text(&text) {
             prop_assert_eq!(token.to_text().to_ascii_lowercase(), text.trim().to_ascii_lowercase());
         }

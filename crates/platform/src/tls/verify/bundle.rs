@@ -1,8 +1,8 @@
-//! The roots that are trusted, one set for each trust domain.
+//! The trusted roots, in one bundle for each trust domain.
 //!
-//! A root vouches for names in its own trust domain only. So a set is chosen by the trust domain that a connection is
-//! meant for, before a certificate is looked at, and the sets never mix. A trust domain has two roots while one takes
-//! the other's place.
+//! A root is trusted only for names in its own trust domain. A connection's bundle is therefore chosen by the expected
+//! trust domain before any certificate is examined, and bundles are never mixed. A trust domain has two roots during a
+//! root rotation.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,16 +17,16 @@ use crate::tls::name::{NameError, RootCertificate, is_signed_by};
 use crate::tls::pem::{self, NotPem};
 use crate::tls::spiffe::TrustDomain;
 
-/// No trust domain has more roots: the old one, the new one, and as many in reserve.
+/// The maximum number of roots of a trust domain: the old one, the new one, and two spare.
 pub const ROOTS_MAX: usize = 4;
 
-/// Roots that make no set, or a set that is not there.
+/// Why a bundle can't be built or found.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BundleError {
     /// There is no root.
     #[error("there is no trusted root certificate")]
     Empty,
-    /// There are more roots than a trust domain has.
+    /// There are more than [`ROOTS_MAX`] roots.
     #[error("a trust domain has at most {ROOTS_MAX} roots, and {found} were given")]
     TooMany {
         /// Roots found.
@@ -35,31 +35,31 @@ pub enum BundleError {
     /// A root can't be read.
     #[error("the certificate of a root can't be read")]
     Root {
-        /// Why.
+        /// The cause.
         #[source]
         source: NameError,
     },
-    /// The library does not take a root that could be read.
+    /// The root could be parsed, but rustls rejects it as a trust anchor.
     #[error("a root certificate of {trust_domain} is not usable as a root")]
     NotAnAnchor {
-        /// Whose root.
+        /// The root's trust domain.
         trust_domain: TrustDomain,
     },
-    /// The roots stand for different trust domains.
+    /// The roots belong to different trust domains.
     #[error("the root certificates are for different trust domains: {first} and {other}")]
     Mixed {
         /// The trust domain of the first root.
         first: TrustDomain,
-        /// Another one.
+        /// The trust domain that differs from it.
         other: TrustDomain,
     },
-    /// No roots are known of the trust domain that was asked for.
+    /// No roots are known for the requested trust domain.
     #[error("no root of {trust_domain} is known")]
     Unknown {
-        /// The trust domain asked for.
+        /// The requested trust domain.
         trust_domain: TrustDomain,
     },
-    /// The file is of another kind.
+    /// The file is not the expected kind of PEM.
     #[error(transparent)]
     Pem(#[from] NotPem),
 }
@@ -73,7 +73,7 @@ pub struct TrustBundle {
 }
 
 impl TrustBundle {
-    /// The set of these roots, all of one trust domain.
+    /// Creates a bundle from roots that all belong to one trust domain.
     pub fn new(roots: &[CertificateDer<'_>]) -> Result<Self, BundleError> {
         if roots.len() > ROOTS_MAX {
             return Err(BundleError::TooMany { found: roots.len() });
@@ -81,8 +81,8 @@ impl TrustBundle {
         let mut store = RootCertStore::empty();
         let mut trust_domain: Option<TrustDomain> = None;
         for root in roots {
-            let facts = RootCertificate::read(root).map_err(|source| BundleError::Root { source })?;
-            let other = facts.trust_domain;
+            let parsed = RootCertificate::read(root).map_err(|source| BundleError::Root { source })?;
+            let other = parsed.trust_domain;
             let first = trust_domain.get_or_insert_with(|| other.clone());
             if *first != other {
                 return Err(BundleError::Mixed { first: first.clone(), other });
@@ -100,7 +100,7 @@ impl TrustBundle {
         Self::new(&pem::read_certificates(roots_pem)?)
     }
 
-    /// The roots as a file.
+    /// The roots in PEM.
     pub fn to_pem(&self) -> String {
         self.certificates.iter().map(|root| pem::write("CERTIFICATE", root).to_string()).collect()
     }
@@ -110,18 +110,18 @@ impl TrustBundle {
         &self.certificates
     }
 
-    /// Whose roots these are.
+    /// The trust domain of these roots.
     pub const fn trust_domain(&self) -> &TrustDomain {
         &self.trust_domain
     }
 
     /// When the last of the roots expires.
     pub fn not_after(&self) -> WallTime {
-        self.facts().map(|root| root.validity.not_after()).max().unwrap_or(WallTime(0))
+        self.parsed().map(|root| root.validity.not_after()).max().unwrap_or(WallTime(0))
     }
 
-    /// The same set with a renewed certificate of one of its roots, in place of earlier renewals; `None` if it is that of
-    /// another root. The first certificate stays first, because join tokens pin it.
+    /// Adds a renewed certificate of one of the roots, replacing earlier renewals. Returns `None` if the certificate
+    /// belongs to another root. The first certificate stays first, because join tokens pin it.
     pub fn with_renewed(&self, certificate_pem: &str) -> Option<Self> {
         let renewed = pem::read_certificate(certificate_pem).ok().filter(|der| self.has_signed(der))?;
         let key = RootCertificate::read(&renewed).ok()?.public;
@@ -132,10 +132,10 @@ impl TrustBundle {
 
     /// Whether one of the roots has signed a certificate. The validity is not checked.
     pub(in crate::tls) fn has_signed(&self, certificate: &[u8]) -> bool {
-        self.facts().any(|root| is_signed_by(certificate, &root.public))
+        self.parsed().any(|root| is_signed_by(certificate, &root.public))
     }
 
-    fn facts(&self) -> impl Iterator<Item = RootCertificate> {
+    fn parsed(&self) -> impl Iterator<Item = RootCertificate> {
         self.certificates.iter().filter_map(|der| RootCertificate::read(der).ok())
     }
 
@@ -155,7 +155,7 @@ impl fmt::Debug for TrustBundle {
 pub struct TrustBundles(BTreeMap<TrustDomain, TrustBundle>);
 
 impl TrustBundles {
-    /// Takes a set of roots in place of the one that its trust domain had.
+    /// Adds a bundle, replacing any other for the same trust domain.
     #[must_use]
     pub fn with(mut self, bundle: TrustBundle) -> Self {
         self.0.insert(bundle.trust_domain.clone(), bundle);
@@ -189,14 +189,14 @@ mod tests {
     }
 
     #[test]
-    fn roots_of_two_trust_domains_make_no_set() {
+    fn roots_of_two_trust_domains_cannot_be_mixed() {
         let (first, other) = ("acme.example".parse().unwrap(), "other.example".parse().unwrap());
         let made = TrustBundle::new(&[root("acme.example"), root("other.example")]);
         assert_eq!(made.err(), Some(BundleError::Mixed { first, other }));
     }
 
     #[test]
-    fn a_set_is_neither_empty_nor_without_end() {
+    fn empty_oversized_and_malformed_bundles_are_refused() {
         assert_eq!(TrustBundle::new(&[]).err(), Some(BundleError::Empty));
         let many = vec![root("acme.example"); ROOTS_MAX + 1];
         assert_eq!(TrustBundle::new(&many).err(), Some(BundleError::TooMany { found: ROOTS_MAX + 1 }));

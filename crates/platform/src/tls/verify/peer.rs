@@ -1,6 +1,6 @@
-//! Whom a connection is meant for, who came, and why they are refused.
+//! The expected peer of a connection, the actual peer, and the reasons for rejecting it.
 //!
-//! Owns the rules over names; the signatures below them are checked elsewhere ([`super`]), and first.
+//! This module checks names. The parent module ([`super`]) verifies the signatures first.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,84 +17,85 @@ use crate::tls::name::{NameError, NamedCertificate, Serial};
 use crate::tls::spiffe::{Role, SpiffeId, TrustDomain};
 use crate::tls::validity::Validity;
 
-/// Whom a connection is meant for. It is fixed before any certificate is seen.
+/// The peers that a connection accepts. This is fixed before any certificate is seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expect {
-    /// The organisation, and so the roots that may vouch for the peer.
+    /// The peer's trust domain, which selects the trusted roots.
     pub trust_domain: TrustDomain,
-    /// What the peer may be. The role [`Role::Issuer`] makes no connections and is never accepted.
+    /// The accepted roles. [`Role::Issuer`] makes no connections and is never accepted.
     pub roles: BTreeSet<Role>,
-    /// Who the peer is, where only one will do.
+    /// The peer's id, if only one peer is accepted.
     pub id: Option<SpiffeId>,
-    /// When the peer's certificate has to be good.
+    /// When the peer's certificate must be valid.
     pub when: When,
-    /// How long after its end a certificate is accepted where [`When`] allows that; [`RENEWAL_GRACE`] by default.
+    /// How long after expiry a certificate is accepted if [`When`] allows that; [`RENEWAL_GRACE`] by default.
     pub grace: Duration,
 }
 
-/// When a certificate has to be good.
+/// When a certificate must be valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
     /// Now.
     Now,
-    /// Now; that of a member of the group also later, or at most [`RENEWAL_GRACE`] ago. Members agree on each certificate,
-    /// so those that were all off for a day have to meet before any of them gets its next one.
+    /// Now. A coordinator member's certificate may also be not yet valid, or have expired at most [`RENEWAL_GRACE`]
+    /// ago. Issuing a certificate needs a quorum, so members that were all down for a day must connect before any of
+    /// them can renew.
     NowOrAsMember,
-    /// Now, later, or at most [`RENEWAL_GRACE`] ago. For the renewal service alone.
+    /// Now, in the future, or at most [`RENEWAL_GRACE`] ago. Only for the renewal service.
     InGrace,
     /// At any time. For time queries, and for services that check the dates themselves or renew what has expired.
     Ever,
 }
 
 impl Expect {
-    /// Anybody of these roles.
+    /// Accepts any peer with one of these roles.
     pub fn roles(trust_domain: TrustDomain, roles: impl IntoIterator<Item = Role>) -> Self {
         Self { trust_domain, roles: roles.into_iter().collect(), id: None, when: When::Now, grace: RENEWAL_GRACE }
     }
 
-    /// One peer and nobody else.
+    /// Accepts only this peer.
     pub fn exactly(id: SpiffeId) -> Self {
         let (trust_domain, roles) = (id.trust_domain.clone(), BTreeSet::from([id.role]));
         Self { trust_domain, roles, id: Some(id), when: When::Now, grace: RENEWAL_GRACE }
     }
 
-    /// The same peers, members of the group also while their certificate is not good yet or in its grace. For what members
-    /// do for each other.
+    /// Also accepts coordinator members whose certificate is not yet valid or is in its grace period. For traffic
+    /// between members.
     #[must_use]
     pub fn with_grace_for_members(self) -> Self {
         Self { when: When::NowOrAsMember, ..self }
     }
 
-    /// The same peers, also before their certificate and in the grace that follows it. For the renewal service alone.
+    /// Also accepts peers whose certificate is not yet valid or is in its grace period. Only for the renewal service.
     #[must_use]
     pub fn with_grace(self) -> Self {
         Self { when: When::InGrace, ..self }
     }
 
-    /// The same peers, whatever the dates of their certificates. See [`When::Ever`].
+    /// Accepts peers regardless of their certificates' dates. See [`When::Ever`].
     #[must_use]
     pub fn whenever(self) -> Self {
         Self { when: When::Ever, ..self }
     }
 }
 
-/// Why a peer is refused whose signatures may well be right.
+/// Why a peer is rejected, even though its signatures may be valid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PeerRefused {
-    /// A peer presents its leaf and its issuer's certificate.
+    /// The peer did not present exactly a leaf and its issuer's certificate.
     #[error("the peer presented {found} certificates instead of two")]
     ChainLength {
         /// Certificates found.
         found: usize,
     },
-    /// A certificate names nobody.
+    /// A certificate can't be parsed, or has no valid name.
     #[error("the peer's certificate can't be read")]
     Certificate {
-        /// Why.
+        /// The cause.
         #[source]
         source: NameError,
     },
-    /// The certificate above the leaf is not an issuer's.
+    /// The leaf's parent certificate is not an issuer's.
     #[error("{id} signed the peer's certificate, but is not an issuer")]
     NotAnIssuer {
         /// The name of the signer.
@@ -108,30 +109,30 @@ pub enum PeerRefused {
         /// The trust domain expected.
         expected: TrustDomain,
     },
-    /// The peer has a role that has no business here.
+    /// The peer's role is not accepted here.
     #[error("the peer is {id}, whose role is not accepted here")]
     WrongRole {
         /// The peer's name.
         id: SpiffeId,
     },
-    /// The peer is somebody else.
+    /// The peer is not the expected one.
     #[error("the peer is {id}, but a different peer was expected")]
     WrongId {
         /// The peer's name.
         id: SpiffeId,
     },
-    /// The peer or its issuer was shut out.
+    /// The peer or its issuer is on the deny-list.
     #[error("{id} with serial number {serial} is on the deny-list")]
     Denied {
-        /// Who was denied: the peer, or its issuer.
+        /// The denied subject: the peer, or its issuer.
         id: SpiffeId,
-        /// Its certificate.
+        /// The serial number of that subject's certificate.
         serial: Serial,
     },
 }
 
 impl PeerRefused {
-    /// Finds the refusal in an error of rustls, for the log.
+    /// Extracts the reason from a rustls error, for logging.
     pub fn find(error: &rustls::Error) -> Option<&Self> {
         match error {
             rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(inner))) => inner.downcast_ref(),
@@ -146,32 +147,32 @@ impl From<PeerRefused> for rustls::Error {
     }
 }
 
-/// Who was found at the other end, and on whose word.
+/// The identity of a peer and of its issuer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerIdentity {
     /// The peer.
     pub id: SpiffeId,
-    /// The number of its certificate.
+    /// The serial number of the peer's certificate.
     pub serial: Serial,
-    /// When its certificate is good. A connection that outlives it is its server's to close.
+    /// The validity of the peer's certificate. The server must close a connection that outlives it.
     pub validity: Validity,
     /// The issuer that signed it.
     pub issuer: SpiffeId,
-    /// The number of the issuer's certificate.
+    /// The serial number of the issuer's certificate.
     pub issuer_serial: Serial,
 }
 
 impl PeerIdentity {
-    /// Somebody who asks within this process, over no connection that others could use, and so has no certificate to
-    /// show. Never to be made of anything that came from outside.
+    /// The identity of a caller inside this process, which uses no network connection and so has no certificate. Never
+    /// construct it from external input.
     pub fn of_this_process(id: SpiffeId) -> Self {
         // A serial number of any other length counts as denied.
         let serial = Serial::from_bytes(&[0xff; 16]).unwrap_or_default();
         Self { issuer: id.clone(), id, serial: serial.clone(), validity: Validity::ALWAYS, issuer_serial: serial }
     }
 
-    /// Reads who is at the other end of a connection whose handshake is over, out of the certificates that rustls keeps
-    /// of it. Only a handshake that a [`PeerVerifier`](super::PeerVerifier) has passed makes the answer true.
+    /// Reads the peer's identity from the certificates that rustls keeps after a handshake. The result can be trusted
+    /// only if a [`PeerVerifier`](super::PeerVerifier) verified that handshake.
     pub fn of_connection(certificates: &[CertificateDer<'_>]) -> Result<Self, PeerRefused> {
         let [leaf, issuer] = certificates else {
             return Err(PeerRefused::ChainLength { found: certificates.len() });
@@ -194,7 +195,8 @@ impl PeerIdentity {
         })
     }
 
-    /// Says whether the certificate is good for nothing any more at `now`, not even for the next one.
+    /// Whether the certificate expired more than [`RENEWAL_GRACE`] before `now`, which ends its grace period for
+    /// renewal.
     pub fn is_past_grace(&self, now: WallTime) -> bool {
         self.has_expired_for(RENEWAL_GRACE, now)
     }
@@ -204,18 +206,18 @@ impl PeerIdentity {
         self.validity.since_end(now).is_some_and(|past| past > time)
     }
 
-    /// Says whether an open connection has outlived its peer's certificate at `now`. Members keep theirs in the grace, as
-    /// they are let in then.
+    /// Whether an open connection has outlived its peer's certificate at `now`. Members keep their connections during
+    /// the grace period, because new ones would be accepted too.
     pub fn is_over(&self, now: WallTime) -> bool {
         self.is_over_with(RENEWAL_GRACE, now)
     }
 
-    /// The same, with another grace period.
+    /// Like [`Self::is_over`], with a different grace period.
     pub fn is_over_with(&self, grace: Duration, now: WallTime) -> bool {
         self.validity.since_end(now).is_some_and(|past| self.id.role != Role::Coordinator || past > grace)
     }
 
-    /// Says whether this peer is to be shut out, and its open connections closed.
+    /// Whether this peer must be rejected, and its open connections closed.
     pub fn is_denied(&self, list: &DenyList) -> bool {
         list.is_denied(&self.id, &self.serial) || list.is_denied(&self.issuer, &self.issuer_serial)
     }
