@@ -1,9 +1,9 @@
-//! How long a group of three accepts no write after its leader was killed.
+//! Measures how long a three-member cluster accepts no writes after its leader is killed.
 //!
-//! `cargo bench -p strongroom-chaos-tests --bench failover` kills the leader of three processes on this machine a hundred
-//! times, each time when all three follow closely, and prints how long it took until a client's next write was
-//! acknowledged. `-- --kills N` does it N times; `-- --json FILE` writes all times. The program must have been built:
-//! `cargo build --release -p strongroom-coordinator`.
+//! `cargo bench -p strongroom-chaos-tests --bench failover` runs three local processes and kills the leader 100 times,
+//! each time after all three have caught up. It prints the time until a client's next write is acknowledged. `--
+//! --kills N` sets the number of kills; `-- --json FILE` writes all samples. Build the binary first: `cargo build
+//! --release -p strongroom-coordinator`.
 
 #![expect(
     clippy::expect_used,
@@ -22,7 +22,7 @@ use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_proto::operators::v1::PutJurisdiction;
 use strongroom_proto::operators::v1::execute_request::Command;
 
-/// Kills, unless the command line says otherwise.
+/// Default number of kills.
 const KILLS: usize = 100;
 
 fn main() {
@@ -52,7 +52,7 @@ async fn measure(folder: std::path::PathBuf, kills: usize) -> Vec<Duration> {
     let mut client = cluster.client().expect("a client");
     let mut times = Vec::with_capacity(kills);
     for number in 0..kills {
-        // A write before the kill: the client stands at the leader, and has its session.
+        // Write before the kill, so that the client is connected to the leader and has a session.
         client.execute(put(2 * number), PATIENCE).await.expect("a write");
         cluster.require_equal().await.expect("all follow");
         let leader = until(PATIENCE, async || cluster.leader().await.ok_or_else(|| "nobody leads".to_owned()));

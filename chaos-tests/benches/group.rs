@@ -1,11 +1,12 @@
-//! Committed commands and linearizable reads of three members, against three of etcd in the same run.
+//! Compares the write and linearizable read rates of a three-member cluster with a three-member etcd cluster.
 //!
-//! `cargo bench -p strongroom-chaos-tests --bench group` measures five rounds, each with new groups on both sides, and
-//! prints medians; `-- --rounds N` measures N, and `-- --json FILE` writes all samples too (`-` for standard output). In a
-//! round each figure is measured of one side right after the other. Both groups run as three processes on this machine,
-//! with their own folders below one temporary folder, and wait for the disk before they answer. Ours speak TLS that
-//! proves both ends, to each other and to clients; etcd speaks plainly. It must be installed: Debian's `etcd-server`; and
-//! ours must have been built: `cargo build --release -p strongroom-coordinator`.
+//! `cargo bench -p strongroom-chaos-tests --bench group` runs five rounds, each with new clusters, and prints the
+//! medians. `-- --rounds N` sets the number of rounds, and `-- --json FILE` also writes all samples (`-` for standard
+//! output). Within a round, the two systems are measured back to back for each figure.
+//!
+//! Each cluster runs as three local processes with their own directories under one temporary directory, and both fsync
+//! before responding. Strongroom uses mutual TLS for peers and clients; etcd uses plaintext. Install Debian's
+//! `etcd-server` and build the binary first: `cargo build --release -p strongroom-coordinator`.
 
 #![expect(
     clippy::expect_used,
@@ -28,11 +29,11 @@ use std::time::Duration;
 use group::load::{Figure, measure};
 use group::{etcd, ours};
 
-/// Clients that ask at once.
+/// Numbers of concurrent clients.
 const CLIENTS: [usize; 3] = [1, 32, 256];
-/// Rounds, unless the command line says otherwise.
+/// Default number of rounds.
 const ROUNDS: usize = 5;
-/// How long each figure is measured.
+/// Duration of each measurement.
 const LENGTH: Duration = Duration::from_secs(5);
 
 fn main() {

@@ -1,4 +1,4 @@
-//! Names, ids and facts of the installation that simulations play with.
+//! Names, ids and metadata of the simulated cluster's hosts and source.
 
 use std::collections::BTreeSet;
 
@@ -17,22 +17,22 @@ use strongroom_core::contract::{Cadence, Contract, Every, Retention, Retries};
 use strongroom_core::id::{AgentId, DepotId, DomainId, HostGroup, SourceId, TokenId};
 use strongroom_core::manifest::ClassTags;
 
-/// The one source.
+/// The only source.
 pub(crate) const SOURCE: SourceId = SourceId([1; 16]);
-/// Whose keys seal it.
+/// The key domain that encrypts the source.
 pub(crate) const DOMAIN: DomainId = DomainId([1; 16]);
-/// Its agent.
+/// The source's agent.
 pub(crate) const AGENT: AgentId = AgentId([1; 16]);
-/// Two depots, each in a region of its own.
+/// Two depots, each in its own region.
 pub(crate) const DEPOTS: [DepotId; 2] = [DepotId([1; 16]), DepotId([2; 16])];
-/// The regions, and the territory in which both lie.
+/// The regions, and the jurisdiction that contains both.
 pub(crate) const REGIONS: [&str; 2] = ["lab-a", "lab-b"];
-pub(crate) const TERRITORY: &str = "lab";
+pub(crate) const JURISDICTION: &str = "lab";
 
-/// How long a token is good: a clock may run twice as fast as time, and what is asked for may wait until all is healed.
+/// Token lifetime. It allows for clocks that run at double speed and for requests delayed until all faults have ended.
 const TOKEN_LIFE_MS: u64 = 40 * 60 * 1_000;
 
-/// An id of sixteen bytes out of a kind and a number.
+/// Builds a 16-byte id from a kind and a number.
 pub(crate) fn id(kind: u8, number: u64) -> [u8; 16] {
     ((u128::from(kind) << 120) | u128::from(number)).to_be_bytes()
 }
@@ -74,7 +74,7 @@ pub(crate) fn agent(AgentId(id): AgentId) -> Option<NewAgent> {
     Some(NewAgent { agent: AgentId(id), name, subject: subject("agent", id)? })
 }
 
-/// A depot whose receipts are signed with this key.
+/// Describes a depot that signs its receipts with `key`.
 pub(crate) fn depot(DepotId(id): DepotId, key: &[u8]) -> Option<NewDepot> {
     let address = Address::new("depot:7000").ok()?;
     let facts = DepotFacts { capacity_bytes: 1 << 40, key: PublicKey::new(key).ok()?, address };
@@ -82,7 +82,7 @@ pub(crate) fn depot(DepotId(id): DepotId, key: &[u8]) -> Option<NewDepot> {
     Some(NewDepot { depot: DepotId(id), name, subject: subject("depot", id)?, facts })
 }
 
-/// The source, whose heads are signed with this key.
+/// Builds the command that registers the source, whose heads are signed with `signer`.
 pub(crate) fn source(signer: &[u8], copies: u8) -> Option<RegisterSource> {
     let facts = SourceFacts {
         name: SourceName::new("inventory").ok()?,
@@ -96,10 +96,10 @@ pub(crate) fn source(signer: &[u8], copies: u8) -> Option<RegisterSource> {
     Some(RegisterSource { source: SOURCE, facts, contract: contract(7, copies)? })
 }
 
-/// What makes all of it, in the order in which it can be asked for: the territory with its regions, the agent, depots with their
-/// keys in one region after the other, and the source.
+/// Returns the set-up commands in dependency order: the jurisdiction and its regions, the agent, the depots with their
+/// keys (assigned to the regions round-robin), and the source.
 pub(crate) fn install(depots: &[(DepotId, &[u8])], (signer, copies): (&[u8], u8), now_ms: u64) -> Option<Vec<Command>> {
-    let territory = JurisdictionName::new(TERRITORY).ok()?;
+    let territory = JurisdictionName::new(JURISDICTION).ok()?;
     let codes = BTreeSet::from([CountryCode::new("DE").ok()?]);
     let mut commands: Vec<Command> = vec![PutJurisdiction { name: territory.clone(), codes }.into()];
     for region in REGIONS {
@@ -121,13 +121,13 @@ pub(crate) fn install(depots: &[(DepotId, &[u8])], (signer, copies): (&[u8], u8)
     Some(commands)
 }
 
-/// So many copies in two regions, kept for so many days.
+/// Returns a backup policy that requires `copies` copies across two regions and keeps `daily` daily snapshots.
 pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
     let contract = Contract {
         rpo_s: 14_400,
         rto_s: 7_200,
         retention: Retention { daily, ..Retention::default() },
-        jurisdictions: BTreeSet::from([TERRITORY.parse().ok()?]),
+        jurisdictions: BTreeSet::from([JURISDICTION.parse().ok()?]),
         copies,
         regions: 2,
         cadence: Cadence::Every(Every { minutes: 60 }),

@@ -1,7 +1,7 @@
-//! What must hold at every moment of a run, each with its source.
+//! The invariants of a simulation run, each with a reference to its definition.
 //!
-//! Owns the findings. An invariant is told of what happened, and answers at once when it is broken; some are settled at
-//! the end of a run, when everybody has caught up.
+//! Each checker is notified of events and reports a violation immediately. Some checks run only at the end, when all
+//! members have caught up.
 
 mod audit;
 mod digests;
@@ -35,25 +35,25 @@ use fences::Fences;
 use hand_overs::HandOvers;
 use leaders::Leaders;
 use logs::Logs;
-use promises::Promises;
+use promises::Durability;
 use protection::Protection;
-use spread::Spread;
+use spread::CrossRegion;
 use states::States;
 use time::Time;
 use tokens::Tokens;
 use votes::Votes;
 
-/// Something that must hold, and did not.
+/// An invariant violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broken {
-    /// Which invariant.
+    /// The name of the invariant.
     pub invariant: &'static str,
-    /// What was seen.
+    /// A description of the observed violation.
     pub seen: String,
 }
 
 impl Broken {
-    /// A finding.
+    /// Creates a violation.
     pub fn new(invariant: &'static str, seen: String) -> Self {
         Self { invariant, seen }
     }
@@ -67,27 +67,27 @@ impl fmt::Display for Broken {
 
 impl std::error::Error for Broken {}
 
-/// What was said to those who ask for more than registers.
+/// Checks the responses to the actors, which send commands other than register operations.
 #[derive(Default)]
-pub(crate) struct Deeds {
-    /// Who was let in by tokens.
+pub(crate) struct ActorChecks {
+    /// The identities admitted by join tokens.
     pub(crate) tokens: Tokens,
-    /// Which writers were fenced off.
+    /// The upload epochs and the heads committed under them.
     pub(crate) fences: Fences,
-    /// Which snapshots are protected.
+    /// The snapshots reported as protected.
     pub(crate) protection: Protection,
 }
 
-impl Deeds {
-    fn settled(&self, member: &Member) -> Result<(), Broken> {
+impl ActorChecks {
+    fn check_final(&self, member: &Member) -> Result<(), Broken> {
         let rows = member.machine().rows();
-        self.tokens.settled(rows)?;
-        self.fences.settled(rows, SourceId([1; 16]))?;
-        self.protection.settled(rows)
+        self.tokens.check_final(rows)?;
+        self.fences.check_final(rows, SourceId([1; 16]))?;
+        self.protection.check_final(rows)
     }
 }
 
-/// All invariants of a group.
+/// All invariant checkers of a cluster.
 #[derive(Default)]
 pub(crate) struct Invariants {
     elections: Elections,
@@ -95,19 +95,19 @@ pub(crate) struct Invariants {
     logs: Logs,
     states: States,
     digests: Digests,
-    promises: Promises,
+    durability: Durability,
     votes: Votes,
     time: Time,
-    spread: Spread,
+    cross_region: CrossRegion,
     hand_overs: HandOvers,
-    /// The host whose member was led astray: what it applies is not what the others do, until that is found.
-    astray: Option<usize>,
+    /// The host whose member was made to diverge. Its state differs from the others' until the divergence is detected.
+    divergent_host: Option<usize>,
     audit: Audit,
-    /// What was said to others than the register clients.
-    pub(crate) deeds: Deeds,
-    /// What clients asked for.
+    /// Checks the responses to clients other than the register clients.
+    pub(crate) checks: ActorChecks,
+    /// Tracks the clients' writes and their outcomes.
     pub(crate) effects: Effects,
-    /// The group that was founded.
+    /// The identity of the cluster, once it is bootstrapped.
     pub(crate) group: Option<GroupIdentity>,
 }
 
@@ -118,71 +118,71 @@ impl Invariants {
 
     pub(crate) fn applied(&mut self, host: usize, at: Position, outcome: u64) -> Result<(), Broken> {
         self.leaders.applied(at);
-        if self.is_astray(host) { Ok(()) } else { self.states.applied(host, at, outcome) }
+        if self.is_divergent(host) { Ok(()) } else { self.states.applied(host, at, outcome) }
     }
 
-    /// From here on this host's member has a state of its own; or none has.
-    pub(crate) fn lead_astray(&mut self, host: Option<usize>) {
-        self.astray = host;
+    /// Sets or clears the host whose member is expected to diverge.
+    pub(crate) fn set_divergent(&mut self, host: Option<usize>) {
+        self.divergent_host = host;
     }
 
-    /// Whether this host's member applies entries as no other does.
-    pub(crate) fn is_astray(&self, host: usize) -> bool {
-        self.astray == Some(host)
+    /// Whether this host's member was made to diverge.
+    pub(crate) fn is_divergent(&self, host: usize) -> bool {
+        self.divergent_host == Some(host)
     }
 
-    pub(crate) fn look_at(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
-        if !self.is_astray(host) {
-            self.digests.look_at(host, member)?;
-            // Its events tell other times.
-            self.audit.look_at(host, member)?;
+    pub(crate) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+        if !self.is_divergent(host) {
+            self.digests.observe(host, member)?;
+            // A divergent member's audit events have different timestamps.
+            self.audit.observe(host, member)?;
         }
-        self.logs.look_at(host, member)?;
-        self.leaders.look_at(host, member)?;
-        self.promises.look_at(host, member)?;
-        self.spread.look_at(member);
-        self.time.look_at(host, member)
+        self.logs.observe(host, member)?;
+        self.leaders.observe(host, member)?;
+        self.durability.observe(host, member)?;
+        self.cross_region.observe(member);
+        self.time.observe(host, member)
     }
 
-    /// Looks at how a member leads; a reign lasts for `least` before it is handed over.
-    pub(crate) fn led(&mut self, member: &Member, now: u64, least: u64, is_healing: bool) -> Result<(), Broken> {
-        self.hand_overs.look_at(member, now, least, is_healing)
+    /// Checks a member's leadership transfers. A leader term must last at least `least` before a transfer.
+    pub(crate) fn check_transfers(&mut self, member: &Member, now: u64, least: u64, is_healing: bool) -> Result<(), Broken> {
+        self.hand_overs.observe(member, now, least, is_healing)
     }
 
-    /// A member of a group that agrees across regions lies in this one.
+    /// Records the region of a member of a multi-region cluster.
     pub(crate) fn place(&mut self, id: MemberId, region: usize) {
-        self.spread.place(id, region);
+        self.cross_region.place(id, region);
     }
 
-    /// A member answered that an entry was applied.
+    /// Checks an entry that a member has acknowledged as applied.
     pub(crate) fn acknowledged(&self, member: &Member, at: Position) -> Result<(), Broken> {
-        self.spread.acknowledged(member, at)
+        self.cross_region.acknowledged(member, at)
     }
 
-    pub(crate) fn said(&mut self, envelope: &Envelope) -> Result<(), Broken> {
-        self.votes.said(envelope)
+    pub(crate) fn check_message(&mut self, envelope: &Envelope) -> Result<(), Broken> {
+        self.votes.check_message(envelope)
     }
 
-    /// From here on a member must not be heard any more.
-    pub(crate) fn silence(&mut self, id: MemberId) {
-        self.votes.silence(id);
+    /// Records that a member must not send any more messages.
+    pub(crate) fn expect_silence(&mut self, id: MemberId) {
+        self.votes.expect_silence(id);
     }
 
-    /// A member's disk confirms what it does not keep: what it forgets is no fault of its own.
-    pub(crate) fn excuse(&mut self, id: MemberId) {
-        self.promises.excuse(id);
-        self.votes.excuse(id);
+    /// Exempts a member from the durability checks, because its disk acknowledges writes that it does not persist.
+    pub(crate) fn exempt(&mut self, id: MemberId) {
+        self.durability.exempt(id);
+        self.votes.exempt(id);
     }
 
-    /// Settles what can only be told when everybody has caught up.
-    pub(crate) fn settled(&self, host: usize, member: &Member) -> Result<(), Broken> {
-        Digests::settled(host, member)?;
-        self.effects.settled(member)?;
+    /// Runs the checks that require all members to have caught up.
+    pub(crate) fn check_final(&self, host: usize, member: &Member) -> Result<(), Broken> {
+        Digests::check_final(host, member)?;
+        self.effects.check_final(member)?;
         if host > 0 {
-            // All states are equal by now: what holds in one holds in all.
+            // All states are equal at this point, so checking one is enough.
             return Ok(());
         }
-        self.audit.settled(member.machine().rows())?;
-        self.deeds.settled(member)
+        self.audit.check_final(member.machine().rows())?;
+        self.checks.check_final(member)
     }
 }

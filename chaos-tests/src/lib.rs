@@ -1,8 +1,9 @@
-//! What no single package can show of itself.
+//! Simulations and fault tests that span several packages.
 //!
-//! This package stands above all others, so it may look at each of them. Its library simulates whole groups from one
-//! seed ([`world`]), and agents with their depots ([`sites`]); it judges what clients saw ([`oracle`]) and what must hold at every moment ([`invariants`]), and runs groups
-//! of real processes ([`processes`]). Its test `tidy` holds the source tree to the project's habits.
+//! This package is at the top of the dependency graph, so it may use any other. Its library simulates coordinator
+//! clusters ([`world`]) and agents with their depots ([`sites`]) from one seed, checks client histories for
+//! linearizability ([`oracle`]), checks [`invariants`] throughout a run, and runs clusters of real processes
+//! ([`processes`]). Its `tidy` test enforces the project's source tree conventions.
 
 pub mod dice;
 mod installation;

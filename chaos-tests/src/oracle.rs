@@ -1,23 +1,23 @@
-//! Judges whether what clients saw could have come from one correct object.
+//! Checks client histories for linearizability.
 //!
-//! Owns the histories of operations, the specifications of the objects that operations act on, and the search for an
-//! order that explains the answers. Never looks at a clock, never draws a random number: equal histories get equal
-//! verdicts after equally many steps, on every machine. Nothing here is stored, so nothing has to survive a crash.
+//! Contains the operation histories, the sequential specifications of the objects, and the search for an order that
+//! explains the responses. It uses no clock and no randomness: equal histories give equal results after the same number
+//! of steps on every machine. Nothing is persisted, so there is no crash recovery.
 //!
 //! ```text
-//!   clients ──► Recorder ──finish──► History ──┐
-//!                invoke, answered, lost        │      one part       ┌─► Linearizable
-//!                                              ├─► check ──► search ─┼─► Violation ──► shrink ──► timeline
-//!   register, counter, list, claim ──► Spec ───┘       a key         └─► Unknown: out of steps
+//! clients ──► Recorder ──finish──► History ──┐
+//!              invoke, answered, lost        │    one partition    ┌─► Linearizable
+//!                                            ├─► check ──► search ─┼─► Violation ──► shrink ──► timeline
+//! register, counter, list, claim ──► Spec ───┘       per key       └─► Unknown: out of steps
 //! ```
 //!
-//! **What is promised when a history is linearizable**: each operation took effect at one moment between its invocation
-//! and its answer, and the answers are those of a single object that does one thing after another (Herlihy and Wing,
-//! "Linearizability: a correctness condition for concurrent objects", 1990).
+//! **A history is linearizable** if each operation took effect at one instant between its invocation and its response,
+//! and the responses match those of a single sequential object (Herlihy and Wing, "Linearizability: a correctness
+//! condition for concurrent objects", 1990).
 //!
-//! **A lost operation is unknown, never failed.** Its client died or gave up waiting. It may take effect at any moment
-//! after its invocation, however late, or never. Treating it as failed would call correct systems wrong; treating it as
-//! done would call wrong systems correct.
+//! **The outcome of a lost operation is unknown, not failed.** Its client crashed or timed out, so it may take effect
+//! at any time after its invocation, or never. Treating it as failed would reject correct systems; treating it as
+//! completed would accept incorrect ones.
 
 mod history;
 pub mod spec;

@@ -1,13 +1,13 @@
-//! Members as processes, on one machine: the real program, real files, real sockets.
+//! Runs a cluster as local processes, with the real binary, files and sockets.
 //!
-//! Owns what stands around them: links between members, and from clients to members, that can be cut; processes that can
-//! be killed and stopped, and whose clocks can be wrong; clients that write down what they were told, and plans drawn from a
-//! seed. The plan replays from its number; what the processes make of it does not, since their time is the machine's.
+//! The harness provides TCP proxies (links) between members and from clients to members, which can be cut; processes
+//! that can be killed, paused or given a wrong clock; clients that record a history; and fault plans generated from a
+//! seed. The seed reproduces the plan but not the processes' behaviour, because they run in real time.
 //!
 //! ```text
-//!   member 1 ──► link 1→2 ──► member 2 ◄── link ◄── clients ──► history ──► oracle
-//!        ▲                        │
-//!        └───── link 2→1 ◄────────┘
+//! member 1 ──► link 1→2 ──► member 2 ◄── link ◄── clients ──► history ──► oracle
+//!     ▲                        │
+//!     └───── link 2→1 ◄────────┘
 //! ```
 
 pub mod clients;

@@ -1,16 +1,17 @@
-//! Agents and depots on virtual time: their own couriers, spools, servers and stores, on simulated disks and links.
+//! Simulates an agent and depots in virtual time, with their real uploader, spool, servers and stores on simulated
+//! disks and links.
 //!
 //! ```text
-//!   snapshots ──► agent: spool ─ courier ══ links ══► depots: server ─ store ◄── copies ──► each other
-//!                             │                          │
-//!                             └──────► desk: the group's state machine ◄──┘
+//!   snapshots ──► agent: spool ─ uploader ══ links ══► depots: server ─ store ◄── replication ──► other depots
+//!                             │                           │
+//!                             └──► stub coordinator ◄─────┘
 //! ```
 //!
-//! Owns the course of a run: a phase in which faults are drawn, and one in which nothing fails any more and everything has to
-//! come to its place within a deadline. All of it lives on one thread and one runtime, whose clock leaps from one wait to the
-//! next, so that a seed always gives the same run. The group itself is its state machine alone, which answers, is silent, or
-//! does what it is asked for without a word; what becomes of the group under faults is the business of [`crate::world`].
-//! [`regions`] runs all of them together.
+//! A run has a fault phase, followed by a healing phase in which every snapshot must reach its depots before a
+//! deadline. Everything runs on one thread and one runtime, whose clock skips ahead to the next timer, so a seed always
+//! gives the same run. The coordinator is only its state machine, which may respond, be unavailable, or apply a command
+//! and lose the response. [`crate::world`] tests the cluster itself under faults, and [`regions`] runs members, agents
+//! and depots together.
 
 mod agent;
 mod depot;
@@ -37,49 +38,49 @@ use crate::installation::{AGENT, REGIONS};
 use crate::invariants::Broken;
 use agent::AgentHost;
 use depot::DepotHost;
-use desk::Desk;
-use diary::Diary;
+use desk::StubCoordinator;
+use diary::EventLog;
 use domain::Domain;
 use faults::Nemesis;
 use links::Links;
 pub use plan::{Ordeal, Plan};
 
-/// How often it is looked whether everything has come to its place.
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+/// Interval between checks for whether every snapshot has reached its depots.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How a run ended.
+/// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// A digest over everything that was noted, in its order.
+    /// A digest of all recorded events, in order.
     pub trace: [u8; 32],
-    /// Snapshots that the agent had in its spool, all of which are protected now.
+    /// The number of snapshots that the agent spooled. All of them are protected at the end of the run.
     pub snapshots: u64,
-    /// Snapshots that were taken and not committed when the healing began.
+    /// The number of snapshots taken but not yet committed when the healing phase began.
     pub waited: u64,
-    /// The most lanes that were open to one depot at once.
+    /// The peak number of upload connections to one depot.
     pub lanes_max: usize,
-    /// What was reported to the group, and how often.
+    /// The incidents reported to the coordinator, counted by kind.
     pub incidents: BTreeMap<IncidentKind, u64>,
-    /// Virtual time that passed.
+    /// The elapsed virtual time.
     pub elapsed: Duration,
-    /// What went wrong on purpose, and how often.
+    /// The injected faults, counted by kind.
     pub faults: BTreeMap<&'static str, u64>,
 }
 
-/// Everybody.
+/// All components of a run.
 struct Site {
     plan: Plan,
-    diary: Arc<Diary>,
+    log: Arc<EventLog>,
     domain: Arc<Domain>,
-    desk: Arc<Desk>,
+    coordinator: Arc<StubCoordinator>,
     links: Arc<Links>,
     agent: AgentHost,
     depots: Vec<Arc<DepotHost>>,
 }
 
-/// Runs a plan to its end, and says what broke, if anything did.
+/// Runs a plan to its end, and returns its report or the first invariant violation.
 pub fn run(plan: Plan) -> Result<Report, Broken> {
-    on_virtual_time(async { Site::set_up(plan)?.live().await })
+    on_virtual_time(async { Site::set_up(plan)?.run_to_end().await })
 }
 
 /// Runs a simulation on this thread. A panic in one of its tasks fails it.
@@ -88,7 +89,7 @@ fn on_virtual_time<T>(simulation: impl Future<Output = Result<T, Broken>>) -> Re
     PANICS.set(0);
     let _one = OneThread::here();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    let runtime = runtime.map_err(|error| unfit(&error))?;
+    let runtime = runtime.map_err(|error| simulator_error(&error))?;
     let report = runtime.block_on(simulation);
     match PANICS.get() {
         0 => report,
@@ -97,7 +98,7 @@ fn on_virtual_time<T>(simulation: impl Future<Output = Result<T, Broken>>) -> Re
 }
 
 thread_local! {
-    /// Panics on this thread. The runtime keeps those of its tasks to itself.
+    /// The number of panics on this thread. The runtime catches task panics, so a panic hook counts them.
     static PANICS: Cell<u32> = const { Cell::new(0) };
 }
 
@@ -113,7 +114,7 @@ fn count_panics() {
 }
 
 impl Drop for Site {
-    /// Processes hold those whom they ask, who know them in turn.
+    /// Processes and hosts form reference cycles, so the processes must be stopped to be freed.
     fn drop(&mut self) {
         self.agent.stop(Unsynced::Lost);
         self.depots.iter().for_each(|depot| depot.stop(Unsynced::Lost));
@@ -122,57 +123,57 @@ impl Drop for Site {
 
 impl Site {
     fn set_up(plan: Plan) -> Result<Self, Broken> {
-        let diary = Arc::new(Diary::new(plan.seed));
-        let domain = Arc::new(Domain::new(plan.seed).map_err(|error| unfit(error.as_ref()))?);
+        let log = Arc::new(EventLog::new(plan.seed));
+        let domain = Arc::new(Domain::new(plan.seed).map_err(|error| simulator_error(error.as_ref()))?);
         let depots: Vec<Arc<DepotHost>> =
-            (1..=plan.depots).map(|number| DepotHost::new(number, &diary).map(Arc::new)).collect::<Result<_, _>>()?;
-        let desk = Arc::new(Desk::new(&plan, &domain, &depots, &diary)?);
-        let own = links::peer(REGIONS[0], "agent", AGENT.0).map_err(|error| unfit(&error))?;
+            (1..=plan.depots).map(|number| DepotHost::new(number, &log).map(Arc::new)).collect::<Result<_, _>>()?;
+        let coordinator = Arc::new(StubCoordinator::new(&plan, &domain, &depots, &log)?);
+        let own = links::peer(REGIONS[0], "agent", AGENT.0).map_err(|error| simulator_error(&error))?;
         let links = Arc::new(Links::new(own, plan.piece_takes, depots.clone()));
-        let agent = AgentHost::new(&plan, &domain, &desk, &links, &diary);
-        Ok(Self { plan, diary, domain, desk, links, agent, depots })
+        let agent = AgentHost::new(&plan, &domain, &coordinator, &links, &log);
+        Ok(Self { plan, log, domain, coordinator, links, agent, depots })
     }
 
-    async fn live(self) -> Result<Report, Broken> {
+    async fn run_to_end(self) -> Result<Report, Broken> {
         for depot in &self.depots {
-            depot.start(&self.desk, &self.depots, None)?;
+            depot.start(&self.coordinator, &self.depots, None)?;
         }
         self.agent.start(None);
         let mut nemesis = Nemesis::new(&self.plan);
         nemesis.begin(&self);
-        while self.diary.elapsed() < self.plan.length {
+        while self.log.elapsed() < self.plan.length {
             pause(nemesis.gap()).await;
-            nemesis.strike(&self).await?;
+            nemesis.inject(&self).await?;
             self.require_delivered()?;
-            self.diary.found()?;
+            self.log.check_violation()?;
         }
-        let waited = (self.agent.taken().len() as u64).saturating_sub(self.desk.newest());
+        let waited = (self.agent.taken().len() as u64).saturating_sub(self.coordinator.newest());
         nemesis.heal(&self).await?;
-        let deadline = self.diary.elapsed() + self.plan.healing;
-        while let Err(missing) = self.is_whole() {
-            self.diary.found()?;
-            if self.diary.elapsed() > deadline {
+        let deadline = self.log.elapsed() + self.plan.healing;
+        while let Err(missing) = self.check_recovered() {
+            self.log.check_violation()?;
+            if self.log.elapsed() > deadline {
                 return Err(Broken::new("liveness", format!("not everything came to its place: {missing}")));
             }
-            pause(LOOK_EVERY).await;
+            pause(CHECK_INTERVAL).await;
         }
-        self.judge()?;
-        self.diary.found()?;
-        let (trace, elapsed) = (self.diary.trace(), self.diary.elapsed());
-        let (lanes_max, incidents) = (self.links.lanes_max(), self.desk.incidents());
+        self.check_final()?;
+        self.log.check_violation()?;
+        let (trace, elapsed) = (self.log.trace(), self.log.elapsed());
+        let (lanes_max, incidents) = (self.links.lanes_max(), self.coordinator.incidents());
         Ok(Report {
             trace,
             waited,
             lanes_max,
             incidents,
-            snapshots: self.desk.newest(),
+            snapshots: self.coordinator.newest(),
             elapsed,
-            faults: nemesis.struck(),
+            faults: nemesis.injected(),
         })
     }
 }
 
-/// The simulation itself does not work.
-fn unfit(error: &(dyn std::error::Error + 'static)) -> Broken {
+/// Reports a failure of the simulator itself.
+fn simulator_error(error: &(dyn std::error::Error + 'static)) -> Broken {
     Broken::new("simulator", error.to_string())
 }

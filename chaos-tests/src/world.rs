@@ -1,13 +1,13 @@
-//! A whole group on virtual time: hosts with simulated disks, a network that loses things, clients, and an operator.
+//! Simulates a coordinator cluster in virtual time, with simulated disks, a lossy network, clients and an operator.
 //!
-//! Owns the order of events, which is the only order there is: one queue, one thread, one seed. The members are the real
-//! ones, with their log, their state and their database. A run has a safety phase, in which faults are drawn, and a
-//! healing phase, in which nothing fails any more and the group has to come back within a deadline.
+//! One event queue on one thread orders everything, so a run depends only on its seed. The members are the real
+//! implementation, including log, state machine and state store. A run has a safety phase, in which faults are
+//! injected, and a healing phase, in which the cluster must recover before a deadline.
 //!
 //! ```text
-//!   queue ──► tick, delivery, restart, client, fault ──► host ──► member: take …, turn ──► effects ──► queue
+//!   queue ──► tick, delivery, restart, client, fault ──► host ──► member's event loop ──► effects ──► queue
 //!                                                                        │
-//!                                                             invariants after each turn
+//!                                                         invariants after each iteration
 //! ```
 
 mod clients;
@@ -35,12 +35,12 @@ use strongroom_coordinator::raft::Role;
 
 use crate::dice::Dice;
 use crate::invariants::{Broken, Invariants};
-use clients::{Asked, Clients, Reply};
+use clients::{InFlightRequest, Clients, Reply};
 use faults::Fault;
 use host::Host;
 use network::Network;
 pub use outlived::stands_still;
-use places::Places;
+use places::OperatorSession;
 pub use plan::Plan;
 pub use struck::Step;
 
@@ -49,11 +49,11 @@ pub type Nanos = u64;
 /// One virtual millisecond.
 pub const MS: Nanos = 1_000_000;
 
-/// A host's number.
+/// The index of a host.
 pub type HostNumber = usize;
 
-/// Something that is to happen.
-enum What {
+/// A simulation event.
+enum SimEvent {
     Tick { host: HostNumber, life: u64 },
     Deliver { host: HostNumber, bytes: Vec<u8> },
     DeliverSnapshot { from: HostNumber, host: HostNumber, envelope: Vec<u8>, bytes: Vec<u8> },
@@ -61,72 +61,72 @@ enum What {
     Work { host: HostNumber, life: u64, event: Box<MemberEvent> },
     Job { host: HostNumber, life: u64, job: Job },
     Start { host: HostNumber },
-    Ask { client: usize },
-    Arrive { host: HostNumber, asked: Box<Asked> },
+    SendRequest { client: usize },
+    Arrive { host: HostNumber, asked: Box<InFlightRequest> },
     Answer { client: usize, attempt: u64, reply: Reply },
-    GiveUp { client: usize, attempt: u64 },
+    Timeout { client: usize, attempt: u64 },
     Fault(Fault),
     Operate,
 }
 
-/// An event with its time; events of one time happen in the order in which they were planned.
-struct Planned {
+/// A scheduled event. Events with the same time run in the order in which they were scheduled.
+struct Scheduled {
     at: Nanos,
     number: u64,
-    what: What,
+    event: SimEvent,
 }
 
-impl PartialEq for Planned {
+impl PartialEq for Scheduled {
     fn eq(&self, other: &Self) -> bool {
         (self.at, self.number) == (other.at, other.number)
     }
 }
 
-impl Eq for Planned {}
+impl Eq for Scheduled {}
 
-impl PartialOrd for Planned {
+impl PartialOrd for Scheduled {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Planned {
+impl Ord for Scheduled {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         (self.at, self.number).cmp(&(other.at, other.number))
     }
 }
 
-/// How a run ended.
+/// The result of a run.
 #[derive(Debug)]
 pub struct Report {
-    /// A digest over everything that happened, in its order.
+    /// A digest of all traced events, in order.
     pub trace: [u8; 32],
-    /// Virtual time that passed.
+    /// The elapsed virtual time.
     pub elapsed: Nanos,
-    /// Events that happened.
+    /// The number of events processed.
     pub events: u64,
-    /// Operations of clients that were answered.
+    /// The number of client operations that got a response.
     pub answered: u64,
-    /// The most events that one turn of a member took.
+    /// The largest number of events that a member processed in one event loop iteration.
     pub batch_largest: usize,
-    /// Faults that struck, by kind.
+    /// The injected faults, counted by kind.
     pub faults: BTreeMap<&'static str, u64>,
-    /// What took effect besides writes of registers, by its action.
+    /// The successful commands other than register writes, counted by action.
     pub done: BTreeMap<&'static str, u64>,
 }
 
-/// A run under way.
+/// A running simulation.
 pub struct World {
     plan: Plan,
     now: Nanos,
-    queue: BinaryHeap<Reverse<Planned>>,
-    planned: u64,
-    happened: u64,
+    queue: BinaryHeap<Reverse<Scheduled>>,
+    scheduled: u64,
+    processed: u64,
     trace: blake3::Hasher,
     hosts: Vec<Host>,
     network: Network,
     clients: Clients,
-    places: Places,
+    operator_session: OperatorSession,
     nemesis: Dice,
     is_healing: bool,
     invariants: Invariants,
@@ -135,20 +135,20 @@ pub struct World {
 }
 
 impl World {
-    /// A group that is yet to be founded.
+    /// Creates a simulation whose cluster is not yet bootstrapped.
     pub fn new(plan: Plan) -> Self {
         let seed = plan.seed;
         let hosts = (0..plan.hosts).map(|number| Host::new(seed, number as u64)).collect();
         let mut world = Self {
             now: 0,
             queue: BinaryHeap::new(),
-            planned: 0,
-            happened: 0,
+            scheduled: 0,
+            processed: 0,
             trace: blake3::Hasher::new(),
             hosts,
             network: Network::new(&plan),
             clients: Clients::new(&plan),
-            places: Places::default(),
+            operator_session: OperatorSession::default(),
             nemesis: Dice::new(seed, "nemesis"),
             is_healing: false,
             invariants: Invariants::default(),
@@ -160,7 +160,7 @@ impl World {
         world
     }
 
-    /// Runs to the end, and says what broke, if anything did.
+    /// Runs to the end, and returns the report or the first invariant violation.
     pub fn run(mut self) -> Result<Report, Broken> {
         self.play()?;
         Ok(self.report())
@@ -171,37 +171,37 @@ impl World {
         self.run_until(safety_end)?;
         self.heal();
         let deadline = self.now + self.plan.healing;
-        while self.now < deadline && !self.is_whole() {
+        while self.now < deadline && !self.has_recovered() {
             let step = self.now + 100 * MS;
             self.run_until(step)?;
         }
-        if !self.is_whole() {
+        if !self.has_recovered() {
             return Err(Broken::new("liveness", format!("the group did not heal: {}", self.describe())));
         }
         for (number, host) in self.hosts.iter().enumerate() {
             if let Some(member) = &host.member {
-                self.invariants.settled(number, member)?;
+                self.invariants.check_final(number, member)?;
             }
         }
-        self.clients.judge()
+        self.clients.check_history()
     }
 
     fn report(self) -> Report {
-        let Self { trace, now, happened, clients, batch_largest, faults, .. } = self;
+        let Self { trace, now, processed, clients, batch_largest, faults, .. } = self;
         let trace = *trace.finalize().as_bytes();
-        let (answered, done) = (clients.answered(), clients.staff_done());
-        Report { trace, elapsed: now, events: happened, answered, batch_largest, faults, done }
+        let (answered, done) = (clients.answered(), clients.actor_commands_done());
+        Report { trace, elapsed: now, events: processed, answered, batch_largest, faults, done }
     }
 
     fn begin(&mut self) {
         for host in 0..self.hosts.len() {
-            self.plan_in(0, What::Start { host });
+            self.schedule_in(0, SimEvent::Start { host });
         }
         for client in 0..self.clients.len() {
-            self.plan_in(500 * MS, What::Ask { client });
+            self.schedule_in(500 * MS, SimEvent::SendRequest { client });
         }
-        self.plan_in(100 * MS, What::Operate);
-        self.plan_next_fault();
+        self.schedule_in(100 * MS, SimEvent::Operate);
+        self.schedule_next_fault();
     }
 
     fn run_until(&mut self, until: Nanos) -> Result<(), Broken> {
@@ -209,52 +209,53 @@ impl World {
             if next.at > until {
                 break;
             }
-            let Some(Reverse(Planned { at, what, .. })) = self.queue.pop() else { break };
+            let Some(Reverse(Scheduled { at, event, .. })) = self.queue.pop() else { break };
             self.now = at;
-            self.happened += 1;
-            self.happen(what)?;
+            self.processed += 1;
+            self.dispatch(event)?;
         }
         self.now = until;
         Ok(())
     }
 
-    fn happen(&mut self, what: What) -> Result<(), Broken> {
-        match what {
-            What::Tick { host, life } => self.tick(host, life),
-            What::Deliver { host, bytes } => self.deliver(host, &bytes),
-            What::DeliverSnapshot { from, host, envelope, bytes } => {
+    fn dispatch(&mut self, event: SimEvent) -> Result<(), Broken> {
+        match event {
+            SimEvent::Tick { host, life } => self.tick(host, life),
+            SimEvent::Deliver { host, bytes } => self.deliver(host, &bytes),
+            SimEvent::DeliverSnapshot { from, host, envelope, bytes } => {
                 self.deliver_snapshot(from, host, &envelope, &bytes)
             }
-            What::Turn { host, life } => self.turn(host, life),
-            What::Work { host, life, event } => self.work(host, life, *event),
-            What::Job { host, life, job } => self.job(host, life, job),
-            What::Start { host } => self.start(host),
-            What::Ask { client } => {
+            SimEvent::Turn { host, life } => self.turn(host, life),
+            SimEvent::Work { host, life, event } => self.work(host, life, *event),
+            SimEvent::Job { host, life, job } => self.job(host, life, job),
+            SimEvent::Start { host } => self.start(host),
+            SimEvent::SendRequest { client } => {
                 self.ask(client);
                 Ok(())
             }
-            What::Arrive { host, asked } => self.arrive(host, *asked),
-            What::Answer { client, attempt, reply } => self.answer(client, attempt, reply),
-            What::GiveUp { client, attempt } => self.give_up(client, attempt),
-            What::Fault(fault) => self.strike(fault),
-            What::Operate => self.operate(),
+            SimEvent::Arrive { host, asked } => self.arrive(host, *asked),
+            SimEvent::Answer { client, attempt, reply } => self.answer(client, attempt, reply),
+            SimEvent::Timeout { client, attempt } => self.time_out(client, attempt),
+            SimEvent::Fault(fault) => self.inject(fault),
+            SimEvent::Operate => self.operate(),
         }
     }
 
-    fn plan_in(&mut self, delay: Nanos, what: What) {
-        self.planned += 1;
-        self.queue.push(Reverse(Planned { at: self.now + delay, number: self.planned, what }));
+    fn schedule_in(&mut self, delay: Nanos, event: SimEvent) {
+        self.scheduled += 1;
+        self.queue.push(Reverse(Scheduled { at: self.now + delay, number: self.scheduled, event }));
     }
 
-    /// Notes something in the trace.
+    /// Adds an event to the trace.
     fn note(&mut self, kind: u8, place: usize, detail: &[u8]) {
         self.trace.update(&self.now.to_le_bytes());
         self.trace.update(&[kind, u8::try_from(place).unwrap_or(u8::MAX)]);
         self.trace.update(detail);
     }
 
-    /// Whether everything that should live does, agrees, and clients get what they ask for.
-    fn is_whole(&self) -> bool {
+    /// Whether the cluster has recovered: all members are running voters with equal states, one leads (in the preferred
+    /// region, if any), and all clients have finished.
+    fn has_recovered(&self) -> bool {
         let members: Vec<_> = self.hosts.iter().filter_map(|host| host.member.as_ref()).collect();
         let wanted = self.hosts.len();
         let leads = members.iter().filter(|member| member.standing().role == Role::Leader).count();
@@ -268,7 +269,7 @@ impl World {
             && members.iter().all(|member| member.machine().configuration().voters.len() == wanted)
             && !first.machine().configuration().is_joint()
             && self.clients.are_done()
-            && self.is_well_led()
+            && self.has_preferred_leader()
     }
 
     fn describe(&self) -> String {

@@ -1,4 +1,4 @@
-//! Three members of etcd, and clients that speak its protocol.
+//! A three-member etcd cluster and clients for it.
 
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tonic_prost::ProstCodec;
 
 use super::load::Client;
 
-/// Connections that clients share, on both sides.
+/// Number of connections that the clients share, for both etcd and Strongroom.
 pub(crate) const CONNECTIONS: usize = 16;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -29,11 +29,11 @@ struct RangeRequest {
     key: Vec<u8>,
 }
 
-/// What we need of an answer is that it is one.
+/// A message without fields, used where the content is irrelevant.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Anything {}
+struct EmptyMessage {}
 
-/// A running group.
+/// A running etcd cluster.
 pub(crate) struct Etcd {
     children: Vec<Child>,
     channels: Vec<Channel>,
@@ -49,12 +49,12 @@ impl Drop for Etcd {
     }
 }
 
-/// Whether there is an etcd on this machine.
+/// Whether etcd is installed.
 pub(crate) fn is_installed() -> bool {
     Command::new("etcd").arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
 }
 
-/// Starts three members, and waits until they answer.
+/// Starts three members and waits until they respond.
 pub(crate) async fn start() -> Etcd {
     let folder = TempDir::new().expect("a folder");
     let ports: Vec<(u16, u16)> = (0..3).map(|_| (free_port(), free_port())).collect();
@@ -77,7 +77,7 @@ pub(crate) async fn start() -> Etcd {
     let children = children.collect();
     let deadline = SystemClock.monotonic().plus(Duration::from_secs(30));
     let mut channels = Vec::new();
-    // The leader answers fastest, and clients of ours ask the leader too.
+    // The leader responds fastest, and the Strongroom clients also connect to the leader.
     let leader = leader(&ports, deadline).await;
     for _ in 0..CONNECTIONS {
         channels.push(connect(leader).await.expect("etcd answers"));
@@ -102,7 +102,7 @@ async fn leader(ports: &[(u16, u16)], deadline: strongroom_platform::clock::Mono
         assert!(SystemClock.monotonic() < deadline, "etcd has no leader");
         for (port, _) in ports {
             let Some(channel) = connect(*port).await else { continue };
-            let reply: Option<StatusReply> = call(&channel, "/etcdserverpb.Maintenance/Status", Anything {}).await;
+            let reply: Option<StatusReply> = call(&channel, "/etcdserverpb.Maintenance/Status", EmptyMessage {}).await;
             let Some(reply) = reply else { continue };
             if reply.leader != 0 && reply.header.as_ref().map(|header| header.member) == Some(reply.leader) {
                 return *port;
@@ -138,7 +138,7 @@ pub(crate) fn client(etcd: &Etcd, number: usize, kind: &str) -> Client {
         let (channel, key) = (channel.clone(), format!("place-{number}").into_bytes());
         let value = format!("{counter:032}").into_bytes();
         Box::pin(async move {
-            let answered: Option<Anything> = if is_write {
+            let answered: Option<EmptyMessage> = if is_write {
                 call(&channel, "/etcdserverpb.KV/Put", PutRequest { key, value }).await
             } else {
                 call(&channel, "/etcdserverpb.KV/Range", RangeRequest { key }).await
@@ -148,7 +148,7 @@ pub(crate) fn client(etcd: &Etcd, number: usize, kind: &str) -> Client {
     })
 }
 
-/// A port that nobody listens on at the moment.
+/// Returns a port that is currently unused.
 pub(crate) fn free_port() -> u16 {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.local_addr().expect("an address").port()

@@ -1,4 +1,4 @@
-//! Clients that ask as fast as they are answered.
+//! Closed-loop load generator: each client sends its next request as soon as it has a response.
 
 use std::fmt;
 use std::pin::Pin;
@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use strongroom_platform::clock::{Clock, SystemClock};
 
-/// One client: asks once, and panics if it is refused.
+/// A client. Each call sends one request and panics if it is rejected.
 pub(crate) type Client = Box<dyn FnMut() -> Pin<Box<dyn Future<Output = ()>>>>;
 
-/// What was measured of one side.
+/// Throughput and latency of one system.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rate {
-    /// Answers a second.
+    /// Responses per second.
     pub(crate) per_second: f64,
-    /// The median time to an answer, in milliseconds.
+    /// Median latency in milliseconds.
     pub(crate) p50_ms: f64,
-    /// The time within which 99 of 100 were answered.
+    /// 99th percentile latency in milliseconds.
     pub(crate) p99_ms: f64,
 }
 
-/// Both sides of one figure.
+/// The results of both systems for one request kind and client count.
 #[derive(Debug)]
 pub(crate) struct Figure {
     pub(crate) kind: &'static str,
@@ -47,7 +47,7 @@ impl fmt::Display for Figure {
 }
 
 impl Figure {
-    /// The medians of each kind and number of clients, in the order of the first round.
+    /// Returns the medians for each request kind and client count, in the order of the first round.
     pub(crate) fn medians(figures: &[Self]) -> Vec<Self> {
         let mut medians: Vec<Self> = Vec::new();
         for first in figures {
@@ -78,7 +78,7 @@ impl Figure {
         })
     }
 
-    /// Medians and samples as one document.
+    /// Formats the medians and samples as one JSON document.
     pub(crate) fn to_json(figures: &[Self]) -> String {
         let rows = |figures: &[Self]| figures.iter().map(Self::json).collect::<Vec<_>>();
         let document = serde_json::json!({ "medians": rows(&Self::medians(figures)), "samples": rows(figures) });
@@ -87,7 +87,7 @@ impl Figure {
 }
 
 impl Rate {
-    /// The median of each number by itself.
+    /// Computes the median of each field independently.
     fn median(rates: impl Iterator<Item = Self>) -> Self {
         let rates: Vec<Self> = rates.collect();
         let middle = |number: fn(&Self) -> f64| {
@@ -99,7 +99,7 @@ impl Rate {
     }
 }
 
-/// Lets so many clients ask for a while; the first tenth does not count.
+/// Runs `clients` clients for `length`. The first tenth is warm-up and is not measured.
 pub(crate) async fn measure(clients: usize, length: Duration, new: impl Fn(usize) -> Client) -> Rate {
     let local = tokio::task::LocalSet::new();
     let start = SystemClock.monotonic();

@@ -1,4 +1,4 @@
-//! Three members of ours, and clients of theirs.
+//! A three-member Strongroom cluster and clients for it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -16,15 +16,15 @@ use tonic::transport::Channel;
 use super::etcd::CONNECTIONS;
 use super::load::Client;
 
-/// A running group, and the connections that its clients share.
-pub(crate) struct Group {
+/// A running cluster and the connections that its clients share.
+pub(crate) struct RunningCluster {
     channels: Vec<Channel>,
     runs: AtomicU64,
     _cluster: Cluster,
     _folder: TempDir,
 }
 
-/// Founds a group and has two more join. Needs a runtime of several threads, since its programs are waited for.
+/// Bootstraps a cluster and adds two members. Needs a multi-threaded runtime, because it blocks on subprocesses.
 pub(crate) async fn found() -> (Cluster, TempDir) {
     let folder = TempDir::new().expect("a folder");
     let mut cluster = Cluster::found_directly(folder.path().to_owned()).await.expect("a group");
@@ -34,18 +34,18 @@ pub(crate) async fn found() -> (Cluster, TempDir) {
     (cluster, folder)
 }
 
-/// Connects to the leader, on the runtime that the clients will be on.
-pub(crate) async fn connect((cluster, folder): (Cluster, TempDir)) -> Group {
+/// Connects to the leader. Call this on the runtime that will run the clients.
+pub(crate) async fn connect((cluster, folder): (Cluster, TempDir)) -> RunningCluster {
     let mut channels = Vec::new();
     for _ in 0..CONNECTIONS {
         let channel = until(PATIENCE, async || cluster.leader_channel().await.ok_or_else(|| "nobody leads".to_owned()));
         channels.push(channel.await.expect("a leader"));
     }
-    Group { channels, runs: AtomicU64::new(0), _cluster: cluster, _folder: folder }
+    RunningCluster { channels, runs: AtomicU64::new(0), _cluster: cluster, _folder: folder }
 }
 
 /// A client that writes or reads.
-pub(crate) fn client(group: &Group, number: usize, kind: &str) -> Client {
+pub(crate) fn client(group: &RunningCluster, number: usize, kind: &str) -> Client {
     let channel = group.channels[number % group.channels.len()].clone();
     let is_write = kind == "write";
     let run = group.runs.fetch_add(1, Ordering::Relaxed);

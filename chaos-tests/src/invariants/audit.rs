@@ -1,5 +1,5 @@
-//! The audit log only grows: each head that a member ever had, which is what a checkpoint promises, is that of a beginning
-//! of the log as it is in the end (RFC 6962, section 2.1.2; C2SP `tlog-checkpoint`).
+//! The audit log is append-only: every tree head that a member has had, and that a checkpoint could therefore sign, is
+//! the head of a prefix of the final log (RFC 6962, section 2.1.2; C2SP `tlog-checkpoint`).
 
 use std::collections::BTreeMap;
 
@@ -11,22 +11,22 @@ use strongroom_core::audit::{Frontier, TreeHead, leaf_hash};
 
 use super::Broken;
 
-/// Entries between two looks at a member's head: a look takes as long as some entries.
-const LOOK_EVERY: u64 = 16;
-/// Events that are read at once.
-const EVENTS_AT_ONCE: usize = 4_096;
+/// Number of entries between samples of a member's tree head. A sample costs as much as applying several entries.
+const SAMPLE_INTERVAL: u64 = 16;
+/// Number of events read per page.
+const EVENTS_PER_PAGE: usize = 4_096;
 
 #[derive(Default)]
 pub(super) struct Audit {
     heads: BTreeMap<u64, TreeHead>,
-    /// Where each host stood at the last look.
-    looked: BTreeMap<usize, LogIndex>,
+    /// The log index at which each host was last sampled.
+    last_sampled: BTreeMap<usize, LogIndex>,
 }
 
 impl Audit {
-    pub(super) fn look_at(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
         let at = member.machine().position().index;
-        if !at.0.is_multiple_of(LOOK_EVERY) || self.looked.insert(host, at) == Some(at) {
+        if !at.0.is_multiple_of(SAMPLE_INTERVAL) || self.last_sampled.insert(host, at) == Some(at) {
             return Ok(());
         }
         let now = head(member.machine().rows()).map_err(|error| Broken::new("audit", format!("{error:?}")))?;
@@ -38,8 +38,8 @@ impl Audit {
         }
     }
 
-    /// Builds the tree anew, and compares each head that was seen on the way.
-    pub(super) fn settled(&self, rows: &Rows) -> Result<(), Broken> {
+    /// Rebuilds the tree and compares it with every sampled head.
+    pub(super) fn check_final(&self, rows: &Rows) -> Result<(), Broken> {
         let differing = self.differing(rows).map_err(|error| Broken::new("audit", format!("{error:?}")))?;
         match differing {
             None => Ok(()),
@@ -51,14 +51,14 @@ impl Audit {
         let (mut tree, mut after) = (Frontier::new(), None);
         let mut seen = self.heads.values().copied().peekable();
         loop {
-            let events = rows.list::<AuditEvents>(&[], after.as_ref(), EVENTS_AT_ONCE)?;
+            let events = rows.list::<AuditEvents>(&[], after.as_ref(), EVENTS_PER_PAGE)?;
             for (_, event) in &events {
                 while let Some(head) = seen.next_if(|head| head.size.0 <= tree.size().0) {
                     if head != tree.head() {
                         return Ok(Some(head));
                     }
                 }
-                // A log of 2^63 events does not fit in here.
+                // Appending fails only at 2^63 events, which no run reaches.
                 if tree.append(leaf_hash(event)).is_err() {
                     return Ok(None);
                 }

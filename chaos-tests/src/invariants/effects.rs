@@ -1,5 +1,6 @@
-//! A request of a session takes effect once, however often it is sent, and one that was acknowledged did (Ongaro,
-//! "Consensus: Bridging Theory and Practice", 2014, §6.3). The audit log is the witness: it has an event for each effect.
+//! A session's request takes effect at most once, however often it is sent, and an acknowledged request has taken
+//! effect (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §6.3). The check uses the audit log, which has one
+//! event per effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,20 +10,20 @@ use strongroom_core::audit::AuditEvent;
 
 use super::Broken;
 
-/// Events that are read at once.
-const EVENTS_AT_ONCE: usize = 4_096;
+/// Number of events read per page.
+const EVENTS_PER_PAGE: usize = 4_096;
 
-/// What clients asked for, by the digest of the command; no two of them ask for the same.
+/// The clients' writes, keyed by command digest. Every write is distinct.
 #[derive(Default)]
 pub(crate) struct Effects {
-    asked: BTreeMap<[u8; 32], u64>,
+    submitted: BTreeMap<[u8; 32], u64>,
     acknowledged: BTreeSet<u64>,
     refused: BTreeSet<u64>,
 }
 
 impl Effects {
-    pub(crate) fn asked(&mut self, command: [u8; 32], value: u64) {
-        self.asked.insert(command, value);
+    pub(crate) fn submitted(&mut self, command: [u8; 32], value: u64) {
+        self.submitted.insert(command, value);
     }
 
     pub(crate) fn acknowledged(&mut self, value: u64) {
@@ -33,19 +34,19 @@ impl Effects {
         self.refused.insert(value);
     }
 
-    /// Compares with a member that has applied everything.
-    pub(crate) fn settled(&self, member: &Member) -> Result<(), Broken> {
+    /// Compares the writes with the audit log of a member that has applied every entry.
+    pub(crate) fn check_final(&self, member: &Member) -> Result<(), Broken> {
         let broken = |seen| Broken::new("effects", seen);
         let mut missing = self.acknowledged.clone();
         let mut done = BTreeSet::new();
         let mut after = None;
         loop {
-            let rows = member.machine().rows().list::<AuditEvents>(&[], after.as_ref(), EVENTS_AT_ONCE);
+            let rows = member.machine().rows().list::<AuditEvents>(&[], after.as_ref(), EVENTS_PER_PAGE);
             let rows = rows.map_err(|error| broken(format!("the audit log can't be read: {error:?}")))?;
             for (number, bytes) in &rows {
                 let event =
                     AuditEvent::decode(bytes).map_err(|_| broken(format!("event {} can't be read", number.0)))?;
-                let Some(value) = self.asked.get(&event.request.0).filter(|_| event.result.as_str().is_empty()) else {
+                let Some(value) = self.submitted.get(&event.request.0).filter(|_| event.result.as_str().is_empty()) else {
                     continue;
                 };
                 missing.remove(value);

@@ -1,5 +1,5 @@
-//! A writer that was fenced off never commits: once somebody was told of an epoch, no head of an earlier one is taken that
-//! was not under way by then (Kleppmann, "How to do distributed locking", 2016).
+//! A fenced writer never commits: once an epoch has been reported to any client, a head from an earlier epoch is
+//! accepted only if it was already in flight (Kleppmann, "How to do distributed locking", 2016).
 
 use std::collections::BTreeMap;
 
@@ -8,28 +8,28 @@ use strongroom_core::id::SourceId;
 
 use super::Broken;
 
-/// Heads that are looked at in the end, the newest of them.
+/// Number of most recent heads checked at the end of a run.
 const HEADS: usize = 1_000;
 
 #[derive(Default)]
 pub(crate) struct Fences {
     newest: u64,
-    /// Under which epoch each head came, by its place in the chain.
+    /// The epoch of each committed head, by sequence number.
     heads: BTreeMap<u64, u64>,
 }
 
 impl Fences {
-    /// The newest epoch that anybody was told of.
+    /// The newest epoch reported to any client.
     pub(crate) const fn newest(&self) -> u64 {
         self.newest
     }
 
-    /// Somebody was told that an epoch has begun.
+    /// Records that a new epoch was reported to a client.
     pub(crate) fn opened(&mut self, epoch: u64) {
         self.newest = self.newest.max(epoch);
     }
 
-    /// A writer was told that its head was taken. `newest` is what [`Self::newest`] was when it first sent it.
+    /// Records an acknowledged commit. `newest` is the value of [`Self::newest`] when the head was first sent.
     pub(crate) fn committed(&mut self, sequence: u64, epoch: u64, newest: u64) -> Result<(), Broken> {
         if epoch < newest {
             let seen = format!("head {sequence} came under epoch {epoch}, and {newest} had begun before it was sent");
@@ -43,7 +43,7 @@ impl Fences {
         }
     }
 
-    pub(super) fn settled(&self, rows: &Rows, source: SourceId) -> Result<(), Broken> {
+    pub(super) fn check_final(&self, rows: &Rows, source: SourceId) -> Result<(), Broken> {
         let listed = query::snapshots(rows, source, None, HEADS);
         let listed = listed.map_err(|error| Broken::new("fences", format!("{error:?}")))?.rows;
         let mut later = u64::MAX;

@@ -1,5 +1,5 @@
-//! Entries of two logs at one place and of one term are the same, and so are all before them (Ongaro, "Consensus:
-//! Bridging Theory and Practice", 2014, figure 3.2, log matching).
+//! If two logs have an entry with the same index and term, they are identical up to and including that entry (Ongaro,
+//! "Consensus: Bridging Theory and Practice", 2014, figure 3.2, log matching).
 
 use std::collections::BTreeMap;
 
@@ -8,19 +8,19 @@ use strongroom_coordinator::member::Member;
 
 use super::Broken;
 
-/// How far back a log is compared when its end was replaced.
+/// Number of entries that are compared again after a log's tail was overwritten.
 const COMPARED_AGAIN: u64 = 256;
 
 #[derive(Default)]
 pub(super) struct Logs {
-    /// What was seen at a place: the content, and the term before.
+    /// The content digest and the preceding term seen at each position.
     entries: BTreeMap<Position, ([u8; 32], Option<Term>)>,
     /// The last entry of each host's log that was compared.
     compared: BTreeMap<usize, Position>,
 }
 
 impl Logs {
-    pub(super) fn look_at(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
         let group = member.group();
         let (last, floor) = (group.standing().last, group.log().floor().position.index);
         let before = self.compared.get(&host).copied().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! What was called protected stays so, and has its receipts; and what has them is protected.
+//! A snapshot reported as protected stays protected and has all its receipts. A snapshot with all its receipts is
+//! protected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,34 +12,34 @@ use strongroom_core::id::{DepotId, PackId, SnapshotId};
 
 use super::Broken;
 
-/// Copies that the contract asks for, each in a region of its own.
+/// Number of copies that the backup policy requires, each in its own region.
 const COPIES: usize = 2;
-/// More depots than there are.
+/// An upper bound on the number of depots.
 const DEPOTS_MAX: usize = 16;
 
 #[derive(Default)]
 pub(crate) struct Protection {
-    /// What each snapshot needs, and whether it was called protected.
+    /// The packs that each snapshot needs, and whether the snapshot was reported as protected.
     snapshots: BTreeMap<SnapshotId, (BTreeSet<PackId>, bool)>,
     receipts: BTreeMap<PackId, BTreeSet<DepotId>>,
 }
 
 impl Protection {
-    /// A writer was told that a snapshot was taken, and whether it is protected.
+    /// Records an acknowledged snapshot commit, and whether the snapshot was reported as protected.
     pub(crate) fn committed(&mut self, snapshot: SnapshotId, packs: BTreeSet<PackId>, is_protected: bool) {
         self.snapshots.insert(snapshot, (packs, is_protected));
     }
 
-    /// A writer was told that a receipt is registered.
+    /// Records an acknowledged receipt registration.
     pub(crate) fn receipted(&mut self, packs: &[PackId], depot: DepotId) {
         for pack in packs {
             self.receipts.entry(*pack).or_default().insert(depot);
         }
     }
 
-    pub(super) fn settled(&self, rows: &Rows) -> Result<(), Broken> {
+    pub(super) fn check_final(&self, rows: &Rows) -> Result<(), Broken> {
         for (snapshot, (packs, was_protected)) in &self.snapshots {
-            let judged = self.judge(rows, snapshot, packs, *was_protected);
+            let judged = self.check_snapshot(rows, snapshot, packs, *was_protected);
             if let Some(seen) = judged.map_err(|error| Broken::new("protection", format!("{error:?}")))? {
                 return Err(Broken::new("protection", format!("{snapshot:?} {seen}")));
             }
@@ -46,7 +47,7 @@ impl Protection {
         Ok(())
     }
 
-    fn judge(
+    fn check_snapshot(
         &self,
         rows: &Rows,
         snapshot: &SnapshotId,
@@ -61,7 +62,7 @@ impl Protection {
         let told = |pack| self.receipts.get(pack).map_or(0, BTreeSet::len);
         if !is_protected {
             let has_all = packs.iter().all(|pack| told(pack) >= COPIES);
-            let fails = has_all && !is_given_up(rows, row)?;
+            let fails = has_all && !has_stopped_waiting(rows, row)?;
             return Ok(fails.then_some("has all of its receipts, and is not protected"));
         }
         for pack in packs {
@@ -78,8 +79,9 @@ impl Protection {
     }
 }
 
-/// Whether a snapshot waits no more: when the contract changes, one stays durable if a head after it dropped packs.
-fn is_given_up(rows: &Rows, row: SnapshotRow) -> Result<bool, Unreadable> {
+/// Whether a snapshot has stopped waiting for protection. After a policy change, a snapshot stays merely durable if a
+/// later head dropped packs.
+fn has_stopped_waiting(rows: &Rows, row: SnapshotRow) -> Result<bool, Unreadable> {
     let place = (row.source, row.facts.sequence);
     let is_followed = rows.get::<Heads>(&row.source)?.is_some_and(|head| head.last_drop > row.facts.sequence);
     Ok(is_followed && rows.get::<PendingSnapshots>(&place)?.is_none())

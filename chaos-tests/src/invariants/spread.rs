@@ -1,10 +1,11 @@
-//! What was acknowledged while the group agrees across regions lies in two of them, on disks that say so (the promise of
-//! the rule *across regions*, `coordinator/src/state/rules.rs`).
+//! An entry acknowledged under the commit rule *across regions* is stored in two regions, provided that disks honour
+//! fsync (`coordinator/src/state/rules.rs`).
 //!
-//! Judged is what a leader answers for entries behind the last change of its members or its rules: those before may have
-//! been agreed on by what was so then. The rule is that of the leader's state at the moment of the answer: an order that
-//! turns it off excuses what waited in front of it only once it is agreed on and done itself. One that waits, that is lost
-//! or that is rejected excuses nothing. A half of a joint configuration is judged by itself, as it votes.
+//! Only entries after the last change of membership or rules are checked, because earlier ones may have been committed
+//! under the previous settings. The rule in the leader's state at the time of the response applies. A command that
+//! disables the rule exempts the entries queued before it only once it is itself committed and applied; a pending, lost
+//! or rejected command exempts nothing. Each half of a joint configuration is checked separately, since it votes
+//! separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,80 +18,80 @@ use strongroom_coordinator::state::cluster::rules::{CommitRule, CommitRuleRow, r
 use super::Broken;
 
 #[derive(Default)]
-pub(super) struct Spread {
-    /// Where each member lies; empty in a run without regions.
-    places: BTreeMap<MemberId, usize>,
-    /// Who was seen to have an entry.
+pub(super) struct CrossRegion {
+    /// The region of each member. Empty in a run without regions.
+    member_regions: BTreeMap<MemberId, usize>,
+    /// The members observed to hold each entry.
     held: BTreeMap<Position, BTreeSet<MemberId>>,
-    /// The last entry of each member that was looked at.
-    looked: BTreeMap<MemberId, Position>,
-    /// All up to here is in the state of a member.
-    floors: BTreeMap<MemberId, LogIndex>,
-    /// By what each leader agrees, and the last entry of its log when that began.
-    reigns: BTreeMap<MemberId, Reign>,
+    /// The last entry inspected on each member.
+    last_inspected: BTreeMap<MemberId, Position>,
+    /// Each member's compaction index. All entries up to that index are in the member's state.
+    compaction_indexes: BTreeMap<MemberId, LogIndex>,
+    /// Each leader's commit settings, and its last log index when they took effect.
+    leaders: BTreeMap<MemberId, CommitSettings>,
 }
 
 #[derive(PartialEq, Eq)]
-struct Reign {
+struct CommitSettings {
     term: u64,
     configuration: Configuration,
     rule: CommitRuleRow,
     since: LogIndex,
 }
 
-impl Spread {
+impl CrossRegion {
     pub(super) fn place(&mut self, id: MemberId, region: usize) {
-        self.places.insert(id, region);
+        self.member_regions.insert(id, region);
     }
 
-    pub(super) fn look_at(&mut self, member: &Member) {
-        if self.places.is_empty() {
+    pub(super) fn observe(&mut self, member: &Member) {
+        if self.member_regions.is_empty() {
             return;
         }
         let (id, group) = (member.identity().member, member.group());
         let (last, floor) = (group.standing().last, group.log().floor().position.index);
-        self.floors.insert(id, floor);
-        let before = self.looked.get(&id).copied().unwrap_or_default();
+        self.compaction_indexes.insert(id, floor);
+        let before = self.last_inspected.get(&id).copied().unwrap_or_default();
         let is_same = before.index <= last && group.term_at(before.index) == Some(before.term);
         let from = if is_same { before.index } else { floor };
         for index in from.max(floor).0 + 1..=last.0 {
             let Some(term) = group.term_at(LogIndex(index)) else { continue };
             let at = Position { index: LogIndex(index), term };
             self.held.entry(at).or_default().insert(id);
-            self.looked.insert(id, at);
+            self.last_inspected.insert(id, at);
         }
-        self.note_reign(member);
+        self.record_commit_settings(member);
     }
 
-    fn note_reign(&mut self, member: &Member) {
+    fn record_commit_settings(&mut self, member: &Member) {
         let (id, standing) = (member.identity().member, member.standing());
         if standing.role != Role::Leader {
-            self.reigns.remove(&id);
+            self.leaders.remove(&id);
             return;
         }
         let machine = member.machine();
-        // Its version, too: an order and another one that takes it back may take effect in one turn.
+        // Compare the rule's version too: a change and its reversal may be applied in one event loop iteration.
         let off = CommitRuleRow { rule: CommitRule::AnyMajority, ..CommitRuleRow::default() };
         let rule = rules(machine.rows()).map_or(off, |rules| rules.commit);
-        let is_known = self.reigns.get(&id).is_some_and(|known| {
+        let is_known = self.leaders.get(&id).is_some_and(|known| {
             known.term == standing.term.0 && known.rule == rule && known.configuration == *machine.configuration()
         });
         if !is_known {
             let configuration = machine.configuration().clone();
-            self.reigns.insert(id, Reign { term: standing.term.0, configuration, rule, since: standing.last });
+            self.leaders.insert(id, CommitSettings { term: standing.term.0, configuration, rule, since: standing.last });
         }
     }
 
-    /// A leader answered that an entry was applied.
+    /// Checks an entry that a leader has acknowledged as applied.
     pub(super) fn acknowledged(&self, member: &Member, at: Position) -> Result<(), Broken> {
-        let Some(reign) = self.reigns.get(&member.identity().member) else { return Ok(()) };
-        if reign.rule.rule != CommitRule::AcrossRegions || at.index <= reign.since {
+        let Some(settings) = self.leaders.get(&member.identity().member) else { return Ok(()) };
+        if settings.rule.rule != CommitRule::AcrossRegions || at.index <= settings.since {
             return Ok(());
         }
-        for half in [&reign.configuration.voters, &reign.configuration.voters_outgoing] {
+        for half in [&settings.configuration.voters, &settings.configuration.voters_outgoing] {
             let has = |id: &&MemberId| {
                 self.held.get(&at).is_some_and(|held| held.contains(*id))
-                    || self.floors.get(*id).is_some_and(|floor| *floor >= at.index)
+                    || self.compaction_indexes.get(*id).is_some_and(|floor| *floor >= at.index)
             };
             let (all, holding) = (self.regions(half.iter()), self.regions(half.iter().filter(has)));
             if all.len() > 1 && holding.len() < 2 {
@@ -102,6 +103,6 @@ impl Spread {
     }
 
     fn regions<'a>(&self, members: impl Iterator<Item = &'a MemberId>) -> BTreeSet<usize> {
-        members.filter_map(|id| self.places.get(id).copied()).collect()
+        members.filter_map(|id| self.member_regions.get(id).copied()).collect()
     }
 }

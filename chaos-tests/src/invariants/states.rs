@@ -1,5 +1,5 @@
-//! No two members apply different entries at one place (Ongaro, "Consensus: Bridging Theory and Practice", 2014, figure
-//! 3.2, state machine safety). What is agreed on is never taken back.
+//! No two members apply different entries at the same index (Ongaro, "Consensus: Bridging Theory and Practice", 2014,
+//! figure 3.2, state machine safety). A committed entry is never rolled back.
 
 use std::collections::BTreeMap;
 

@@ -13,7 +13,7 @@ pub(super) struct Time {
 }
 
 impl Time {
-    pub(super) fn look_at(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
         let (index, now) = (member.machine().position().index, member.machine().stamp().accrued_ms);
         if self.accrued_ms.insert(index, now) == Some(now) {
             return Ok(());

@@ -10,21 +10,21 @@ use super::Broken;
 
 #[derive(Default)]
 pub(crate) struct Tokens {
-    let_in: BTreeMap<TokenId, BearerDigest>,
+    admitted: BTreeMap<TokenId, BearerDigest>,
 }
 
 impl Tokens {
-    /// Somebody was told to have been let in.
+    /// Records an acknowledged use of a token by the identity `by`.
     pub(crate) fn spent(&mut self, token: TokenId, by: BearerDigest) -> Result<(), Broken> {
-        let first = self.let_in.entry(token).or_insert(by);
+        let first = self.admitted.entry(token).or_insert(by);
         if *first == by {
             return Ok(());
         }
         Err(Broken::new("tokens", format!("{token:?} let {first:?} in, and {by:?}")))
     }
 
-    pub(super) fn settled(&self, rows: &Rows) -> Result<(), Broken> {
-        for (token, by) in &self.let_in {
+    pub(super) fn check_final(&self, rows: &Rows) -> Result<(), Broken> {
+        for (token, by) in &self.admitted {
             let row = rows.get::<TokenRows>(token);
             let state = row.map_err(|error| Broken::new("tokens", format!("{error:?}")))?.map(|row| row.state);
             if !matches!(state, Some(TokenState::Spent(spent)) if spent.by == *by) {

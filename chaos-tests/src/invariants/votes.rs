@@ -1,5 +1,5 @@
-//! A member votes for one candidate in a term (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.4), and one
-//! that may never speak again does not (`coordinator/src/member/quarantine.rs`).
+//! A member votes for at most one candidate per term (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.4),
+//! and a quarantined member sends no messages (`coordinator/src/member/quarantine.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,33 +9,33 @@ use strongroom_proto::peers::v1::envelope::Content;
 
 use super::Broken;
 
-/// The number of an answer to a candidate on the wire.
+/// The wire message kind of a vote response.
 const VOTE: u32 = 4;
 
 #[derive(Default)]
 pub(super) struct Votes {
     given: BTreeMap<(u64, u64), u64>,
     silent: BTreeSet<u64>,
-    /// Members whose disk confirmed what it did not keep.
-    excused: BTreeSet<u64>,
+    /// Members whose disk acknowledged writes without persisting them.
+    exempted: BTreeSet<u64>,
 }
 
 impl Votes {
-    pub(super) fn excuse(&mut self, id: MemberId) {
-        self.excused.insert(id.number());
+    pub(super) fn exempt(&mut self, id: MemberId) {
+        self.exempted.insert(id.number());
     }
 
-    /// From here on a member must not be heard any more.
-    pub(super) fn silence(&mut self, id: MemberId) {
+    /// Records that a member must not send any more messages.
+    pub(super) fn expect_silence(&mut self, id: MemberId) {
         self.silent.insert(id.number());
     }
 
-    pub(super) fn said(&mut self, envelope: &Envelope) -> Result<(), Broken> {
+    pub(super) fn check_message(&mut self, envelope: &Envelope) -> Result<(), Broken> {
         if self.silent.contains(&envelope.from) {
             return Err(Broken::new("silence", format!("{:016x} speaks, and must not any more", envelope.from)));
         }
         let Some(Content::Log(message)) = &envelope.content else { return Ok(()) };
-        if message.kind != VOTE || message.reject || self.excused.contains(&envelope.from) {
+        if message.kind != VOTE || message.reject || self.exempted.contains(&envelope.from) {
             return Ok(());
         }
         let first = *self.given.entry((envelope.from, message.term)).or_insert(envelope.to);

@@ -1,10 +1,11 @@
-//! Decides whether an order of the operations explains their answers.
+//! Decides whether some order of the operations explains their responses.
 //!
-//! Owns the verdict. The search is that of Wing and Gong ("Testing and verifying concurrent objects", 1993) with the
-//! memo and the linked list of Lowe ("Testing for linearizability", 2017), on each key alone (Horn and Kroening, 2015).
-//! A verdict is a function of specification, history and budget: work is counted in steps, never in time.
+//! The search follows Wing and Gong ("Testing and verifying concurrent objects", 1993), with the memoisation and linked
+//! list of Lowe ("Testing for linearizability", 2017), and runs separately for each key (Horn and Kroening, 2015). The
+//! result depends only on the specification, the history and the budget, because work is measured in steps, not time.
 //!
-//! A violation under one key is a violation of the whole, so it outweighs keys on which the steps ran out.
+//! A violation on one key makes the whole history non-linearizable, so it takes precedence over keys that exhausted the
+//! budget.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,45 +25,45 @@ mod shrink;
 mod tests;
 mod timeline;
 
-/// Looks at one candidate, or comparisons in the memo: what a search is counted in.
+/// The unit of search work: one candidate examined, or one comparison in the memo table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Steps(pub u64);
 
 impl Steps {
-    /// Some twenty times what two thousand operations on one object need when six are in flight at once and one in a
-    /// hundred is lost, and some hundred megabytes at most.
+    /// The default budget: about 20 times what 2,000 operations on one object need with six in flight and 1% lost. It
+    /// limits memory to a few hundred megabytes.
     pub const PER_KEY: Self = Self(2_000_000);
 }
 
-/// What became of a check. Callers treat everything but [`Verdict::Linearizable`] as a failure.
+/// The result of a check. Callers treat everything but [`Verdict::Linearizable`] as a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a history that nobody looks at proves nothing"]
 pub enum Verdict<K> {
-    /// Under each key an order explains all answers.
+    /// For every key, some order explains all responses.
     Linearizable {
-        /// What finding it took, over all keys.
+        /// The total number of steps over all keys.
         steps: Steps,
     },
-    /// No order explains the answers under one key.
+    /// For one key, no order explains the responses.
     Violation {
         /// The key.
         key: K,
-        /// How many operations are left of the history that shows it.
+        /// The number of operations in the shrunk counterexample.
         operations: usize,
-        /// These operations over time, for a person.
+        /// A human-readable timeline of those operations.
         timeline: String,
     },
-    /// The steps ran out before there was an answer.
+    /// The step budget was exhausted before a result was found.
     Unknown {
-        /// The first key on which they did.
+        /// The first key that exhausted the budget.
         key: K,
-        /// How many were taken there.
+        /// The number of steps spent on that key.
         steps: Steps,
     },
 }
 
 impl<K> Verdict<K> {
-    /// Whether the history is known to be right.
+    /// Whether the history is known to be linearizable.
     pub const fn is_linearizable(&self) -> bool {
         matches!(self, Self::Linearizable { .. })
     }
@@ -80,10 +81,10 @@ impl<K: fmt::Display> fmt::Display for Verdict<K> {
     }
 }
 
-/// Operations of one key, in the order of their invocations.
+/// The operations on one key, in invocation order.
 type Calls<'a, S> = Vec<Call<'a, <S as Spec>::Input, <S as Spec>::Output>>;
 
-/// Judges a history. `per_key` bounds the search under each key, and once more the shrinking of a violation.
+/// Checks a history. `per_key` limits the search for each key and, separately, the shrinking of a violation.
 pub fn check<S: Spec>(spec: &S, history: &History<S::Input, S::Output>, per_key: Steps) -> Verdict<S::Key> {
     let mut steps = 0;
     let mut unknown = None;
@@ -104,7 +105,7 @@ pub fn check<S: Spec>(spec: &S, history: &History<S::Input, S::Output>, per_key:
     unknown.unwrap_or(Verdict::Linearizable { steps: Steps(steps) })
 }
 
-/// The operations of each key.
+/// Partitions the operations by key.
 fn parts<'a, S: Spec>(spec: &S, operations: &'a [Operation<S::Input, S::Output>]) -> BTreeMap<S::Key, Calls<'a, S>> {
     let mut parts: BTreeMap<S::Key, Calls<'a, S>> = BTreeMap::new();
     for operation in operations {

@@ -1,83 +1,83 @@
-//! What clients asked, when, and what they were told.
+//! Records the clients' invocations and responses during a run.
 //!
-//! Owns the record of one run. Events stand in the order in which they were recorded, and that order alone decides
-//! which operation came before which; times are for people. So an invocation is recorded before its request leaves, and
-//! an answer after it has arrived: then the record can only make an operation look longer than it was, and never calls
-//! a correct system wrong.
+//! Only the recording order determines which operation preceded which; timestamps are informational. An invocation must
+//! therefore be recorded before its request is sent, and a response after it has arrived. The history can then only
+//! make an operation appear longer than it was, which never causes a false violation.
 //!
-//! Invariants: a client has one operation in flight at most; an operation ends once or never; times never go back. An
-//! operation that has not ended when the record is finished is indeterminate, like one that was lost. One that was
-//! certainly refused is answered, with an output of which the specification knows that nothing changed.
+//! Invariants: a client has at most one operation in flight, an operation ends at most once, and timestamps never
+//! decrease. An operation still in flight when the history is finished is indeterminate, like a lost one. An operation
+//! that was definitely rejected is recorded as answered, with an output that the specification treats as having no
+//! effect.
 
 use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-/// Operations in one history at most. A search holds some hundred bytes for each of them.
+/// Maximum number of operations in a history. A search needs a few hundred bytes per operation.
 pub const OPERATIONS_MAX: usize = 1_000_000;
 
-/// A client: one line of operations that follow each other.
+/// Identifies a client, which issues its operations sequentially.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientId(pub u32);
 
-/// Microseconds since the run began, on the one clock that the recorder is shown.
+/// Microseconds since the start of the run, measured on a single clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RunTime(pub u64);
 
-/// An operation of one recorder.
+/// Identifies an operation within one recorder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OperationId(usize);
 
-/// A moment of a history: its place in the order of all events, and its time.
+/// An event of a history: its position in the event order, and its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// How many events were recorded before.
+    /// The number of events recorded before this one.
     pub order: usize,
-    /// When it was recorded.
+    /// The time at which the event was recorded.
     pub at: RunTime,
 }
 
-/// What a client knows of its operation in the end.
+/// The outcome of an operation, as far as its client knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome<O> {
-    /// It was answered.
+    /// The client received a response.
     Answered {
-        /// When the answer had arrived.
+        /// The event recorded after the response arrived.
         when: Event,
-        /// The answer.
+        /// The response.
         output: O,
     },
-    /// It may take effect at any moment after its invocation, or never.
+    /// The operation may take effect at any time after its invocation, or never.
     Indeterminate,
 }
 
 /// One operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<I, O> {
-    /// Who asked.
+    /// The client that invoked the operation.
     pub client: ClientId,
-    /// What was asked.
+    /// The request.
     pub input: I,
-    /// When, before the request left.
+    /// The event recorded before the request was sent.
     pub invoked: Event,
-    /// What came of it.
+    /// The outcome.
     pub outcome: Outcome<O>,
 }
 
-/// The operations of one run, in the order of their invocations.
+/// The operations of one run, in invocation order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History<I, O> {
     operations: Vec<Operation<I, O>>,
 }
 
 impl<I, O> History<I, O> {
-    /// The operations, in the order of their invocations.
+    /// Returns the operations in invocation order.
     pub fn operations(&self) -> &[Operation<I, O>] {
         &self.operations
     }
 }
 
-/// A call that makes no sense after those before it. The record is as it was.
+/// A recorder call that is inconsistent with earlier calls. The history is left unchanged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum HistoryError {
     /// The client has an operation in flight.
@@ -86,32 +86,32 @@ pub enum HistoryError {
         /// The client.
         client: ClientId,
     },
-    /// The operation was never invoked here.
+    /// The operation was not invoked on this recorder.
     #[error("operation {} ends and was never invoked", operation.0)]
     NeverInvoked {
         /// The operation.
         operation: OperationId,
     },
-    /// The operation was answered or given up before.
+    /// The operation was already recorded as answered or lost.
     #[error("operation {} ends a second time", operation.0)]
     AlreadyEnded {
         /// The operation.
         operation: OperationId,
     },
-    /// The clock of the run went back.
+    /// An event's time is earlier than that of the previous event.
     #[error("time goes back from {} to {} µs", last.0, at.0)]
     TimeWentBack {
-        /// When the event before was recorded.
+        /// The time of the previous event.
         last: RunTime,
-        /// When this one was to be.
+        /// The time of the rejected event.
         at: RunTime,
     },
-    /// The history is as long as it may be.
+    /// The history has reached its maximum length.
     #[error("a history has {OPERATIONS_MAX} operations at most")]
     TooLong,
 }
 
-/// A history under way.
+/// Records a history.
 #[derive(Debug)]
 pub struct Recorder<I, O> {
     operations: Vec<Operation<I, O>>,
@@ -126,12 +126,12 @@ impl<I, O> Default for Recorder<I, O> {
 }
 
 impl<I, O> Recorder<I, O> {
-    /// Starts with nothing.
+    /// Creates an empty recorder.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Notes that `client` is about to ask.
+    /// Records an invocation. Call this before `client` sends its request.
     pub fn invoke(&mut self, client: ClientId, at: RunTime, input: I) -> Result<OperationId, HistoryError> {
         if self.in_flight.contains_key(&client) {
             return Err(HistoryError::ClientBusy { client });
@@ -146,7 +146,7 @@ impl<I, O> Recorder<I, O> {
         Ok(operation)
     }
 
-    /// Notes that the answer has arrived.
+    /// Records the response to an operation.
     pub fn answered(&mut self, operation: OperationId, at: RunTime, output: O) -> Result<(), HistoryError> {
         let client = self.client_of(operation)?;
         let when = self.event(at)?;
@@ -157,7 +157,7 @@ impl<I, O> Recorder<I, O> {
         Ok(())
     }
 
-    /// Notes that no answer is waited for any more. The client may go on with something else; a late answer is none.
+    /// Records that the client has stopped waiting. It may invoke another operation; a late response is rejected.
     pub fn lost(&mut self, operation: OperationId, at: RunTime) -> Result<(), HistoryError> {
         let client = self.client_of(operation)?;
         self.event(at)?;
@@ -165,12 +165,12 @@ impl<I, O> Recorder<I, O> {
         Ok(())
     }
 
-    /// Ends the record. What is still in flight is indeterminate.
+    /// Returns the history. Operations still in flight are indeterminate.
     pub fn finish(self) -> History<I, O> {
         History { operations: self.operations }
     }
 
-    /// The client that waits for `operation`.
+    /// Returns the client that is waiting for `operation`.
     fn client_of(&self, operation: OperationId) -> Result<ClientId, HistoryError> {
         let client = self.operations.get(operation.0).map(|entry| entry.client);
         let client = client.ok_or(HistoryError::NeverInvoked { operation })?;
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn events_stand_in_the_order_of_their_record() {
+    fn events_are_ordered_as_recorded() {
         let mut recorder = recorder();
         let ann = recorder.invoke(ANN, RunTime(5), "a").unwrap();
         let bob = recorder.invoke(BOB, RunTime(5), "b").unwrap();
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_asks_one_thing_at_a_time() {
+    fn a_client_has_at_most_one_operation_in_flight() {
         let mut recorder = recorder();
         let first = recorder.invoke(ANN, RunTime(0), "a").unwrap();
         assert_eq!(recorder.invoke(ANN, RunTime(1), "b"), Err(HistoryError::ClientBusy { client: ANN }));
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_to_nothing_is_refused() {
+    fn ending_an_unknown_operation_is_rejected() {
         let mut other = recorder();
         let operation = other.invoke(ANN, RunTime(0), "a").unwrap();
         let mut recorder = recorder();
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_flight_at_the_end_is_indeterminate() {
+    fn operations_in_flight_at_the_end_are_indeterminate() {
         let mut recorder = recorder();
         recorder.invoke(ANN, RunTime(0), "a").unwrap();
         assert_eq!(recorder.finish().operations()[0].outcome, Outcome::Indeterminate);

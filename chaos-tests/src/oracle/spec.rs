@@ -1,9 +1,9 @@
-//! How an object behaves that does one thing after another.
+//! Sequential specifications of the objects under test.
 //!
-//! Owns the trait and the objects that exist. A specification is pure: it holds no state of its own, and equal
-//! arguments give equal answers. A history is judged key by key, which is exact because operations under different keys
-//! share no state (Horn and Kroening, "Faster linearizability checking via P-compositionality", 2015). So an operation
-//! that touches two keys has no specification here; one key must stand for both.
+//! A specification is pure: it holds no state, and equal arguments give equal results. A history is checked key by key,
+//! which is exact because operations on different keys share no state (Horn and Kroening, "Faster linearizability
+//! checking via P-compositionality", 2015). An operation that touches two keys therefore can't be specified; use one
+//! key for both.
 
 use std::fmt;
 use std::hash::Hash;
@@ -19,35 +19,35 @@ pub use claim::{Claim, ClaimAction, ClaimAnswer, Claimant};
 pub use counter::{Counter, CounterAction, CounterAnswer};
 pub use register::{Register, RegisterAction, RegisterAnswer};
 
-/// A family of equal objects, one under each key.
+/// The sequential specification of a set of identical, independent objects, one per key.
 pub trait Spec {
-    /// What tells the objects apart.
+    /// Identifies an object.
     type Key: Clone + Ord + fmt::Display;
-    /// What an object remembers.
+    /// The state of an object.
     type State: Clone + Eq + Hash;
-    /// What can be asked. Equal inputs do the same to equal states.
+    /// A request. Equal inputs have the same effect on equal states.
     type Input: PartialEq;
-    /// What can be answered.
+    /// A response.
     type Output;
 
-    /// The object that `input` is about.
+    /// Returns the key of the object that `input` operates on.
     fn key(&self, input: &Self::Input) -> Self::Key;
 
-    /// The object before anything was asked, in a history in which these answers are to be explained.
+    /// Returns the initial state of an object, given all the responses that the search must explain.
     ///
-    /// A state may carry what the answers tell of the future, so that [`Spec::step`] refuses what can't end well. It must
-    /// refuse nothing else.
+    /// The state may include lookahead information from the responses, so that [`Spec::step`] can reject early a step
+    /// that can't lead to a valid order. It must not cause any other step to be rejected.
     fn initial(&self, key: &Self::Key, answers: &[&Self::Output]) -> Self::State;
 
-    /// The state after `input` was answered with `output`; nothing if a correct object can't answer so.
+    /// Returns the state after `input` produced `output`, or `None` if a correct object can't give that response.
     fn step(&self, state: &Self::State, input: &Self::Input, output: &Self::Output) -> Option<Self::State>;
 
-    /// The states that `input` can lead to when nobody saw the answer, one for each answer that makes a difference.
+    /// Returns the states that `input` can lead to when its response was lost, one per distinct effect.
     fn step_unseen(&self, state: &Self::State, input: &Self::Input) -> Vec<Self::State>;
 
-    /// Whether the operation changes no state whatever came before it; an answer that was not seen is none.
+    /// Whether the operation leaves every state unchanged. `output` is `None` if the response was lost.
     ///
-    /// Such an operation can be left out without making a correct history wrong.
+    /// Omitting such an operation never makes a linearizable history non-linearizable.
     fn is_read(&self, input: &Self::Input, output: Option<&Self::Output>) -> bool;
 
     /// Whether no operation of a key can observe the effect of `input`, whose answer was not seen.
@@ -57,16 +57,16 @@ pub trait Spec {
         false
     }
 
-    /// A few words on an operation, for a person.
+    /// Returns a short, human-readable description of an operation.
     fn describe(&self, input: &Self::Input, output: Option<&Self::Output>) -> String;
 }
 
-/// The name of one object among its like.
+/// The name of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectKey(Arc<str>);
 
 impl ObjectKey {
-    /// The object of this name.
+    /// Creates a key from a name.
     pub fn new(name: &str) -> Self {
         Self(name.into())
     }
@@ -81,13 +81,13 @@ impl fmt::Display for ObjectKey {
 /// An action on one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keyed<A> {
-    /// The object.
+    /// The object's key.
     pub key: ObjectKey,
-    /// What it is asked to do.
+    /// The action to perform.
     pub action: A,
 }
 
-/// What registers and lists hold. A workload that writes each value once can tell every write apart.
+/// A value in a register or list. A workload that writes each value only once can distinguish all writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Value(pub u64);
 
@@ -97,7 +97,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// An answer that may be missing, in words: `nothing` for a name that has no value.
+/// Formats an optional value, using `nothing` for `None`.
 fn or_nothing<T: fmt::Display>(value: Option<&T>) -> String {
     value.map_or_else(|| "nothing".to_owned(), ToString::to_string)
 }

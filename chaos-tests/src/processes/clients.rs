@@ -1,8 +1,8 @@
-//! Clients of a group of processes, and the history of what they were told.
+//! Clients that put load on a cluster of processes and record a history.
 //!
-//! An object is a jurisdiction, its value the pair of codes under its name. A write that ended unknown stays open in the
-//! history for ever, and its client goes on; one of which it is known that it was never proposed is a refusal, and must
-//! never be read.
+//! Each register is a jurisdiction, and its value is encoded in the jurisdiction's two country codes. A write with an
+//! unknown outcome stays indeterminate in the history while its client continues. A write known never to have been
+//! proposed is recorded as rejected, and its value must never be read.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,62 +22,62 @@ use crate::dice::Dice;
 use crate::oracle::spec::{Keyed, ObjectKey, Register, RegisterAction, RegisterAnswer, Value};
 use crate::oracle::{ClientId, HistoryError, OperationId, Recorder, RunTime, Steps, Verdict, check};
 
-/// Clients that ask at once.
+/// Number of concurrent clients.
 const CLIENTS: u32 = 6;
-/// Objects that they ask about: few, so that they get into each other's way.
+/// Number of registers. It is small so that the clients contend.
 const OBJECTS: u64 = 3;
-/// How long a client waits for one answer while faults are about: some writes must end unknown.
-const ANSWER_TIME_MAX: Duration = Duration::from_millis(2_500);
-/// The longest pause of a client between two questions.
+/// Request timeout during faults. It is short enough that some writes end with an unknown outcome.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// Maximum pause between a client's requests.
 const PAUSE_MS_MAX: u64 = 12;
-/// Codes that stand for one digit: half of all pairs of letters.
+/// Number of country codes that encode one digit: half of all two-letter codes.
 const BASE: u64 = 13 * 26;
 
-/// What can't be told apart from a defect of the group.
+/// A workload failure, which can't be distinguished from a bug in the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// The history makes no sense.
+    /// The recorded history is inconsistent.
     #[error(transparent)]
     History(#[from] HistoryError),
-    /// The group refused what it must take.
+    /// The cluster rejected a valid request or returned an invalid value.
     #[error("a client was told something that can't be: {0}")]
     Told(String),
-    /// A client's task ended by a defect.
+    /// A client task panicked.
     #[error("a client ended by a defect")]
     Defect,
-    /// There are no clients to be had.
+    /// A client could not be created.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// No order of the operations explains what was answered.
+    /// The history is not linearizable, or the check exhausted its budget.
     #[error("{0}")]
     Wrong(String),
 }
 
-/// What a run of clients saw.
+/// Operation counters of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tally {
     /// Writes that were acknowledged.
     pub written: u64,
     /// Reads that were answered.
     pub read: u64,
-    /// Writes of which nobody knows.
+    /// Writes with an unknown outcome.
     pub unknown: u64,
 }
 
-/// Clients that ask until they are told to finish.
+/// A running workload: clients that send requests until [`Load::finish`] is called.
 pub struct Load {
-    notes: Arc<Notes>,
+    shared: Arc<SharedHistory>,
     finish: watch::Sender<bool>,
     tasks: Vec<JoinHandle<Result<(), LoadError>>>,
 }
 
-/// What all clients write down.
-struct Notes {
+/// The history and counters that all clients share.
+struct SharedHistory {
     start: MonotonicTime,
-    book: Mutex<Book>,
+    state: Mutex<HistoryState>,
 }
 
-struct Book {
+struct HistoryState {
     recorder: Recorder<Keyed<RegisterAction>, RegisterAnswer>,
     tally: Tally,
     next: u64,
@@ -87,48 +87,48 @@ impl Load {
     /// Starts the clients.
     pub fn start(cluster: &Cluster, seed: u64) -> Result<Self, LoadError> {
         let tally = Tally { written: 0, read: 0, unknown: 0 };
-        let book = Mutex::new(Book { recorder: Recorder::new(), tally, next: 0 });
-        let notes = Arc::new(Notes { start: SystemClock.monotonic(), book });
+        let state = Mutex::new(HistoryState { recorder: Recorder::new(), tally, next: 0 });
+        let shared = Arc::new(SharedHistory { start: SystemClock.monotonic(), state });
         let (finish, finishing) = watch::channel(false);
         let mut tasks = Vec::new();
         for number in 0..CLIENTS {
-            let one = One {
+            let one = RegisterClient {
                 id: ClientId(number),
                 client: cluster.client()?,
                 dice: Dice::new(seed, &format!("client {number}")),
-                notes: Arc::clone(&notes),
+                shared: Arc::clone(&shared),
             };
-            tasks.push(tokio::spawn(one.ask_until(finishing.clone())));
+            tasks.push(tokio::spawn(one.run_until(finishing.clone())));
         }
-        Ok(Self { notes, finish, tasks })
+        Ok(Self { shared, finish, tasks })
     }
 
-    /// What was seen so far.
+    /// Returns the current counters.
     pub fn tally(&self) -> Tally {
-        self.notes.book().tally
+        self.shared.state().tally
     }
 
-    /// Lets each client end with a last read, which must be answered, and judges what all of them saw.
+    /// Ends each client with a final read, which must succeed, and checks the history for linearizability.
     pub async fn finish(self) -> Result<Tally, LoadError> {
         self.finish.send_replace(true);
         for task in self.tasks {
             task.await.map_err(|_| LoadError::Defect)??;
         }
-        let mut book = self.notes.book();
-        let history = std::mem::take(&mut book.recorder).finish();
+        let mut state = self.shared.state();
+        let history = std::mem::take(&mut state.recorder).finish();
         match check(&Register, &history, Steps::PER_KEY) {
-            Verdict::Linearizable { .. } => Ok(book.tally),
+            Verdict::Linearizable { .. } => Ok(state.tally),
             verdict => Err(LoadError::Wrong(verdict.to_string())),
         }
     }
 }
 
-impl Notes {
-    fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+impl SharedHistory {
+    fn state(&self) -> MutexGuard<'_, HistoryState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The time is read while the book is held, so that the events stand in its order.
+    /// Returns the run time. Call this while holding the lock, so that timestamps follow the recording order.
     fn now(&self) -> RunTime {
         let passed = SystemClock.monotonic().since(self.start);
         RunTime(u64::try_from(passed.as_micros()).unwrap_or(u64::MAX))
@@ -136,15 +136,15 @@ impl Notes {
 }
 
 /// One client.
-struct One {
+struct RegisterClient {
     id: ClientId,
     client: Client<Doorway>,
     dice: Dice,
-    notes: Arc<Notes>,
+    shared: Arc<SharedHistory>,
 }
 
-impl One {
-    async fn ask_until(mut self, finishing: watch::Receiver<bool>) -> Result<(), LoadError> {
+impl RegisterClient {
+    async fn run_until(mut self, finishing: watch::Receiver<bool>) -> Result<(), LoadError> {
         loop {
             let is_last = *finishing.borrow();
             let object = self.dice.below(OBJECTS);
@@ -154,7 +154,7 @@ impl One {
             if self.dice.in_a_thousand(600) {
                 self.write(object).await?;
             } else {
-                self.read(object, ANSWER_TIME_MAX).await?;
+                self.read(object, REQUEST_TIMEOUT).await?;
             }
             pass(Duration::from_millis(self.dice.between(1, PAUSE_MS_MAX))).await;
         }
@@ -162,36 +162,36 @@ impl One {
 
     async fn write(&mut self, object: u64) -> Result<(), LoadError> {
         let (operation, value) = {
-            let mut book = self.notes.book();
-            book.next += 1;
-            let value = book.next;
-            (self.invoke(&mut book, object, RegisterAction::Write(Value(value)))?, value)
+            let mut state = self.shared.state();
+            state.next += 1;
+            let value = state.next;
+            (self.invoke(&mut state, object, RegisterAction::Write(Value(value)))?, value)
         };
         let put = PutJurisdiction { name: name(object), codes: codes(value) };
-        let asked = self.client.execute(Command::PutJurisdiction(put), ANSWER_TIME_MAX).await;
-        let mut book = self.notes.book();
-        let now = self.notes.now();
+        let asked = self.client.execute(Command::PutJurisdiction(put), REQUEST_TIMEOUT).await;
+        let mut state = self.shared.state();
+        let now = self.shared.now();
         match asked {
             Ok(_) => {
-                book.tally.written += 1;
-                book.recorder.answered(operation, now, RegisterAnswer::Written)?;
+                state.tally.written += 1;
+                state.recorder.answered(operation, now, RegisterAnswer::Written)?;
             }
-            Err(AskError::NotDone { .. }) => book.recorder.answered(operation, now, RegisterAnswer::Refused)?,
+            Err(AskError::NotDone { .. }) => state.recorder.answered(operation, now, RegisterAnswer::Refused)?,
             Err(AskError::Unknown { .. }) => {
-                book.tally.unknown += 1;
-                book.recorder.lost(operation, now)?;
+                state.tally.unknown += 1;
+                state.recorder.lost(operation, now)?;
             }
             Err(error) => return Err(LoadError::Told(error.to_string())),
         }
         Ok(())
     }
 
-    async fn read(&mut self, object: u64, patience: Duration) -> Result<(), LoadError> {
+    async fn read(&mut self, object: u64, timeout: Duration) -> Result<(), LoadError> {
         let operation = {
-            let mut book = self.notes.book();
-            self.invoke(&mut book, object, RegisterAction::Read)?
+            let mut state = self.shared.state();
+            self.invoke(&mut state, object, RegisterAction::Read)?
         };
-        let asked = self.client.read(patience, |mut members| async move {
+        let asked = self.client.read(timeout, |mut members| async move {
             let reply = members.get_jurisdiction(GetJurisdictionRequest { name: name(object) }).await?.into_inner();
             Ok(match reply.result {
                 Some(get_jurisdiction_reply::Result::Jurisdiction(found)) => Ok(Some(found.codes)),
@@ -205,23 +205,23 @@ impl One {
             })
         });
         let asked = asked.await;
-        let mut book = self.notes.book();
-        let now = self.notes.now();
+        let mut state = self.shared.state();
+        let now = self.shared.now();
         match asked {
             Ok(found) => {
                 let held = found.map(|codes| value(&codes).ok_or_else(|| LoadError::Told(format!("{codes:?}"))));
-                book.tally.read += 1;
-                book.recorder.answered(operation, now, RegisterAnswer::Holds(held.transpose()?.map(Value)))?;
+                state.tally.read += 1;
+                state.recorder.answered(operation, now, RegisterAnswer::Holds(held.transpose()?.map(Value)))?;
             }
-            Err(AskError::NotDone { .. }) if patience < PATIENCE => book.recorder.lost(operation, now)?,
+            Err(AskError::NotDone { .. }) if timeout < PATIENCE => state.recorder.lost(operation, now)?,
             Err(error) => return Err(LoadError::Told(error.to_string())),
         }
         Ok(())
     }
 
-    fn invoke(&self, book: &mut Book, object: u64, action: RegisterAction) -> Result<OperationId, LoadError> {
+    fn invoke(&self, state: &mut HistoryState, object: u64, action: RegisterAction) -> Result<OperationId, LoadError> {
         let key = ObjectKey::new(&name(object));
-        Ok(book.recorder.invoke(self.id, self.notes.now(), Keyed { key, action })?)
+        Ok(state.recorder.invoke(self.id, self.shared.now(), Keyed { key, action })?)
     }
 }
 
@@ -229,7 +229,7 @@ fn name(object: u64) -> String {
     format!("object-{object}")
 }
 
-/// Two digits, each a country code; the first letter says which place the digit has.
+/// Encodes a value as two digits, each a country code whose first letter also gives the digit's position.
 fn codes(value: u64) -> Vec<String> {
     let code = |place: u64, digit: u64| {
         let letter = |number: u64| char::from(b'A' + u8::try_from(number % 26).unwrap_or_default());
@@ -238,7 +238,7 @@ fn codes(value: u64) -> Vec<String> {
     vec![code(0, value % BASE), code(1, value / BASE % BASE)]
 }
 
-/// The value that codes stand for.
+/// Decodes a value from its country codes.
 fn value(codes: &[String]) -> Option<u64> {
     codes.iter().try_fold(0, |value, code| {
         let [first, second] = code.as_bytes() else { return None };
@@ -252,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slow_codes_stand_for_one_value() {
+    fn slow_values_round_trip_through_country_codes() {
         for number in [0, 1, 25, 26, 337, 338, 339, 70_000, BASE * BASE - 1] {
             assert_eq!(value(&codes(number)), Some(number));
         }

@@ -1,8 +1,8 @@
-//! Groups on machines whose wall clocks are wrong by years.
+//! A scenario in which the members' wall clocks are wrong by years.
 //!
-//! Owns the course of it: the leader's clock leaps while it leads; the two others start anew with wrong clocks, one behind
-//! and one ahead; somebody joins while no two of them agree; all are killed and come back to their wrong clocks; at last all
-//! clocks are put right. Clients ask all the while, and must be answered after each step.
+//! The leader's clock jumps while it leads. The other two members restart with wrong clocks, one behind and one ahead.
+//! A new member joins while no two of the clocks agree. The original members are killed and restart with their wrong
+//! clocks. Finally, all clocks are corrected. Clients run throughout and must be served after each step.
 
 use std::time::Duration;
 
@@ -11,15 +11,15 @@ use super::cluster::{Cluster, PATIENCE};
 use super::plan::PlanError;
 use super::wait::{pass, until};
 
-/// What a member writes into its log when it finds its machine's clock to be wrong, and when that is right again.
+/// The messages that a member logs when it detects a wrong wall clock and when the clock is correct again.
 const WRONG: &str = "this machine's clock is wrong";
 const RIGHT: &str = "this machine's clock is right again";
 /// Writes that must be acknowledged after each step.
 const WRITTEN_MIN: u64 = 20;
-/// Longer than any member waits for others before it goes by its machine's clock.
-const LONGER_THAN_DOUBT: Duration = Duration::from_secs(12);
+/// Longer than a member waits for its peers' times before it falls back to its own wall clock.
+const LONGER_THAN_CLOCK_FALLBACK: Duration = Duration::from_secs(12);
 
-/// Plays it on a group that is founded.
+/// Runs the scenario on a bootstrapped cluster.
 pub async fn play(cluster: &mut Cluster, seed: u64) -> Result<Tally, PlanError> {
     cluster.give_wall_clocks()?;
     for number in cluster.members() {
@@ -30,45 +30,45 @@ pub async fn play(cluster: &mut Cluster, seed: u64) -> Result<Tally, PlanError> 
         cluster.join().await?;
     }
     let load = Load::start(cluster, seed)?;
-    served(&load).await?;
+    wait_for_writes(&load).await?;
 
     let leader = until(PATIENCE, async || cluster.leader().await.ok_or_else(|| "nobody leads".to_owned())).await?;
     cluster.set_wall_clock(leader, 30)?;
-    has_said(cluster, leader, WRONG, 1).await?;
-    pass(LONGER_THAN_DOUBT).await;
-    served(&load).await?;
+    wait_for_log(cluster, leader, WRONG, 1).await?;
+    pass(LONGER_THAN_CLOCK_FALLBACK).await;
+    wait_for_writes(&load).await?;
     let mut wrong = cluster.members();
     for (number, years) in wrong.iter().filter(|number| **number != leader).zip([-10, 10]) {
         cluster.kill(*number)?;
         cluster.set_wall_clock(*number, years)?;
         cluster.start(*number)?;
-        has_said(cluster, *number, WRONG, 1).await?;
-        served(&load).await?;
+        wait_for_log(cluster, *number, WRONG, 1).await?;
+        wait_for_writes(&load).await?;
     }
-    // Its token, its certificate and its vote are all given by members whose clocks are wrong.
+    // The new member gets its token, certificate and promotion to voter from members with wrong clocks.
     cluster.join().await?;
     wrong.sort_unstable_by_key(|number| *number == leader);
     for number in &wrong {
         cluster.kill(*number)?;
         cluster.start(*number)?;
-        has_said(cluster, *number, WRONG, 2).await?;
-        served(&load).await?;
+        wait_for_log(cluster, *number, WRONG, 2).await?;
+        wait_for_writes(&load).await?;
     }
     for number in &wrong {
         cluster.set_wall_clock(*number, 0)?;
     }
     for number in &wrong {
-        has_said(cluster, *number, RIGHT, 1).await?;
+        wait_for_log(cluster, *number, RIGHT, 1).await?;
     }
-    served(&load).await?;
+    wait_for_writes(&load).await?;
     let tally = load.finish().await?;
     cluster.require_equal().await?;
     cluster.require_alive()?;
     Ok(tally)
 }
 
-/// Waits until a member has written a sentence so many times.
-async fn has_said(cluster: &Cluster, number: usize, sentence: &str, times: usize) -> Result<(), PlanError> {
+/// Waits until a member has logged `sentence` at least `times` times.
+async fn wait_for_log(cluster: &Cluster, number: usize, sentence: &str, times: usize) -> Result<(), PlanError> {
     until(PATIENCE, async || match cluster.has_said(number, sentence) {
         Ok(said) if said >= times => Ok(()),
         said => Err(format!("m{number} has said \"{sentence}\" {said:?} times instead of {times}")),
@@ -77,8 +77,8 @@ async fn has_said(cluster: &Cluster, number: usize, sentence: &str, times: usize
     Ok(())
 }
 
-/// Waits until clients were answered again and again.
-async fn served(load: &Load) -> Result<(), PlanError> {
+/// Waits until `WRITTEN_MIN` more writes have been acknowledged.
+async fn wait_for_writes(load: &Load) -> Result<(), PlanError> {
     let before = load.tally().written;
     until(PATIENCE, async || match load.tally().written - before {
         WRITTEN_MIN.. => Ok(()),

@@ -1,7 +1,7 @@
-//! A group of processes: its members' folders, the links between them, and the operator who looks after it.
+//! A cluster of processes: the members' directories, the links between them, and the operator's actions.
 //!
-//! Places for all members that a run may have are laid out when it begins, each with an address of its own and a link to
-//! and from every other, so that a member which joins later is reached like the first.
+//! A slot for every possible member is allocated at the start, each with its own address and links to and from all
+//! other slots. A member that joins later is therefore reached in the same way as the first.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,58 +29,58 @@ use super::program::{self, Process, ProgramError};
 use super::wait::{TooLate, until};
 use super::wall_clock::WallClock;
 
-/// Members that a run may have, one after the other.
+/// Number of member slots, which limits how many members can ever join in one run.
 pub const PLACES: usize = 8;
-/// The one region of the group.
+/// The cluster's only region.
 pub const REGION: &str = "here";
-/// How long the group may take for anything, on a machine that is busy with other tests.
+/// Timeout for any cluster operation. It allows for a machine that is busy with other tests.
 pub const PATIENCE: Duration = Duration::from_mins(1);
-/// How long one member may take to say what it is.
-const STATUS_TIME_MAX: Duration = Duration::from_secs(1);
-/// How long one attempt to hand leadership over may take.
-const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(5);
-/// How long tokens of a run are good; a run lasts a few minutes.
+/// Timeout for a member's status request.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for one attempt to transfer leadership.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Lifetime of join tokens. A run takes only a few minutes.
 const TOKEN_LIFE_MS: u64 = 50 * 60 * 1_000;
 
-/// What can go wrong with a group of processes, apart from what it is tested for.
+/// A failure in managing the cluster, as opposed to a failure of the property under test.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// A process does not do what it is told.
+    /// A process could not be run or signalled, or a command failed.
     #[error(transparent)]
     Program(#[from] ProgramError),
-    /// Something did not come to be in time.
+    /// A wait timed out.
     #[error(transparent)]
     TooLate(#[from] TooLate),
-    /// A folder can't be used.
+    /// A member's directory can't be used.
     #[error(transparent)]
     Daemon(#[from] DaemonError),
     /// An identity can't be used.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// Files or sockets fail.
+    /// A file or socket operation failed.
     #[error("the machine refuses")]
     Io(#[source] io::Error),
-    /// The group does not do what its operator asks.
+    /// An operator request failed.
     #[error(transparent)]
     Ask(#[from] AskError),
-    /// No token can be had.
+    /// A join token could not be created.
     #[error("no join token is to be had: {0}")]
     Token(String),
-    /// A member ended by itself.
+    /// A member exited unexpectedly.
     #[error("member {place} ended by itself with {status}")]
     Ended {
-        /// Which.
+        /// The member's slot.
         place: usize,
-        /// How.
+        /// The exit status.
         status: std::process::ExitStatus,
     },
-    /// A member runs that must not.
+    /// A member whose disk was lost did not refuse to start.
     #[error("member {place} runs again, and its disk was lost")]
     Revived {
-        /// Which.
+        /// The member's slot.
         place: usize,
     },
-    /// There is no place left for another member.
+    /// No slot is left for another member.
     #[error("there is no place left")]
     Full,
 }
@@ -91,33 +91,33 @@ impl From<io::Error> for ClusterError {
     }
 }
 
-/// Where a member is, was, or may be.
-struct Place {
+/// A slot for a current, former or future member.
+struct Slot {
     folder: PathBuf,
     log: PathBuf,
     address: String,
     process: Option<Process>,
     is_paused: bool,
     member: Option<MemberId>,
-    /// Where clients reach it; directly without one.
-    door: Option<Link>,
+    /// The proxy through which clients reach the member. If `None`, they connect directly.
+    client_link: Option<Link>,
     wall_clock: Option<WallClock>,
 }
 
-/// A group of processes.
+/// A cluster of local processes.
 pub struct Cluster {
     root: PathBuf,
-    places: Vec<Place>,
+    slots: Vec<Slot>,
     links: BTreeMap<(usize, usize), Link>,
 }
 
 impl Cluster {
-    /// Founds a group of one below a folder, whose members will reach each other by links that can be cut.
+    /// Bootstraps a one-member cluster under `root`. Its members communicate through links that can be cut.
     pub async fn found(root: PathBuf) -> Result<Self, ClusterError> {
         Self::begin(root, true).await
     }
 
-    /// The same without links: members reach each other as they would on real hosts, which is what can be measured.
+    /// Bootstraps a cluster without links. Its members connect directly, as on real hosts, which suits benchmarks.
     pub async fn found_directly(root: PathBuf) -> Result<Self, ClusterError> {
         Self::begin(root, false).await
     }
@@ -127,37 +127,37 @@ impl Cluster {
             let listener = port::hold()?;
             let address = listener.local_addr()?.to_string();
             let (folder, log) = (root.join(format!("m{number}")), root.join(format!("m{number}.log")));
-            let place = Place {
+            let place = Slot {
                 folder,
                 log,
                 address,
                 process: None,
                 is_paused: false,
                 member: None,
-                door: None,
+                client_link: None,
                 wall_clock: None,
             };
             Ok::<_, io::Error>((listener, place))
         };
-        // All are held until all are chosen, so that no address is given twice.
+        // Keep every port bound until all are chosen, so that no address is assigned twice.
         let held = (0..PLACES).map(place).collect::<Result<Vec<_>, _>>()?;
-        let mut places: Vec<Place> = held.into_iter().map(|(_, place)| place).collect();
+        let mut slots: Vec<Slot> = held.into_iter().map(|(_, place)| place).collect();
         let mut links = BTreeMap::new();
-        for place in places.iter_mut().filter(|_| has_links) {
-            place.door = Some(Link::new(&place.address).await?);
+        for place in slots.iter_mut().filter(|_| has_links) {
+            place.client_link = Some(Link::new(&place.address).await?);
         }
         for from in (0..PLACES).filter(|_| has_links) {
-            for (to, place) in places.iter().enumerate().filter(|(to, _)| *to != from) {
+            for (to, place) in slots.iter().enumerate().filter(|(to, _)| *to != from) {
                 links.insert((from, to), Link::new(&place.address).await?);
             }
         }
-        let mut cluster = Self { root, places, links };
+        let mut cluster = Self { root, slots, links };
         let first = cluster.place(0)?;
         let (folder, address) = (first.folder.to_string_lossy().into_owned(), first.address.clone());
         let words = ["init", &folder, "--name", "m0", "--listen", &address, "--region", REGION];
         let more = ["--jurisdiction", "DE", "--trust-domain", "chaos.example"];
         tokio::task::block_in_place(|| program::run(&[&words[..], &more].concat()))?;
-        // Neither the operator nor the root's key stays on a member, which may lose its disk.
+        // Move the operator's credentials and the root key off the member, which may lose its disk.
         for part in [home::OPERATOR, "root"] {
             std::fs::rename(cluster.place(0)?.folder.join(part), cluster.root.join(part))?;
         }
@@ -167,9 +167,9 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Has the next free place join, runs it, and waits until it votes. Gives its number.
+    /// Adds a member in the next free slot, starts it, and waits until it is a voter. Returns the slot number.
     pub async fn join(&mut self) -> Result<usize, ClusterError> {
-        let free = self.places.iter().position(|place| place.member.is_none() && !place.folder.exists());
+        let free = self.slots.iter().position(|place| place.member.is_none() && !place.folder.exists());
         let number = free.ok_or(ClusterError::Full)?;
         let token = self.mint("member", "").await?;
         let place = self.place(number)?;
@@ -181,7 +181,7 @@ impl Cluster {
         let words = ["join", &folder, "--name", &name, "--listen", &address, "--token-file", &file];
         tokio::task::block_in_place(|| program::run(&[&words[..], &["--endpoint", &endpoints]].concat()))?;
         self.route(number)?;
-        tokio::task::block_in_place(|| self.certify(&folder))?;
+        tokio::task::block_in_place(|| self.install_issuer(&folder))?;
         self.start(number)?;
         self.note_member(number).await?;
         let member = self.member(number);
@@ -194,13 +194,13 @@ impl Cluster {
         Ok(number)
     }
 
-    /// Takes a member out of the group, and ends its process.
+    /// Removes a member from the cluster and kills its process.
     pub async fn remove(&mut self, number: usize) -> Result<(), ClusterError> {
         let Some(member) = self.member(number) else { return Ok(()) };
         let change = Change::Remove(RemoveMember { member: member.clone() });
         let mut client = Client::new(self.operator()?, self.addresses(), new_session()?);
         match client.change(change, PATIENCE).await {
-            // Whether it was done is for the list of members to tell.
+            // The member list below shows whether the removal took effect.
             Ok(_) | Err(AskError::Unknown { .. }) => {}
             Err(error) => return Err(error.into()),
         }
@@ -217,7 +217,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Has the member lead that joined last.
+    /// Transfers leadership to the member that joined last.
     pub async fn hand_over_to_newest(&self) -> Result<(), ClusterError> {
         let newest = self.members().last().copied().ok_or(ClusterError::Full)?;
         let member = self.member(newest).ok_or(ClusterError::Full)?;
@@ -227,14 +227,14 @@ impl Cluster {
             }
             let client = self.operator().map(|dial| (dial, new_session()));
             let Ok((dial, Ok(session))) = client else { return Err("there is no operator".to_owned()) };
-            let asked = Client::new(dial, self.addresses(), session).transfer(&member, HAND_OVER_TIME_MAX).await;
+            let asked = Client::new(dial, self.addresses(), session).transfer(&member, TRANSFER_TIMEOUT).await;
             Err(format!("m{newest} does not lead yet: {asked:?}"))
         })
         .await?;
         Ok(())
     }
 
-    /// Loses a member's disk: its process is killed, and its folder is gone.
+    /// Simulates the loss of a member's disk: kills its process and deletes its data directory.
     pub fn wipe(&mut self, number: usize) -> Result<(), ClusterError> {
         self.kill(number)?;
         let data = self.place(number)?.folder.join("data");
@@ -242,7 +242,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a member whose disk was lost, under the name that it had: it must end by itself, and say why.
+    /// Starts a member whose disk was lost under its old identity, and requires it to exit with an error.
     pub async fn require_refused(&self, number: usize) -> Result<(), ClusterError> {
         let place = self.place(number)?;
         let mut process = Process::start(&place.folder, &place.log, None)?;
@@ -254,15 +254,15 @@ impl Cluster {
         if status.success() { Err(ClusterError::Revived { place: number }) } else { Ok(()) }
     }
 
-    /// Gives each member that is started from here on a wall clock of its own.
+    /// Gives each member started after this call its own adjustable wall clock.
     pub fn give_wall_clocks(&mut self) -> Result<(), ClusterError> {
-        for place in &mut self.places {
+        for place in &mut self.slots {
             place.wall_clock = Some(WallClock::new(&place.folder.with_extension("clock"))?);
         }
         Ok(())
     }
 
-    /// Sets a member's wall clock off by so many years.
+    /// Offsets a member's wall clock by `years`.
     pub fn set_wall_clock(&self, number: usize, years: i64) -> Result<(), ClusterError> {
         match &self.place(number)?.wall_clock {
             Some(clock) => Ok(clock.set(years)?),
@@ -270,12 +270,12 @@ impl Cluster {
         }
     }
 
-    /// How often a member has written a sentence into its log.
+    /// Counts the occurrences of `sentence` in a member's log file.
     pub fn has_said(&self, number: usize, sentence: &str) -> Result<usize, ClusterError> {
         Ok(std::fs::read_to_string(&self.place(number)?.log)?.matches(sentence).count())
     }
 
-    /// Runs the member of a place.
+    /// Starts the member in a slot.
     pub fn start(&mut self, number: usize) -> Result<(), ClusterError> {
         let place = self.place_mut(number)?;
         place.process = Some(Process::start(&place.folder, &place.log, place.wall_clock.clone())?);
@@ -283,7 +283,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Kills a member as a power cut would.
+    /// Kills a member with `SIGKILL`.
     pub fn kill(&mut self, number: usize) -> Result<(), ClusterError> {
         match self.place_mut(number)?.process.take() {
             Some(mut process) => Ok(process.kill()?),
@@ -291,7 +291,7 @@ impl Cluster {
         }
     }
 
-    /// Lets a member stand still, or go on.
+    /// Pauses or resumes a member's process.
     pub fn set_paused(&mut self, number: usize, is_paused: bool) -> Result<(), ClusterError> {
         let place = self.place_mut(number)?;
         place.is_paused = is_paused;
@@ -302,52 +302,52 @@ impl Cluster {
         }
     }
 
-    /// Cuts or mends the link from one member to another.
+    /// Cuts or restores the link from one member to another.
     pub fn set_link(&self, from: usize, to: usize, is_open: bool) {
         if let Some(link) = self.links.get(&(from, to)) {
             link.set(is_open);
         }
     }
 
-    /// Cuts clients off from a member, or lets them reach it again.
+    /// Cuts or restores the link from the clients to a member.
     pub fn set_door(&self, number: usize, is_open: bool) {
-        if let Some(door) = self.places.get(number).and_then(|place| place.door.as_ref()) {
-            door.set(is_open);
+        if let Some(client_link) = self.slots.get(number).and_then(|place| place.client_link.as_ref()) {
+            client_link.set(is_open);
         }
     }
 
-    /// Mends all links.
+    /// Restores all links.
     pub fn mend(&self) {
-        let doors = self.places.iter().filter_map(|place| place.door.as_ref());
-        self.links.values().chain(doors).for_each(|link| link.set(true));
+        let client_links = self.slots.iter().filter_map(|place| place.client_link.as_ref());
+        self.links.values().chain(client_links).for_each(|link| link.set(true));
     }
 
-    /// The places whose member belongs to the group.
+    /// Returns the slots of the current members.
     pub fn members(&self) -> Vec<usize> {
         (0..PLACES).filter(|number| self.member(*number).is_some()).collect()
     }
 
-    /// Those of them that don't stand still.
+    /// Returns the slots of the members that are not paused.
     pub fn moving(&self) -> Vec<usize> {
-        let is_paused = |number: &usize| self.places.get(*number).is_some_and(|place| place.is_paused);
+        let is_paused = |number: &usize| self.slots.get(*number).is_some_and(|place| place.is_paused);
         self.members().into_iter().filter(|number| !is_paused(number)).collect()
     }
 
-    /// The place of the leader, if there is one that says so.
+    /// Returns the slot of the leader, if a member reports itself as leader.
     pub async fn leader(&self) -> Option<usize> {
         let leader = self.leader_status().await?.member;
         (0..PLACES).find(|number| self.member(*number).as_ref() == Some(&leader))
     }
 
-    /// A connection of the operator's to the leader.
+    /// Connects to the leader as the operator.
     pub async fn leader_channel(&self) -> Option<Channel> {
-        let place = self.places.get(self.leader().await?)?;
+        let place = self.slots.get(self.leader().await?)?;
         self.operator().ok()?.dial(&place.address).await.ok()
     }
 
-    /// Fails if a process that should run has ended by itself.
+    /// Fails if a process that should be running has exited.
     pub fn require_alive(&mut self) -> Result<(), ClusterError> {
-        for (place, it) in self.places.iter_mut().enumerate() {
+        for (place, it) in self.slots.iter_mut().enumerate() {
             if let Some(process) = &mut it.process
                 && let Some(status) = process.ended()?
             {
@@ -357,7 +357,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until all members have applied the same, and have the same digest.
+    /// Waits until all members have the same applied index and state digest.
     pub async fn require_equal(&self) -> Result<(), ClusterError> {
         until(PATIENCE, async || {
             let mut seen = Vec::new();
@@ -372,15 +372,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// A client that acts for the operator, and can be cut off from members.
+    /// Creates an operator client whose connections to members can be cut.
     pub fn client(&self) -> Result<Client<Doorway>, ClusterError> {
-        let doors = self.places.iter().filter_map(|it| Some((it.address.clone(), it.door.as_ref()?.address.clone())));
-        Ok(Client::new(Doorway::new(self.operator()?, doors.collect()), self.addresses(), new_session()?))
+        let client_links = self.slots.iter().filter_map(|it| Some((it.address.clone(), it.client_link.as_ref()?.address.clone())));
+        Ok(Client::new(Doorway::new(self.operator()?, client_links.collect()), self.addresses(), new_session()?))
     }
 
-    /// Where the members are; one that stands still is passed over, since it would keep an operator waiting.
+    /// Returns the members' addresses. Paused members are omitted, because requests to them would hang.
     pub fn addresses(&self) -> Vec<String> {
-        self.places.iter().filter(|it| it.member.is_some() && !it.is_paused).map(|it| it.address.clone()).collect()
+        self.slots.iter().filter(|it| it.member.is_some() && !it.is_paused).map(|it| it.address.clone()).collect()
     }
 
     fn operator(&self) -> Result<Transport, ClusterError> {
@@ -388,15 +388,15 @@ impl Cluster {
     }
 
     async fn status(&self, number: usize) -> Option<StatusReply> {
-        let place = self.places.get(number).filter(|place| place.process.is_some() && !place.is_paused)?;
+        let place = self.slots.get(number).filter(|place| place.process.is_some() && !place.is_paused)?;
         let asked = async {
             let channel = self.operator().ok()?.dial(&place.address).await.ok()?;
             OperatorsClient::new(channel).status(StatusRequest {}).await.ok()
         };
-        tokio::time::timeout(STATUS_TIME_MAX, asked).await.ok()?.map(tonic::Response::into_inner)
+        tokio::time::timeout(STATUS_TIMEOUT, asked).await.ok()?.map(tonic::Response::into_inner)
     }
 
-    /// What the leader says; of two that believe to lead, the one of the later term.
+    /// Returns the leader's status. If several members claim to lead, the one with the highest term is used.
     async fn leader_status(&self) -> Option<StatusReply> {
         let mut found: Option<StatusReply> = None;
         let term = |status: &StatusReply| status.standing.as_ref().map_or(0, |standing| standing.term);
@@ -414,14 +414,14 @@ impl Cluster {
     async fn note_member(&mut self, number: usize) -> Result<(), ClusterError> {
         let home = self.place(number)?.folder.join("data").join("member.json");
         let text = std::fs::read_to_string(home)?;
-        // The file is ours, and its form is fixed; the id is what follows its name.
+        // The file has a fixed format, so the id is the string after the `member` key.
         let id = text.split("\"member\"").nth(1).and_then(|rest| rest.split('"').nth(1)).and_then(|id| id.parse().ok());
         self.place_mut(number)?.member = id;
         until(PATIENCE, async || self.status(number).await.ok_or_else(|| format!("m{number} does not answer"))).await?;
         Ok(())
     }
 
-    /// Has the group keep a new token for somebody of a role, at a site if that role has one.
+    /// Creates a join token for `role`, bound to `site` if the role has one.
     pub async fn mint(&self, role: &str, site: &str) -> Result<String, ClusterError> {
         let refused = |what: &dyn ToString| ClusterError::Token(what.to_string());
         let region = REGION.parse().map_err(|error| refused(&error))?;
@@ -446,8 +446,8 @@ impl Cluster {
         Ok(token.to_text().to_string())
     }
 
-    /// Gives a member an issuer, so that others can join when all that had one are gone.
-    fn certify(&self, folder: &str) -> Result<(), ClusterError> {
+    /// Installs an issuer on a member, so that new members can join after all other issuers are gone.
+    fn install_issuer(&self, folder: &str) -> Result<(), ClusterError> {
         let path = |name: &str| self.root.join(name).to_string_lossy().into_owned();
         let (request, certificate, key) = (path("request.pem"), path("issuer.pem"), path(home::ROOT_KEY));
         let said = program::run(&["issuer", "request", folder, "--output", &request])?;
@@ -457,11 +457,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// Lets a member reach the others by its own links.
+    /// Configures a member to reach its peers through its outgoing links.
     fn route(&self, number: usize) -> Result<(), ClusterError> {
         let home = Home::open(&self.place(number)?.folder)?;
         let mut settings = home::settings(&home)?;
-        for (to, place) in self.places.iter().enumerate() {
+        for (to, place) in self.slots.iter().enumerate() {
             if let Some(link) = self.links.get(&(number, to)) {
                 settings.routes.insert(place.address.clone(), link.address.clone());
             }
@@ -470,15 +470,15 @@ impl Cluster {
     }
 
     fn member(&self, number: usize) -> Option<String> {
-        self.places.get(number).and_then(|place| place.member).map(|id| id.to_string())
+        self.slots.get(number).and_then(|place| place.member).map(|id| id.to_string())
     }
 
-    fn place(&self, number: usize) -> Result<&Place, ClusterError> {
-        self.places.get(number).ok_or(ClusterError::Full)
+    fn place(&self, number: usize) -> Result<&Slot, ClusterError> {
+        self.slots.get(number).ok_or(ClusterError::Full)
     }
 
-    fn place_mut(&mut self, number: usize) -> Result<&mut Place, ClusterError> {
-        self.places.get_mut(number).ok_or(ClusterError::Full)
+    fn place_mut(&mut self, number: usize) -> Result<&mut Slot, ClusterError> {
+        self.slots.get_mut(number).ok_or(ClusterError::Full)
     }
 }
 

@@ -1,7 +1,7 @@
-//! Where clients find members: at links that can be cut.
+//! Routes client connections through links that can be cut.
 //!
-//! Owns the exchange of addresses. A member that names the leader names the address where members reach it, and a client
-//! that went there would pass by every cut.
+//! Every dialled address is mapped to its link. A redirect to the leader contains the leader's real address, and a
+//! client that dialled it directly would bypass the cuts.
 
 use std::collections::BTreeMap;
 
@@ -9,29 +9,29 @@ use strongroom_host::Transport;
 use strongroom_proto::client::{Dial, DialFailed};
 use tonic::transport::Channel;
 
-/// A client's way to members.
+/// A dialler that connects to members through their client links.
 pub struct Doorway {
     transport: Transport,
     doors: BTreeMap<String, String>,
 }
 
 impl Doorway {
-    /// A way that leads to each address by another one; to those that have none, directly.
+    /// Creates a dialler. `doors` maps member addresses to link addresses; other addresses are dialled directly.
     pub const fn new(transport: Transport, doors: BTreeMap<String, String>) -> Self {
         Self { transport, doors }
     }
 
-    fn door<'a>(&'a self, address: &'a str) -> &'a str {
+    fn link_address<'a>(&'a self, address: &'a str) -> &'a str {
         self.doors.get(address).map_or(address, String::as_str)
     }
 }
 
 impl Dial for Doorway {
     async fn dial(&self, address: &str) -> Result<Channel, DialFailed> {
-        self.transport.dial(self.door(address)).await
+        self.transport.dial(self.link_address(address)).await
     }
 
     async fn dial_member(&self, address: &str, member: &str) -> Result<Channel, DialFailed> {
-        self.transport.dial_member(self.door(address), member).await
+        self.transport.dial_member(self.link_address(address), member).await
     }
 }

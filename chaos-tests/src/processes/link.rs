@@ -1,7 +1,7 @@
-//! One direction between two members: a listener that carries what the one sends to the other, unless it is cut.
+//! A TCP proxy that forwards one member's connections to another and can be cut.
 //!
-//! A link that is cut loses nothing and says nothing: bytes wait, as on a wire whose far end is gone. Each direction of a
-//! pair has a link of its own, since each member opens its own stream to the other.
+//! A cut link drops no data and reports no error: the bytes wait, as they do when a peer is unreachable. Each direction
+//! between two members has its own link, because each member opens its own stream to the other.
 
 use std::io;
 
@@ -10,18 +10,18 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// Bytes that are carried at once.
-const PIECE_BYTES: usize = 64 * 1024;
+/// Size of the copy buffer.
+const BUFFER_BYTES: usize = 64 * 1024;
 
-/// A direction between two members.
+/// A proxy for the connections from one sender to one member.
 pub struct Link {
-    /// Where the sender finds its way to the other.
+    /// The proxy's listening address, which the sender dials.
     pub address: String,
     is_open: watch::Sender<bool>,
 }
 
 impl Link {
-    /// A link to where a member listens.
+    /// Starts a proxy that forwards to the address `to`.
     pub async fn new(to: &str) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
@@ -29,25 +29,25 @@ impl Link {
         let to = to.to_owned();
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
-                tokio::spawn(carry(near, to.clone(), open.clone()));
+                tokio::spawn(forward(near, to.clone(), open.clone()));
             }
         });
         Ok(Self { address, is_open })
     }
 
-    /// Cuts the link, or mends it.
+    /// Cuts or restores the link.
     pub fn set(&self, is_open: bool) {
         self.is_open.send_replace(is_open);
     }
 }
 
-async fn carry(near: TcpStream, to: String, mut open: watch::Receiver<bool>) -> io::Result<()> {
+async fn forward(near: TcpStream, to: String, mut open: watch::Receiver<bool>) -> io::Result<()> {
     until_open(&mut open).await?;
     let far = TcpStream::connect(&to).await?;
     near.set_nodelay(true)?;
     far.set_nodelay(true)?;
     let ((near_read, near_write), (far_read, far_write)) = (near.into_split(), far.into_split());
-    // When one direction ends, so does the other: half a connection is of no use to anybody.
+    // Close both directions when either ends, because a half-open connection is of no use here.
     tokio::select! {
         ended = pump(near_read, far_write, open.clone()) => ended,
         ended = pump(far_read, near_write, open) => ended,
@@ -55,7 +55,7 @@ async fn carry(near: TcpStream, to: String, mut open: watch::Receiver<bool>) -> 
 }
 
 async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut open: watch::Receiver<bool>) -> io::Result<()> {
-    let mut piece = vec![0; PIECE_BYTES];
+    let mut piece = vec![0; BUFFER_BYTES];
     loop {
         let len = from.read(&mut piece).await?;
         until_open(&mut open).await?;

@@ -1,9 +1,9 @@
-//! What happens to a group while clients ask: drawn from a seed, one thing after the other.
+//! Fault plans for a cluster under load: a sequence of faults generated from a seed.
 //!
-//! Each fault is undone before the next, and at the end all is mended; then all members must come to the same state, and
-//! the history must check. Which member is meant by a number depends on who is a member by then. Where all kinds are mixed,
-//! the member that led first stands still for a minute meanwhile. What was struck is counted, so that a run which spared the
-//! leader does not pass for one that did not.
+//! Each fault is undone before the next, and all links are restored at the end. All members must then reach the same
+//! state, and the history must be linearizable. A numbered target is resolved against the membership at the time of the
+//! fault. In [`Theme::All`], the first leader is also paused for a minute. Injected faults are counted, so that a test
+//! can require that they hit the leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,58 +15,58 @@ use super::cluster::{Cluster, ClusterError, PATIENCE};
 use super::wait::{TooLate, pass, until};
 use crate::dice::Dice;
 
-/// The kinds of things that a plan is drawn from.
+/// The category of faults in a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Theme {
-    /// Members are killed and come back; members stand still.
+    /// Members are killed and restarted, or paused.
     Processes,
-    /// Links are cut: around one member, one way, or so that a bridge is left.
+    /// Links are cut: all links of one member, one direction only, or so that other members form a bridge.
     Links,
     /// A short run: the leader is killed, the next leader is partitioned off, and another member is killed.
     KillsAndPartition,
     /// Members are added, removed, and lose their disks.
     Members,
-    /// All of it in one run, each kind at least once.
+    /// All kinds of faults in one run, each at least once.
     All,
 }
 
-/// How long the first leader stands still where all kinds are mixed.
-const STANDSTILL: Duration = Duration::from_mins(1);
+/// How long the first leader is paused in [`Theme::All`].
+const LONG_PAUSE: Duration = Duration::from_mins(1);
 
-/// Who is meant.
+/// The target of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whom {
-    /// Whoever leads.
+    /// The current leader.
     Leader,
-    /// The one of this number among the members.
+    /// The member at this index, modulo the number of members that are not paused.
     Number(u64),
 }
 
-/// One thing that happens.
+/// A fault or membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// A member is killed, and started again after a while.
+    /// A member is killed and restarted after a while.
     Kill(Whom),
-    /// A member stands still for a while.
+    /// A member is paused for a while.
     Pause(Whom),
-    /// A member is cut off for a while.
+    /// A member is partitioned from all other members for a while.
     Isolate(Whom),
-    /// What a member says reaches nobody, and it hears all; or the other way round.
+    /// A member's outgoing links (`true`) or incoming links (`false`) are cut.
     OneWay(Whom, bool),
-    /// Two members don't reach each other; the others reach both.
+    /// Two members can't reach each other, but the others reach both.
     Bridge(Whom, Whom),
-    /// Clients don't reach a member; other members do.
+    /// Clients can't reach a member, but other members can.
     Unreachable(Whom),
     /// A member joins.
     Add,
-    /// A member is taken out.
+    /// A member is removed.
     Remove(Whom),
-    /// A member loses its disk, is refused when it is started without, is taken out, and another joins in its place.
+    /// A member loses its disk, refuses to restart without it, and is removed and replaced by a new member.
     Replace(Whom),
 }
 
 impl Fault {
-    /// What it is called when it is counted.
+    /// The name under which the fault is counted.
     pub const fn kind(self) -> &'static str {
         match self {
             Self::Kill(_) => "kill",
@@ -83,55 +83,55 @@ impl Fault {
     }
 }
 
-/// How often a kind of fault struck.
+/// Injection counts for one kind of fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hits {
-    /// Whomever.
+    /// All injections.
     pub all: u64,
-    /// Whoever led at that moment.
+    /// Injections that hit the current leader.
     pub leader: u64,
 }
 
-/// What a run was like.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Played {
-    /// What its clients saw.
+    /// The clients' operation counters.
     pub tally: Tally,
-    /// What was struck, by kind.
+    /// The injected faults, by kind.
     pub struck: BTreeMap<&'static str, Hits>,
 }
 
-/// A fault, and how long it lasts.
+/// A fault and its duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// What happens.
+    /// The fault to inject.
     pub fault: Fault,
-    /// For how long.
+    /// The duration of the fault.
     pub lasts: Duration,
 }
 
 /// Why a run failed.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
-    /// The group does not do what it must.
+    /// A cluster operation failed.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// The clients saw what can't be.
+    /// The workload failed, or its history is not linearizable.
     #[error(transparent)]
     Load(#[from] LoadError),
-    /// Something did not come to be in time.
+    /// A wait timed out.
     #[error(transparent)]
     TooLate(#[from] TooLate),
 }
 
-/// Draws a plan.
+/// Generates the plan for a theme and a seed.
 pub fn draw(theme: Theme, seed: u64) -> Vec<Step> {
     let mut dice = Dice::new(seed, "processes");
     let step = |fault, lasts_ms| Step { fault, lasts: Duration::from_millis(lasts_ms) };
     match theme {
         Theme::Processes => (0..6)
             .map(|number| {
-                // Each kind strikes the leader once at least.
+                // Each kind of fault hits the leader at least once.
                 let whom = if number < 2 { Whom::Leader } else { whom(&mut dice) };
                 let fault = if number % 2 == 0 { Fault::Kill(whom) } else { Fault::Pause(whom) };
                 step(fault, dice.between(100, 2_500))
@@ -153,13 +153,13 @@ pub fn draw(theme: Theme, seed: u64) -> Vec<Step> {
             let faults = [Fault::Kill(Whom::Leader), Fault::Isolate(Whom::Leader), Fault::Kill(whom(&mut dice))];
             faults.into_iter().map(|fault| step(fault, dice.between(1_500, 3_000))).collect()
         }
-        // Always all of it: a group grows to five, loses two, one of them the leader, and a disk.
+        // A fixed sequence: the cluster grows to five members, then loses its leader and another member's disk.
         Theme::Members => {
             let replaced = Fault::Replace(whom(&mut dice));
             let faults = [Fault::Add, Fault::Add, Fault::Remove(Whom::Leader), replaced];
             faults.into_iter().map(|fault| step(fault, dice.between(100, 1_000))).collect()
         }
-        // One joins first: while the first leader stands still, the loss of two more would leave no majority of five.
+        // Add a member first: with the first leader paused, losing two more of five would leave no quorum.
         Theme::All => {
             let mut left = all_kinds(&mut dice);
             let mut steps = vec![step(Fault::Add, dice.between(100, 2_500))];
@@ -176,7 +176,7 @@ fn whom(dice: &mut Dice) -> Whom {
     if dice.in_a_thousand(500) { Whom::Leader } else { Whom::Number(dice.below(8)) }
 }
 
-/// Each kind against the leader, and some against others, but for the joining of a member.
+/// Returns every kind of fault except `Add`, most aimed at the leader and some at a random member.
 fn all_kinds(dice: &mut Dice) -> Vec<Fault> {
     let mut other = || Whom::Number(dice.below(8));
     vec![
@@ -193,8 +193,7 @@ fn all_kinds(dice: &mut Dice) -> Vec<Fault> {
     ]
 }
 
-/// Carries a plan out under load, on a group of three; where all kinds are mixed, on one of four beside the member that
-/// stands still.
+/// Runs a plan under load on three members or, in [`Theme::All`], on four members plus the paused one.
 pub async fn carry_out(cluster: &mut Cluster, theme: Theme, seed: u64) -> Result<Played, PlanError> {
     let (members, is_mixed) = if theme == Theme::All { (5, true) } else { (3, false) };
     while cluster.members().len() < members {
@@ -202,15 +201,15 @@ pub async fn carry_out(cluster: &mut Cluster, theme: Theme, seed: u64) -> Result
     }
     let load = Load::start(cluster, seed)?;
     let mut struck = BTreeMap::new();
-    let still = if is_mixed { Some(stand_still(cluster, &mut struck).await?) } else { None };
+    let still = if is_mixed { Some(pause_leader(cluster, &mut struck).await?) } else { None };
     for step in draw(theme, seed) {
         pass(Duration::from_millis(300)).await;
-        strike(cluster, step, &mut struck).await?;
+        inject(cluster, step, &mut struck).await?;
         cluster.require_alive()?;
     }
     if let Some((number, end)) = still {
         pass(end.since(SystemClock.monotonic())).await;
-        // Whoever slept wakes to a leader that it has never heard of.
+        // Make the paused member resume under a leader that joined during its pause.
         cluster.hand_over_to_newest().await?;
         cluster.set_paused(number, false)?;
     }
@@ -222,17 +221,17 @@ pub async fn carry_out(cluster: &mut Cluster, theme: Theme, seed: u64) -> Result
     Ok(Played { tally, struck })
 }
 
-/// Lets the leader stand still, and says until when.
-async fn stand_still(
+/// Pauses the leader. Returns its slot and the time at which to resume it.
+async fn pause_leader(
     cluster: &mut Cluster,
     struck: &mut BTreeMap<&'static str, Hits>,
 ) -> Result<(usize, MonotonicTime), PlanError> {
     let number = find(cluster, Whom::Leader, "standstill", struck).await?;
     cluster.set_paused(number, true)?;
-    Ok((number, SystemClock.monotonic().plus(STANDSTILL)))
+    Ok((number, SystemClock.monotonic().plus(LONG_PAUSE)))
 }
 
-async fn strike(
+async fn inject(
     cluster: &mut Cluster,
     Step { fault, lasts }: Step,
     struck: &mut BTreeMap<&'static str, Hits>,
@@ -305,7 +304,7 @@ async fn strike(
     Ok(())
 }
 
-/// The place of whoever is meant and moves; the strike is counted.
+/// Resolves a target to the slot of a member that is not paused, and counts the injection.
 async fn find(
     cluster: &Cluster,
     whom: Whom,
@@ -325,7 +324,7 @@ async fn find(
     Ok(number)
 }
 
-/// One of several by its number.
+/// Selects one of `places` by the target's number.
 fn pick(places: &[usize], whom: Whom) -> usize {
     let Whom::Number(number) = whom else { return places.first().copied().unwrap_or_default() };
     let at = usize::try_from(number).unwrap_or_default() % places.len().max(1);
@@ -336,9 +335,9 @@ fn pick(places: &[usize], whom: Whom) -> usize {
 mod tests {
     use super::*;
 
-    /// One member of five stands still all the while. Whoever joins needs a majority that moves.
+    /// One of the five members is paused throughout, and adding a member needs a quorum of running voters.
     #[test]
-    fn slow_a_majority_moves_whenever_somebody_joins() {
+    fn slow_a_quorum_is_running_whenever_a_member_joins() {
         for seed in 0..1_000 {
             let (mut voters, mut moving) = (5, 4);
             for Step { fault, .. } in draw(Theme::All, seed) {

@@ -1,4 +1,4 @@
-//! The program of a member: where it is, and what can be done to its process.
+//! Locates the coordinator binary and controls its processes.
 
 use std::fs::File;
 use std::io;
@@ -9,35 +9,35 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::wall_clock::WallClock;
 
-/// The program's name.
+/// The file name of the binary.
 const NAME: &str = "strongroom-coordinator";
 
-/// Why a process can't be had.
+/// A failure to run or control a process.
 #[derive(Debug, thiserror::Error)]
 pub enum ProgramError {
-    /// There is no program that gives a process another clock.
+    /// libfaketime is not installed, so a process can't be given its own clock.
     #[error("`faketime` is missing; scripts/check.sh installs it")]
     NoClocks,
-    /// The program was not built.
+    /// The binary has not been built.
     #[error("{} is missing: build it with `cargo build -p strongroom-coordinator`", path.display())]
     Missing {
-        /// Where it should be.
+        /// The expected path of the binary.
         path: PathBuf,
     },
-    /// The machine refuses.
+    /// An I/O operation failed.
     #[error("the program can't be run")]
     Io(#[source] io::Error),
-    /// The machine has no such process.
+    /// A signal could not be sent to the process.
     #[error("the process can't be signalled")]
     Signal(#[source] rustix::io::Errno),
-    /// A verb that should have ended well did not.
+    /// A command that should have succeeded failed.
     #[error("{verb} ended with {status}: {said}")]
     Failed {
-        /// The verb.
+        /// The subcommand.
         verb: String,
-        /// How it ended.
+        /// The exit status.
         status: ExitStatus,
-        /// What it said.
+        /// The command's standard output and standard error.
         said: String,
     },
 }
@@ -54,7 +54,7 @@ impl From<rustix::io::Errno> for ProgramError {
     }
 }
 
-/// Where the program is: beside the test's own, which lies in `deps` of the same folder.
+/// Returns the path of the binary, which is in the parent of the `deps` directory that holds the test executable.
 pub fn find() -> Result<PathBuf, ProgramError> {
     let own = std::env::current_exe()?;
     let folder = own.ancestors().find(|folder| folder.file_name().is_some_and(|name| name == "deps"));
@@ -62,7 +62,7 @@ pub fn find() -> Result<PathBuf, ProgramError> {
     if path.is_file() { Ok(path) } else { Err(ProgramError::Missing { path }) }
 }
 
-/// Runs a verb to its end. It hears nothing of this process's environment that is meant for it.
+/// Runs a command to completion and returns its output. `STRONGROOM_*` environment variables are not inherited.
 pub fn run(arguments: &[&str]) -> Result<String, ProgramError> {
     let output = command(arguments)?.output()?;
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -76,27 +76,27 @@ pub fn run(arguments: &[&str]) -> Result<String, ProgramError> {
     })
 }
 
-/// A member's process; killed when it goes.
+/// A member's process, which is killed on drop.
 pub struct Process {
     child: Child,
     wall_clock: Option<WallClock>,
 }
 
 impl Process {
-    /// Runs the member of a folder; what it says goes to the end of a file. Its wall clock is the machine's unless it is
-    /// given one.
+    /// Starts the member in `folder` and appends its standard error to `log`. Without `wall_clock`, it uses the system
+    /// clock.
     pub fn start(folder: &Path, log: &Path, wall_clock: Option<WallClock>) -> Result<Self, ProgramError> {
         let log = File::options().create(true).append(true).open(log)?;
         let folder = folder.to_string_lossy();
         let mut command = command(&["run", folder.as_ref()])?;
         if let Some(clock) = &wall_clock {
-            clock.give_to(&mut command)?;
+            clock.apply_to(&mut command)?;
         }
         let child = command.stdout(Stdio::null()).stderr(log).spawn()?;
         Ok(Self { child, wall_clock })
     }
 
-    /// Ends it as a power cut would.
+    /// Kills the process with `SIGKILL` and waits for it.
     pub fn kill(&mut self) -> Result<(), ProgramError> {
         self.child.kill()?;
         self.child.wait()?;
@@ -106,23 +106,23 @@ impl Process {
         Ok(())
     }
 
-    /// Lets it stand still.
+    /// Pauses the process with `SIGSTOP`.
     pub fn pause(&self) -> Result<(), ProgramError> {
         self.signal(Signal::STOP)
     }
 
-    /// Lets it go on.
+    /// Resumes the process with `SIGCONT`.
     pub fn resume(&self) -> Result<(), ProgramError> {
         self.signal(Signal::CONT)
     }
 
-    /// Asks it to end, and waits until it has.
+    /// Sends `SIGTERM` and waits for the process to exit.
     pub fn stop(&mut self) -> Result<ExitStatus, ProgramError> {
         self.signal(Signal::TERM)?;
         Ok(self.child.wait()?)
     }
 
-    /// How it ended, if it did.
+    /// Returns the exit status if the process has exited.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>, ProgramError> {
         Ok(self.child.try_wait()?)
     }
@@ -135,7 +135,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // The process may have exited already.
         self.kill().ok();
     }
 }

@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use strongroom_testkit::wait;
 
-/// What did not come to be in time.
+/// A condition was not met before the timeout.
 #[derive(Debug, thiserror::Error)]
 #[error("after {} s: {what}", limit.as_secs())]
 pub struct TooLate {
-    /// What was waited for, and how far it had come.
+    /// The last description of the unmet condition.
     pub what: String,
-    /// How long it was waited.
+    /// The timeout.
     pub limit: Duration,
 }
 
-/// Looks until there is an answer. `look` says what is missing as long as there is none.
+/// Polls `look` until it succeeds or `limit` expires. An error from `look` describes what is still missing.
 pub async fn until<T>(limit: Duration, mut look: impl AsyncFnMut() -> Result<T, String>) -> Result<T, TooLate> {
     let mut what = String::new();
     let found = wait::poll_async(limit, async || look().await.map_err(|missing| what = missing).ok()).await;
     found.ok_or(TooLate { what, limit })
 }
 
-/// Lets some time pass, for a fault to last. No condition may rest on how long it was.
+/// Sleeps for the duration of a fault. No assertion may depend on the actual length of the sleep.
 pub async fn pass(length: Duration) {
     drop(tokio::time::timeout(length, std::future::pending::<()>()).await);
 }

@@ -1,4 +1,4 @@
-//! The agent's host: its disk with the spool, and the process that fills and empties it.
+//! The simulated agent host: its disk with the spool, and the process that takes and uploads snapshots.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,8 +11,8 @@ use strongroom_platform::clock::pause;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, Unsynced};
 use tokio::task::JoinSet;
 
-use super::desk::{Desk, ForAgent};
-use super::diary::Diary;
+use super::desk::{StubCoordinator, AgentClient};
+use super::diary::EventLog;
 use super::domain::{Author, Domain, Failure};
 use super::links::Links;
 use super::plan::Plan;
@@ -20,24 +20,24 @@ use crate::dice::Dice;
 use crate::installation::SOURCE;
 use crate::invariants::Broken;
 
-/// The spool of these runs is never full: nobody could wait for room on the one thread that there is.
+/// Limits that the spool never reaches, because waiting for space would block the simulation's only thread.
 pub(super) const LIMITS: SpoolLimits = SpoolLimits { bytes_max: 1 << 40, free_bytes_min: 0, patience: Duration::ZERO };
 
-/// One machine with an agent.
+/// A simulated host that runs an agent.
 pub(super) struct AgentHost {
     shared: Arc<Shared>,
     links: Arc<Links>,
     state: Mutex<State>,
 }
 
-/// What its process works with.
+/// State shared with the agent's process.
 struct Shared {
     seed: u64,
     snapshot_gap: Duration,
     domain: Arc<Domain>,
-    desk: Arc<Desk>,
-    diary: Arc<Diary>,
-    /// The snapshots that the spool has taken, by their place.
+    coordinator: Arc<StubCoordinator>,
+    log: Arc<EventLog>,
+    /// The heads of the snapshots that the spool has accepted, in sequence order.
     taken: Mutex<Vec<HeadHash>>,
     is_finishing: AtomicBool,
 }
@@ -52,16 +52,16 @@ impl AgentHost {
     pub(super) fn new(
         plan: &Plan,
         domain: &Arc<Domain>,
-        desk: &Arc<Desk>,
+        coordinator: &Arc<StubCoordinator>,
         links: &Arc<Links>,
-        diary: &Arc<Diary>,
+        log: &Arc<EventLog>,
     ) -> Self {
         let shared = Shared {
             seed: plan.seed,
             snapshot_gap: plan.snapshot_gap,
             domain: Arc::clone(domain),
-            desk: Arc::clone(desk),
-            diary: Arc::clone(diary),
+            coordinator: Arc::clone(coordinator),
+            log: Arc::clone(log),
             taken: Mutex::default(),
             is_finishing: AtomicBool::new(false),
         };
@@ -81,22 +81,22 @@ impl AgentHost {
         self.state().process.is_some()
     }
 
-    /// The snapshots that were taken, by their place from 1.
+    /// Returns the heads of the snapshots taken, starting at sequence number 1.
     pub(super) fn taken(&self) -> Vec<HeadHash> {
         self.shared.taken.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Up to which place everything has left the spool.
+    /// The sequence number up to which all snapshots have left the spool, or `None` if the agent is down.
     pub(super) fn delivered(&self) -> Option<u64> {
         self.state().process.as_ref().map(|(spool, _)| spool.delivered())
     }
 
-    /// Takes no more snapshots.
+    /// Stops taking snapshots.
     pub(super) fn finish(&self) {
         self.shared.is_finishing.store(true, Ordering::Relaxed);
     }
 
-    /// Starts the process. A fault of the disk may strike it, and end it before it has begun.
+    /// Starts the process, optionally with a disk fault, which may make the start itself fail.
     pub(super) fn start(&self, fault: Option<(usize, Fault)>) {
         let mut state = self.state();
         state.lives += 1;
@@ -113,8 +113,8 @@ impl AgentHost {
         };
         let shared = Arc::clone(&self.shared);
         let chance = |purpose| Dice::new(shared.seed ^ (state.lives << 40), purpose);
-        let office = ForAgent { desk: Arc::clone(&shared.desk), dice: chance("office") };
-        let (reach, clock) = (Arc::clone(&self.links) as _, Arc::clone(&shared.diary) as _);
+        let office = AgentClient { coordinator: Arc::clone(&shared.coordinator), dice: chance("office") };
+        let (reach, clock) = (Arc::clone(&self.links) as _, Arc::clone(&shared.log) as _);
         let courier = Courier::new(spool.clone(), shared.domain.keyring.clone(), office, (reach, clock));
         let (mut tasks, dice) = (JoinSet::new(), chance("snapshots"));
         tasks.spawn(courier.keep());
@@ -122,7 +122,7 @@ impl AgentHost {
         state.process = Some((spool, tasks));
     }
 
-    /// Ends the process, and what of it has not reached the disk.
+    /// Kills the process. `unsynced` determines what happens to unsynced writes.
     pub(super) fn stop(&self, unsynced: Unsynced) {
         let mut state = self.state();
         state.process = None;
@@ -131,7 +131,7 @@ impl AgentHost {
 }
 
 impl Shared {
-    /// Takes a snapshot now and then.
+    /// Takes snapshots at random intervals.
     async fn keep_taking(self: Arc<Self>, spool: SourceSpool, mut dice: Dice) {
         let most = u64::try_from(self.snapshot_gap.as_millis()).unwrap_or(u64::MAX);
         while !self.is_finishing.load(Ordering::Relaxed) {
@@ -140,7 +140,7 @@ impl Shared {
             let taken = self.take(&spool, &mut dice).await;
             spool.set_run(None);
             match taken {
-                Ok(sequence) => self.diary.note("snapshot", &sequence.to_le_bytes()),
+                Ok(sequence) => self.log.note("snapshot", &sequence.to_le_bytes()),
                 Err(error) => {
                     tracing::debug!(%error, "no snapshot was taken");
                     spool.remove_strays();
@@ -149,7 +149,7 @@ impl Shared {
         }
     }
 
-    /// Takes one, whose packs come one after the other.
+    /// Takes one snapshot, with pauses between its packs.
     async fn take(&self, spool: &SourceSpool, dice: &mut Dice) -> Result<u64, Failure> {
         let mut packs = Vec::new();
         for _ in 0..dice.between(0, 4) {
@@ -157,14 +157,14 @@ impl Shared {
             pause(Duration::from_millis(dice.between(1, 5_000))).await;
         }
         let author = Author { signing: &self.domain.signing, base: None };
-        let (sequence, head) = self.domain.put_manifest(spool, packs, author, self.diary.as_ref())?;
+        let (sequence, head) = self.domain.put_manifest(spool, packs, author, self.log.as_ref())?;
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let place = usize::try_from(sequence)?;
         if taken.len() >= place {
             let what = format!("the spool had taken snapshot {sequence}, and takes another one in its place");
-            self.diary.find(Broken::new("what the spool has taken stays", what));
+            self.log.record_violation(Broken::new("what the spool has taken stays", what));
         }
-        // Of one whose write was not confirmed, the next process may have found the file.
+        // Fill any gap with zero hashes: a manifest whose write was not confirmed may have survived a restart.
         taken.resize(place, HeadHash([0; 32]));
         if let Some(last) = taken.last_mut() {
             *last = head;

@@ -1,4 +1,4 @@
-//! A depot's host: its disk, and the process that serves it from one start to the next.
+//! A simulated depot host: its disk, and a depot process that can be stopped and restarted.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -15,26 +15,26 @@ use strongroom_platform::rng::SimEntropy;
 use strongroom_platform::transport::Connection;
 use tokio::task::JoinSet;
 
-use super::desk::{Desk, ForDepot};
-use super::diary::Diary;
-use super::unfit;
+use super::desk::{StubCoordinator, DepotClient};
+use super::diary::EventLog;
+use super::simulator_error;
 use crate::installation::{DOMAIN, id};
 use crate::invariants::Broken;
 
 const FORMAT: DepotFormat = DepotFormat { profile: Profile::Blake3, domain: DOMAIN };
 
-/// One machine with a depot.
+/// A simulated host that runs a depot.
 pub(super) struct DepotHost {
     pub(super) id: DepotId,
     number: u8,
     key: VerifyingKey,
-    diary: Arc<Diary>,
+    log: Arc<EventLog>,
     state: Mutex<State>,
 }
 
 struct State {
     disk: SimDisk,
-    /// Disks that this host has had before.
+    /// The number of disks that this host has lost.
     disks_lost: u64,
     process: Option<Process>,
 }
@@ -44,10 +44,10 @@ struct Process {
     tasks: JoinSet<()>,
 }
 
-/// The other depots, read as if their disks were here.
-pub(super) struct Beside(pub(super) Vec<Weak<DepotHost>>);
+/// The peer depots, whose disks are read directly instead of over a network.
+pub(super) struct PeerDisks(pub(super) Vec<Weak<DepotHost>>);
 
-impl Neighbours for Beside {
+impl Neighbours for PeerDisks {
     fn holders(&self, charge: &Charge) -> Vec<(DepotId, Depot)> {
         let hosts = self.0.iter().filter_map(Weak::upgrade);
         let held = hosts.filter(|host| host.is_up() && charge.holders.iter().any(|holder| holder.depot == host.id));
@@ -56,17 +56,17 @@ impl Neighbours for Beside {
 }
 
 impl DepotHost {
-    pub(super) fn new(number: u8, diary: &Arc<Diary>) -> Result<Self, Broken> {
+    pub(super) fn new(number: u8, log: &Arc<EventLog>) -> Result<Self, Broken> {
         let state = Mutex::new(State { disk: disk(number, 0), disks_lost: 0, process: None });
         let key = signing_key(number)?.verifying_key().clone();
-        Ok(Self { id: DepotId(id(2, number.into())), number, key, diary: Arc::clone(diary), state })
+        Ok(Self { id: DepotId(id(2, number.into())), number, key, log: Arc::clone(log), state })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The key that its receipts are signed with.
+    /// The key that verifies the depot's receipts.
     pub(super) const fn key(&self) -> &VerifyingKey {
         &self.key
     }
@@ -85,12 +85,12 @@ impl DepotHost {
         self.state().process.is_some()
     }
 
-    /// The server of its process, if that runs.
+    /// The depot's server, if its process is running.
     pub(super) fn server(&self) -> Option<Arc<Server>> {
         Some(Arc::clone(&self.state().process.as_ref()?.server))
     }
 
-    /// Its disk was never replaced.
+    /// Whether the host still has its original disk.
     pub(super) fn has_first_disk(&self) -> bool {
         self.state().disks_lost == 0
     }
@@ -99,24 +99,24 @@ impl DepotHost {
         self.state().disk.clone()
     }
 
-    /// What is on its disk, whether or not a process runs.
+    /// Opens the depot directly from the disk, whether or not its process is running.
     pub(super) fn depot(&self) -> Depot {
         Depot::open_as(Arc::new(DirectoryBackend::new(Arc::new(self.disk()))), FORMAT)
     }
 
-    /// Starts the process. A fault of the disk may strike it, and end it before it has begun.
+    /// Starts the process, optionally with a disk fault, which may make the start itself fail.
     pub(super) fn start(
         &self,
-        desk: &Arc<Desk>,
+        coordinator: &Arc<StubCoordinator>,
         all: &[Arc<Self>],
         fault: Option<(usize, Fault)>,
     ) -> Result<(), Broken> {
-        let group = Arc::new(ForDepot { desk: Arc::clone(desk), depot: self.id });
-        let neighbours = Arc::new(Beside(all.iter().map(Arc::downgrade).collect()));
-        self.start_with(group, neighbours, Arc::clone(&self.diary) as _, fault)
+        let group = Arc::new(DepotClient { coordinator: Arc::clone(coordinator), depot: self.id });
+        let neighbours = Arc::new(PeerDisks(all.iter().map(Arc::downgrade).collect()));
+        self.start_with(group, neighbours, Arc::clone(&self.log) as _, fault)
     }
 
-    /// The same, with another coordinator, other peers and another clock.
+    /// Starts the process with the given coordinator, peers and clock.
     pub(super) fn start_with(
         &self,
         group: Arc<dyn Group>,
@@ -163,14 +163,14 @@ impl DepotHost {
         }
     }
 
-    /// Ends the process, and what of it has not reached the disk.
+    /// Kills the process. `unsynced` determines what happens to unsynced writes.
     pub(super) fn stop(&self, unsynced: Unsynced) {
         let mut state = self.state();
         state.process = None;
         state.disk.crash_with(unsynced);
     }
 
-    /// Puts an empty disk in the place of the one that there was.
+    /// Kills the process and replaces the disk with an empty one.
     pub(super) fn lose_disk(&self) {
         self.stop(Unsynced::Lost);
         let mut state = self.state();
@@ -178,7 +178,7 @@ impl DepotHost {
         state.disk = disk(self.number, state.disks_lost);
     }
 
-    /// Takes a connection, if somebody is there.
+    /// Accepts a connection. Returns false if the process is not running.
     pub(super) fn serve(&self, connection: Connection) -> bool {
         let mut state = self.state();
         let Some(process) = &mut state.process else { return false };
@@ -188,16 +188,16 @@ impl DepotHost {
     }
 }
 
-/// What a depot signs receipts with.
+/// Returns a depot's key for signing receipts.
 fn signing_key(number: u8) -> Result<SigningKey, Broken> {
-    SigningKey::from_seed(Profile::Blake3, &[100 + number; 32]).map_err(|error| unfit(&error))
+    SigningKey::from_seed(Profile::Blake3, &[100 + number; 32]).map_err(|error| simulator_error(&error))
 }
 
 fn disk(number: u8, disks_lost: u64) -> SimDisk {
     SimDisk::from_seed(1_000 * disks_lost + u64::from(number))
 }
 
-/// The depot of a disk, made where there is none.
+/// Opens the depot on a disk, creating it if there is none.
 fn open(disk: Arc<dyn Disk>) -> Result<Depot, DepotError> {
     let backend = Arc::new(DirectoryBackend::new(disk));
     backend.recover()?;

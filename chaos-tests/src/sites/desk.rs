@@ -1,7 +1,7 @@
-//! The group, as agents and depots meet it: its state machine, behind a desk that is closed at times.
+//! A stub coordinator for agents and depots: the real state machine, which is sometimes unavailable.
 //!
-//! Owns what is asked of the machine on whose behalf, as the members' own services do, and two rules beside it: no snapshot is
-//! committed that no depot has signed for, and no depot is accused that has done nothing.
+//! It translates requests into commands as the members' services do, and checks two invariants: no snapshot is
+//! committed before a depot has signed for its packs, and no incident accuses a healthy depot.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,25 +34,25 @@ use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 
 use super::depot::DepotHost;
-use super::diary::Diary;
+use super::diary::EventLog;
 use super::domain::Domain;
 use super::plan::Plan;
-use super::unfit;
+use super::simulator_error;
 use crate::dice::Dice;
 use crate::installation::{AGENT, DOMAIN, SOURCE, id, install};
 use crate::invariants::Broken;
 
 const SESSION: ClientSession = ClientSession([7; 16]);
-/// How long an agent asks before it gives up.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// Answers of a thousand that are lost while the desk is unreliable.
-const LOST: u64 = 150;
+/// The agent's request timeout.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// Responses lost per thousand while the stub is unreliable.
+const LOST_PER_THOUSAND: u64 = 150;
 
-/// The group.
-pub(super) struct Desk {
+/// The stub coordinator.
+pub(super) struct StubCoordinator {
     domain: Arc<Domain>,
     depots: Vec<Arc<DepotHost>>,
-    diary: Arc<Diary>,
+    log: Arc<EventLog>,
     state: Mutex<State>,
 }
 
@@ -62,26 +62,26 @@ struct State {
     dice: Dice,
     is_silent: bool,
     is_unreliable: bool,
-    /// The depot of which the agent is told another key than it signs with.
-    mistaken: Option<DepotId>,
+    /// The depot for which the agent is given the wrong public key.
+    wrong_key_depot: Option<DepotId>,
     incidents: BTreeMap<IncidentKind, u64>,
 }
 
-/// Why something was not done, or is not known to be.
+/// Why a command failed or has an unknown outcome.
 #[derive(Clone, Copy)]
-enum Unheard {
+enum RequestError {
     Silent,
     Refused(&'static str),
 }
 
-impl Desk {
+impl StubCoordinator {
     pub(super) fn new(
         plan: &Plan,
         domain: &Arc<Domain>,
         depots: &[Arc<DepotHost>],
-        diary: &Arc<Diary>,
+        log: &Arc<EventLog>,
     ) -> Result<Self, Broken> {
-        let machine = Machine::open(Arc::new(MemoryBase::default())).map_err(|error| unfit(&error))?;
+        let machine = Machine::open(Arc::new(MemoryBase::default())).map_err(|error| simulator_error(&error))?;
         let dice = Dice::new(plan.seed, "desk");
         let state = Mutex::new(State {
             machine,
@@ -89,21 +89,21 @@ impl Desk {
             dice,
             is_silent: false,
             is_unreliable: plan.has_silence,
-            mistaken: None,
+            wrong_key_depot: None,
             incidents: BTreeMap::new(),
         });
-        let desk = Self { domain: Arc::clone(domain), depots: depots.to_vec(), diary: Arc::clone(diary), state };
+        let coordinator = Self { domain: Arc::clone(domain), depots: depots.to_vec(), log: Arc::clone(log), state };
         let commands =
-            desk.installing(plan.copies).ok_or_else(|| Broken::new("simulator", "no installation".into()))?;
+            coordinator.setup_commands(plan.copies).ok_or_else(|| Broken::new("simulator", "no installation".into()))?;
         for command in commands {
-            if let Outcome::Rejected(refusal) = desk.apply(command)? {
-                return Err(unfit(&refusal));
+            if let Outcome::Rejected(refusal) = coordinator.apply(command)? {
+                return Err(simulator_error(&refusal));
             }
         }
-        Ok(desk)
+        Ok(coordinator)
     }
 
-    fn installing(&self, copies: u8) -> Option<Vec<Command>> {
+    fn setup_commands(&self, copies: u8) -> Option<Vec<Command>> {
         let depots: Vec<_> = self.depots.iter().map(|host| (host.id, host.key().as_bytes())).collect();
         let signer = self.domain.signing.verifying_key().as_bytes();
         let mut commands = install(&depots, (signer, copies), 0)?;
@@ -115,78 +115,78 @@ impl Desk {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Nobody is there for a while, or again.
+    /// Makes the coordinator unavailable, or available again.
     pub(super) fn set_silent(&self, is_silent: bool) {
         self.state().is_silent = is_silent;
     }
 
-    /// Has the agent take the receipts of a depot for false.
-    pub(super) fn mistake_key_of(&self, depot: DepotId) {
-        self.state().mistaken = Some(depot);
+    /// Gives the agent the wrong key for a depot, so that it treats the depot's receipts as forged.
+    pub(super) fn use_wrong_key_for(&self, depot: DepotId) {
+        self.state().wrong_key_depot = Some(depot);
     }
 
     pub(super) fn incidents(&self) -> BTreeMap<IncidentKind, u64> {
         self.state().incidents.clone()
     }
 
-    fn hear_of(&self, incident: Incident) {
+    fn record_incident(&self, incident: Incident) {
         let mut state = self.state();
         *state.incidents.entry(incident.kind).or_default() += 1;
         let accused = self.depots.iter().find(|host| Suspect::Depot(host.id) == incident.suspect);
-        if accused.is_some_and(|host| host.has_first_disk() && state.mistaken != Some(host.id)) {
-            self.diary.find(Broken::new("no honest depot is accused", format!("{incident:?}")));
+        if accused.is_some_and(|host| host.has_first_disk() && state.wrong_key_depot != Some(host.id)) {
+            self.log.record_violation(Broken::new("no honest depot is accused", format!("{incident:?}")));
         }
     }
 
-    /// From now on every answer arrives.
+    /// Ends all faults, so that every later response arrives.
     pub(super) fn heal(&self) {
         let mut state = self.state();
-        (state.is_silent, state.is_unreliable, state.mistaken) = (false, false, None);
+        (state.is_silent, state.is_unreliable, state.wrong_key_depot) = (false, false, None);
     }
 
     fn apply(&self, command: Command) -> Result<Outcome, Broken> {
         let mut state = self.state();
         state.index += 1;
         let is_open = matches!(command, Command::OpenSession(_));
-        let accrued_ms = u64::try_from(self.diary.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let accrued_ms = u64::try_from(self.log.elapsed().as_millis()).unwrap_or(u64::MAX);
         let request = Request {
             session: (!is_open).then_some((SESSION, Sequence(state.index))),
             acknowledged_below: Sequence(state.index),
             actor: Actor::System,
             decision: Decision::default(),
-            stamp: Stamp { accrued_ms, wall: self.diary.wall() },
+            stamp: Stamp { accrued_ms, wall: self.log.wall() },
             command,
         };
-        let bytes = request.encode().map_err(|error| unfit(&error))?;
+        let bytes = request.encode().map_err(|error| simulator_error(&error))?;
         let at = Position { index: LogIndex(state.index), term: Term(1) };
-        let outcome = state.machine.apply(at, &bytes).map_err(|error| unfit(&error))?;
-        self.diary.note(request.command.action(), outcome.code().as_bytes());
+        let outcome = state.machine.apply(at, &bytes).map_err(|error| simulator_error(&error))?;
+        self.log.note(request.command.action(), outcome.code().as_bytes());
         Ok(outcome)
     }
 
-    /// Asks for a change. Where nobody answers, it may have been made.
-    fn change(&self, command: Command) -> Result<Answer, Unheard> {
+    /// Applies a command. If there is no response, the command may still have taken effect.
+    fn change(&self, command: Command) -> Result<Answer, RequestError> {
         if self.state().is_silent {
-            return Err(Unheard::Silent);
+            return Err(RequestError::Silent);
         }
         let outcome = self.apply(command).map_err(|broken| {
-            self.diary.find(broken);
-            Unheard::Silent
+            self.log.record_violation(broken);
+            RequestError::Silent
         })?;
         let mut state = self.state();
-        if state.is_unreliable && state.dice.in_a_thousand(LOST) {
-            return Err(Unheard::Silent);
+        if state.is_unreliable && state.dice.in_a_thousand(LOST_PER_THOUSAND) {
+            return Err(RequestError::Silent);
         }
         match outcome {
             Outcome::Done(answer) => Ok(answer),
-            Outcome::Rejected(refusal) => Err(Unheard::Refused(refusal.code())),
+            Outcome::Rejected(refusal) => Err(RequestError::Refused(refusal.code())),
         }
     }
 
-    /// Looks something up.
+    /// Queries the state directly, even while the coordinator is unavailable.
     pub(super) fn look<T>(&self, look: impl FnOnce(&Rows) -> Result<T, Unreadable>) -> Option<T> {
         let found = look(self.state().machine.rows());
-        found.map_err(|error| self.diary.find(unfit(&error))).ok()
+        found.map_err(|error| self.log.record_violation(simulator_error(&error))).ok()
     }
 
     fn ask<T>(&self, look: impl FnOnce(&Rows) -> Result<T, Unreadable>) -> Result<T, Refusal> {
@@ -195,19 +195,19 @@ impl Desk {
         found.ok_or_else(|| Refusal::new(Code::NoLeader, "nobody answers"))
     }
 
-    /// The place of the source's newest snapshot.
+    /// The sequence number of the source's newest snapshot.
     pub(super) fn newest(&self) -> u64 {
         self.look(|rows| query::head(rows, &SOURCE)).flatten().map_or(0, |head| head.sequence)
     }
 
-    /// The head at a place of the source's chain, and whether its snapshot is protected.
+    /// Returns the head with this sequence number, and whether its snapshot is protected.
     pub(super) fn snapshot_at(&self, sequence: u64) -> Option<(HeadHash, bool)> {
         let found = self.look(|rows| query::snapshots(rows, SOURCE, sequence.checked_add(1), 1))?;
         let (_, row) = found.rows.into_iter().next().filter(|(_, row)| row.facts.sequence == sequence)?;
         Some((row.facts.head, row.protected_ms.is_some()))
     }
 
-    /// The depots that packs go to.
+    /// The depots assigned to the source.
     pub(super) fn chosen(&self) -> Vec<DepotId> {
         let chosen = self.look(|rows| {
             let Some(row) = query::source(rows, &SOURCE)? else { return Ok(Vec::new()) };
@@ -216,10 +216,10 @@ impl Desk {
         chosen.unwrap_or_default().into_iter().map(|(depot, _)| depot).collect()
     }
 
-    fn refuse(unheard: Unheard) -> Refusal {
-        match unheard {
-            Unheard::Silent => Refusal::new(Code::NoLeader, "nobody answers"),
-            Unheard::Refused(word) => Refusal::new(Code::GroupRefused, word),
+    fn refuse(failure: RequestError) -> Refusal {
+        match failure {
+            RequestError::Silent => Refusal::new(Code::NoLeader, "nobody answers"),
+            RequestError::Refused(word) => Refusal::new(Code::GroupRefused, word),
         }
     }
 
@@ -236,23 +236,23 @@ impl Desk {
     }
 }
 
-/// The desk at which an agent asks.
-pub(super) struct ForAgent {
-    pub(super) desk: Arc<Desk>,
+/// The agent's client of the stub coordinator.
+pub(super) struct AgentClient {
+    pub(super) coordinator: Arc<StubCoordinator>,
     pub(super) dice: Dice,
 }
 
-impl ForAgent {
-    /// Asks for a change until somebody answers, or patience ends.
+impl AgentClient {
+    /// Sends a command. If there is no response, fails after the request timeout.
     async fn change(&mut self, command: Command) -> Result<Answer, GroupError> {
         pause(Duration::from_millis(self.dice.between(1, 200))).await;
-        match self.desk.change(command) {
+        match self.coordinator.change(command) {
             Ok(answer) => Ok(answer),
-            Err(Unheard::Silent) => {
-                pause(PATIENCE).await;
+            Err(RequestError::Silent) => {
+                pause(REQUEST_TIMEOUT).await;
                 Err(Unanswered::Silent { last: "nobody answers".into() }.into())
             }
-            Err(Unheard::Refused(word)) => {
+            Err(RequestError::Refused(word)) => {
                 Err(Unanswered::Refused(Failure { code: word.into(), ..Failure::default() }).into())
             }
         }
@@ -260,20 +260,20 @@ impl ForAgent {
 }
 
 #[async_trait]
-impl Office for ForAgent {
+impl Office for AgentClient {
     async fn depots(&self) -> Result<Vec<Destination>, GroupError> {
-        let known = self.desk.ask(|_| Ok(())).map(|()| self.desk.chosen());
+        let known = self.coordinator.ask(|_| Ok(())).map(|()| self.coordinator.chosen());
         let chosen = known.map_err(|refusal| Unanswered::Silent { last: refusal.what })?;
-        let hosts = self.desk.depots.iter().filter(|host| chosen.contains(&host.id));
+        let hosts = self.coordinator.depots.iter().filter(|host| chosen.contains(&host.id));
         let mut told: Vec<Destination> = hosts.map(|host| host.destination()).collect();
-        if let Some(mistaken) = told.iter_mut().find(|it| Some(it.depot) == self.desk.state().mistaken) {
-            mistaken.key = self.desk.domain.signing.verifying_key().clone();
+        if let Some(wrong_key_depot) = told.iter_mut().find(|it| Some(it.depot) == self.coordinator.state().wrong_key_depot) {
+            wrong_key_depot.key = self.coordinator.domain.signing.verifying_key().clone();
         }
         Ok(told)
     }
 
     async fn report(&mut self, incident: Incident) {
-        self.desk.hear_of(incident);
+        self.coordinator.record_incident(incident);
     }
 
     async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {
@@ -285,17 +285,17 @@ impl Office for ForAgent {
     }
 
     async fn commit(&mut self, by: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError> {
-        let signed = SignedHead::verify(head, self.desk.domain.signing.verifying_key());
+        let signed = SignedHead::verify(head, self.coordinator.domain.signing.verifying_key());
         let signed = signed.map_err(|_| GroupError::Senseless("a head"))?;
         let needed: Vec<PackId> = signed.head().packs_added.iter().map(|pack| pack.pack).collect();
-        let is_held = self.desk.look(|rows| {
+        let is_held = self.coordinator.look(|rows| {
             let lacks = |pack| Ok::<_, Unreadable>(query::copies(rows, pack)?.is_empty());
             needed.iter().map(|pack| lacks(*pack)).collect::<Result<Vec<bool>, _>>().map(|lacks| !lacks.contains(&true))
         });
         if is_held == Some(false) {
             let what =
                 format!("snapshot {} is committed, and no depot has signed for its packs", signed.head().sequence);
-            self.desk.diary.find(Broken::new("signed before committed", what));
+            self.coordinator.log.record_violation(Broken::new("signed before committed", what));
         }
         let by = Bringing { source: SOURCE, upload: by.upload, epoch: by.epoch };
         let command = CommitSnapshot::of_head(signed.head(), signed.manifest_bytes(), by, cut_age_ms);
@@ -307,31 +307,31 @@ impl Office for ForAgent {
     }
 }
 
-/// The desk at which a depot asks.
-pub(super) struct ForDepot {
-    pub(super) desk: Arc<Desk>,
+/// A depot's client of the stub coordinator.
+pub(super) struct DepotClient {
+    pub(super) coordinator: Arc<StubCoordinator>,
     pub(super) depot: DepotId,
 }
 
 #[async_trait]
-impl Group for ForDepot {
+impl Group for DepotClient {
     async fn judge(&self, _: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
-        let live = self.desk.ask(|rows| query::epoch(rows, &opening.source))?.unwrap_or_default();
+        let live = self.coordinator.ask(|rows| query::epoch(rows, &opening.source))?.unwrap_or_default();
         let is_live = (live.live, live.epoch) == (Some(opening.upload), opening.epoch);
         let fenced = || Refusal::new(Code::GroupRefused, "the upload is not the current upload of its source");
-        is_live.then(|| self.desk.welcome()).ok_or_else(fenced)
+        is_live.then(|| self.coordinator.welcome()).ok_or_else(fenced)
     }
 
     async fn judge_reading(&self, _: &PeerIdentity, _: SourceId, _: bool) -> Result<Welcome, Refusal> {
-        Ok(self.desk.welcome())
+        Ok(self.coordinator.welcome())
     }
 
     async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
-        let (epoch, holders) = self.desk.ask(|rows| {
+        let (epoch, holders) = self.coordinator.ask(|rows| {
             let epoch = query::epoch(rows, &SOURCE)?.unwrap_or_default().epoch;
             Ok((epoch, holders_of(rows, SOURCE)?))
         })?;
-        let chosen = self.desk.chosen();
+        let chosen = self.coordinator.chosen();
         let is_elsewhere = !chosen.contains(&self.depot);
         let others = chosen.into_iter().chain(holders.into_iter().map(|(depot, _)| depot));
         let mut others: Vec<DepotId> = others.filter(|depot| *depot != self.depot).collect();
@@ -340,8 +340,8 @@ impl Group for ForDepot {
         let holder = |depot: DepotId| Holder { depot, name: depot.to_string(), address: String::new() };
         Ok(vec![Charge {
             source: SOURCE,
-            welcome: self.desk.welcome(),
-            newest: self.desk.newest(),
+            welcome: self.coordinator.welcome(),
+            newest: self.coordinator.newest(),
             epoch,
             holders: others.into_iter().map(holder).collect(),
             is_uncounted: false,
@@ -354,34 +354,34 @@ impl Group for ForDepot {
     }
 
     async fn is_committed(&self, _: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal> {
-        self.desk.ask(|_| Ok(()))?;
-        let is_it = self.desk.snapshot_at(sequence).map(|(committed, _)| committed == head);
+        self.coordinator.ask(|_| Ok(()))?;
+        let is_it = self.coordinator.snapshot_at(sequence).map(|(committed, _)| committed == head);
         is_it.ok_or_else(|| Refusal::new(Code::GroupRefused, "the group has committed nothing at this place"))
     }
 
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal> {
-        let signed = SignedHead::verify(signed_head, self.desk.domain.signing.verifying_key());
+        let signed = SignedHead::verify(signed_head, self.coordinator.domain.signing.verifying_key());
         let signed = signed.map_err(|error| Refusal::new(Code::Damaged, error.to_string()))?;
         let command = RegainSnapshot::of_head(signed.head(), signed.manifest_bytes(), 0);
-        self.desk.change(command.into()).map(drop).map_err(Desk::refuse)
+        self.coordinator.change(command.into()).map(drop).map_err(StubCoordinator::refuse)
     }
 
     async fn signers_of(&self, pack: PackId) -> Result<Vec<DepotId>, Refusal> {
-        self.desk.ask(|rows| signers_of(rows, pack))
+        self.coordinator.ask(|rows| signers_of(rows, pack))
     }
 
     async fn report(&self, incident: Incident) {
-        self.desk.hear_of(incident);
+        self.coordinator.record_incident(incident);
     }
 
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal> {
-        let host = self.desk.depots.iter().find(|host| host.id == self.depot);
+        let host = self.coordinator.depots.iter().find(|host| host.id == self.depot);
         let signature = Signature::new(&receipt.signature).ok();
         let command = host.zip(signature).and_then(|(host, signature)| {
             let by = ReceiptSigner { depot: self.depot, profile: Profile::Blake3, key: host.key() };
             RegisterReceipt::signed(by, receipt.source, receipt.epoch, &receipt.packs, signature)
         });
         let command = command.ok_or_else(|| Refusal::new(Code::GroupRefused, "bad-signature"))?;
-        self.desk.change(command.into()).map(drop).map_err(Desk::refuse)
+        self.coordinator.change(command.into()).map(drop).map_err(StubCoordinator::refuse)
     }
 }

@@ -1,4 +1,4 @@
-//! What happened, in its order, and what was found to be wrong on the way.
+//! The event trace of a run, and its first invariant violation.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,25 +9,25 @@ use tokio::time::Instant;
 
 use crate::invariants::Broken;
 
-/// What all wall clocks say when a run begins.
+/// The wall-clock time at the start of a run, in microseconds.
 const WALL_AT_START: i64 = 1_790_000_000_000_000;
 
-/// The record of a run. It is a clock, too: all hosts agree on the time here, and no rule rests on that.
-pub(super) struct Diary {
+/// The trace of a run. It also serves as the clock of all hosts, although no invariant depends on synchronised clocks.
+pub(super) struct EventLog {
     began: Instant,
     record: Mutex<Record>,
 }
 
 struct Record {
     trace: blake3::Hasher,
-    found: Option<Broken>,
+    violation: Option<Broken>,
 }
 
-impl Diary {
+impl EventLog {
     pub(super) fn new(seed: u64) -> Self {
         let mut trace = blake3::Hasher::new();
         trace.update(&seed.to_le_bytes());
-        Self { began: Instant::now(), record: Mutex::new(Record { trace, found: None }) }
+        Self { began: Instant::now(), record: Mutex::new(Record { trace, violation: None }) }
     }
 
     fn record(&self) -> MutexGuard<'_, Record> {
@@ -38,7 +38,7 @@ impl Diary {
         self.began.elapsed()
     }
 
-    /// Notes something that happened.
+    /// Adds an event to the trace.
     pub(super) fn note(&self, what: &str, detail: &[u8]) {
         tracing::debug!(at = self.elapsed().as_secs_f64(), what, ?detail, "noted");
         let at = self.elapsed().as_nanos().to_le_bytes();
@@ -46,14 +46,14 @@ impl Diary {
         trace.update(&at).update(what.as_bytes()).update(detail);
     }
 
-    /// Notes that something must not have happened. The first finding counts.
-    pub(super) fn find(&self, broken: Broken) {
-        self.record().found.get_or_insert(broken);
+    /// Records a violation. Only the first one is kept.
+    pub(super) fn record_violation(&self, broken: Broken) {
+        self.record().violation.get_or_insert(broken);
     }
 
-    /// Ends a run in which something was found.
-    pub(super) fn found(&self) -> Result<(), Broken> {
-        self.record().found.take().map_or(Ok(()), Err)
+    /// Returns the recorded violation, if any, as an error.
+    pub(super) fn check_violation(&self) -> Result<(), Broken> {
+        self.record().violation.take().map_or(Ok(()), Err)
     }
 
     pub(super) fn trace(&self) -> [u8; 32] {
@@ -61,7 +61,7 @@ impl Diary {
     }
 }
 
-impl Clock for Diary {
+impl Clock for EventLog {
     fn wall(&self) -> WallTime {
         WallTime(WALL_AT_START.saturating_add(i64::try_from(self.elapsed().as_micros()).unwrap_or(i64::MAX)))
     }

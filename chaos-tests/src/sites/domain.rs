@@ -1,7 +1,7 @@
-//! The keys of a home domain, and snapshots that are sealed with them.
+//! The keys of a home domain, and synthetic snapshots encrypted with them.
 //!
-//! Owns what is in a snapshot: noise in packs of all sizes, under a manifest that follows the one before. Nothing here looks at
-//! a source; what a capture reads is tested elsewhere.
+//! A snapshot consists of random data in packs of various sizes, and a manifest chained to its predecessor. No source
+//! is read; capture is tested elsewhere.
 
 use std::sync::Arc;
 
@@ -28,27 +28,27 @@ use strongroom_platform::rng::{Entropy, SimEntropy};
 use crate::dice::Dice;
 use crate::installation::{DOMAIN, SOURCE};
 
-/// Whatever can go wrong in making a snapshot.
+/// Any error in creating a snapshot.
 pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Bodies of this length at most are put into one frame.
+/// Default maximum size of a chunk body. Each body goes into its own frame.
 const BODY_BYTES: u64 = 200_000;
 
-/// Keys, and the chance that ids come from.
+/// The domain's keys, and the entropy source for ids and data.
 pub(super) struct Domain {
     entropy: SimEntropy,
     epoch: EpochPrivateKey,
     pub(super) signing: SigningKey,
     pub(super) keyring: Vec<u8>,
-    /// The largest body in a pack.
+    /// Maximum size of a chunk body.
     pub(super) body_bytes: u64,
 }
 
-/// What an agent continues the history with.
+/// The signing key and base with which an agent continues a source's history.
 #[derive(Clone, Copy)]
 pub(super) struct Author<'a> {
     pub(super) signing: &'a SigningKey,
-    /// The head at which it took over from another agent.
+    /// The head at which the agent took over from another agent.
     pub(super) base: Option<HeadHash>,
 }
 
@@ -75,12 +75,12 @@ impl Domain {
         Scope::new(Profile::Blake3, DOMAIN, "production", "DE")
     }
 
-    /// Puts some packs into a spool, as a capture would in a moment.
+    /// Writes a few packs to a spool, as one step of a capture would.
     pub(super) fn put_packs(&self, spool: &SourceSpool, dice: &mut Dice) -> Result<Vec<PackRef>, Failure> {
         let sealing =
             Encryption { source: SOURCE, scope: Self::scope(), epoch: self.epoch.public(), entropy: &self.entropy };
         let mut shipment = PackUpload::new(spool, sealing, None);
-        // One in eight is larger than what a depot may forget of a part.
+        // One pack in eight is large, so that a depot may keep part of it after an interrupted upload.
         let bodies = if dice.in_a_thousand(125) { dice.between(6, 12) } else { dice.between(1, 2) };
         for _ in 0..bodies {
             let mut body = vec![0; usize::try_from(dice.between(100, self.body_bytes))?];
@@ -91,7 +91,7 @@ impl Domain {
         Ok(shipment.finish()?.packs)
     }
 
-    /// Closes a snapshot with its manifest; gives its place and its head.
+    /// Completes a snapshot by writing its manifest. Returns its sequence number and head hash.
     pub(super) fn put_manifest(
         &self,
         spool: &SourceSpool,
@@ -151,7 +151,7 @@ struct Sealed {
     manifest: SealedManifest,
 }
 
-/// One chunk in a frame of its own.
+/// Builds a compressed frame that contains one chunk.
 fn frame(body: &[u8]) -> Result<CompressedFrame, Failure> {
     let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
     let mut builder = FrameBuilder::new();

@@ -1,4 +1,4 @@
-//! What goes wrong, drawn from the seed.
+//! Injects faults, chosen from the seed, into the agent and the depots.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,46 +12,46 @@ use super::plan::{Ordeal, Plan};
 use crate::dice::Dice;
 use crate::invariants::Broken;
 
-/// Operations of a disk after which it may fail at the latest.
+/// An injected disk fault occurs within this many disk operations.
 const FAILS_WITHIN: u64 = 600;
-/// A disk that is full has room for so many bytes in all.
+/// The total capacity of a disk during a full-disk fault.
 const FULL_BYTES: u64 = 300_000;
 
-/// Whoever draws them.
+/// The fault injector.
 pub(super) struct Nemesis {
     dice: Dice,
     plan: Plan,
-    struck: BTreeMap<&'static str, u64>,
+    injected: BTreeMap<&'static str, u64>,
 }
 
 impl Nemesis {
     pub(super) fn new(plan: &Plan) -> Self {
-        Self { dice: Dice::new(plan.seed, "nemesis"), plan: plan.clone(), struck: BTreeMap::new() }
+        Self { dice: Dice::new(plan.seed, "nemesis"), plan: plan.clone(), injected: BTreeMap::new() }
     }
 
-    pub(super) fn struck(self) -> BTreeMap<&'static str, u64> {
-        self.struck
+    pub(super) fn injected(self) -> BTreeMap<&'static str, u64> {
+        self.injected
     }
 
-    /// How long until the next fault.
+    /// Returns the delay until the next fault.
     pub(super) fn gap(&mut self) -> Duration {
         let most = u64::try_from(self.plan.fault_gap.as_millis()).unwrap_or(u64::MAX);
         if most == 0 { Duration::from_secs(10) } else { Duration::from_millis(self.dice.between(most / 10, most)) }
     }
 
     fn count(&mut self, site: &Site, kind: &'static str, number: usize) {
-        *self.struck.entry(kind).or_default() += 1;
-        site.diary.note(kind, &number.to_le_bytes());
+        *self.injected.entry(kind).or_default() += 1;
+        site.log.note(kind, &number.to_le_bytes());
     }
 
-    /// How long something stays as it is: mostly for moments, at times for minutes.
+    /// Returns the duration of a fault: usually seconds, sometimes minutes.
     fn span(&mut self) -> Duration {
         let most = if self.dice.in_a_thousand(200) { 900_000 } else { 20_000 };
         Duration::from_millis(self.dice.between(1, most))
     }
 
-    /// What becomes of that which was not synced, and how that is called.
-    fn death(&mut self) -> (Unsynced, &'static str) {
+    /// Chooses between a kill and a power cut. Returns the treatment of unsynced writes and the fault's name.
+    fn crash_kind(&mut self) -> (Unsynced, &'static str) {
         if self.dice.in_a_thousand(500) { (Unsynced::Kept, "kill") } else { (Unsynced::BySeed, "power cut") }
     }
 
@@ -63,29 +63,29 @@ impl Nemesis {
         Some((usize::try_from(self.dice.below(FAILS_WITHIN)).ok()?, *self.dice.one_of(&faults)?))
     }
 
-    /// Lets the ordeal of the run begin.
+    /// Starts the run's persistent fault, if it has one.
     pub(super) fn begin(&self, site: &Site) {
         match self.plan.ordeal.zip(site.depots.first()) {
             Some((Ordeal::SlowDepot, depot)) => site.links.slow_down(depot.id, 1_000),
-            Some((Ordeal::FalseReceipts, depot)) => site.desk.mistake_key_of(depot.id),
+            Some((Ordeal::FalseReceipts, depot)) => site.coordinator.use_wrong_key_for(depot.id),
             Some((Ordeal::NoNetwork, _)) => {
-                site.desk.set_silent(true);
+                site.coordinator.set_silent(true);
                 site.depots.iter().for_each(|depot| site.links.set_silent(depot.id, true));
             }
             None => {}
         }
     }
 
-    /// One fault, with its end.
-    pub(super) async fn strike(&mut self, site: &Site) -> Result<(), Broken> {
+    /// Injects one fault and waits until it ends.
+    pub(super) async fn inject(&mut self, site: &Site) -> Result<(), Broken> {
         if self.plan.fault_gap.is_zero() {
             return Ok(());
         }
         let number = usize::try_from(self.dice.below(site.depots.len() as u64)).unwrap_or_default();
         let Some(depot) = site.depots.get(number) else { return Ok(()) };
         match self.dice.below(8) {
-            0 | 1 => self.end_agent(site).await,
-            2 | 3 => self.end_depot(site, depot, number).await?,
+            0 | 1 => self.crash_agent(site).await,
+            2 | 3 => self.crash_depot(site, depot, number).await?,
             4 => {
                 self.count(site, "cut", number);
                 site.links.cut(depot.id);
@@ -98,9 +98,9 @@ impl Nemesis {
             }
             6 if self.plan.has_silence => {
                 self.count(site, "silent group", 0);
-                site.desk.set_silent(true);
+                site.coordinator.set_silent(true);
                 pause(self.span()).await;
-                site.desk.set_silent(false);
+                site.coordinator.set_silent(false);
             }
             7 if self.plan.has_losses => self.lose_disk(site, depot, number).await?,
             _ if self.plan.has_disk_faults => {
@@ -115,25 +115,25 @@ impl Nemesis {
         Ok(())
     }
 
-    async fn end_agent(&mut self, site: &Site) {
-        let (unsynced, how) = self.death();
+    async fn crash_agent(&mut self, site: &Site) {
+        let (unsynced, how) = self.crash_kind();
         self.count(site, how, usize::MAX);
         site.agent.stop(unsynced);
         pause(self.span()).await;
         site.agent.start(self.disk_fault());
     }
 
-    async fn end_depot(&mut self, site: &Site, depot: &DepotHost, number: usize) -> Result<(), Broken> {
-        let (unsynced, how) = self.death();
+    async fn crash_depot(&mut self, site: &Site, depot: &DepotHost, number: usize) -> Result<(), Broken> {
+        let (unsynced, how) = self.crash_kind();
         self.count(site, how, number);
         depot.stop(unsynced);
         site.links.cut(depot.id);
-        site.require_kept(depot)?;
+        site.require_signed_packs_intact(depot)?;
         pause(self.span()).await;
-        depot.start(&site.desk, &site.depots, self.disk_fault())
+        depot.start(&site.coordinator, &site.depots, self.disk_fault())
     }
 
-    /// A disk is lost only while all others that hold the source have everything: nobody promises more.
+    /// Replaces a depot's disk, but only if all other assigned depots have every snapshot. Nothing more is guaranteed.
     async fn lose_disk(&mut self, site: &Site, depot: &DepotHost, number: usize) -> Result<(), Broken> {
         let others = site.depots.iter().filter(|other| other.id != depot.id);
         if !others.clone().all(|other| other.is_up() && site.has_all(other).is_ok()) {
@@ -143,13 +143,13 @@ impl Nemesis {
         depot.lose_disk();
         site.links.cut(depot.id);
         pause(self.span()).await;
-        depot.start(&site.desk, &site.depots, None)
+        depot.start(&site.coordinator, &site.depots, None)
     }
 
-    /// Nothing fails any more, and every process is a new one.
+    /// Ends all faults and restarts every process.
     pub(super) async fn heal(&mut self, site: &Site) -> Result<(), Broken> {
-        site.diary.note("healing", &[]);
-        site.desk.heal();
+        site.log.note("healing", &[]);
+        site.coordinator.heal();
         site.agent.disk().set_capacity(u64::MAX);
         site.agent.stop(Unsynced::Kept);
         for depot in &site.depots {
@@ -158,11 +158,11 @@ impl Nemesis {
             site.links.set_silent(depot.id, false);
             site.links.cut(depot.id);
             depot.stop(Unsynced::Kept);
-            site.require_kept(depot)?;
+            site.require_signed_packs_intact(depot)?;
         }
         pause(Duration::from_secs(1)).await;
         for depot in &site.depots {
-            depot.start(&site.desk, &site.depots, None)?;
+            depot.start(&site.coordinator, &site.depots, None)?;
         }
         site.agent.finish();
         site.agent.start(None);

@@ -1,4 +1,4 @@
-//! What must hold of packs and snapshots, at any moment and at the end.
+//! The invariants of packs and snapshots, checked during a run and at its end.
 
 use std::sync::Arc;
 
@@ -7,21 +7,21 @@ use strongroom_core::id::{HeadHash, PackId};
 use strongroom_depot::verify::{scrub, scrub_pack, verify};
 
 use super::depot::DepotHost;
-use super::{Site, unfit};
+use super::{Site, simulator_error};
 use crate::installation::SOURCE;
 use crate::invariants::Broken;
 
-/// Packs of the source that are looked at: more than any run has.
+/// An upper bound on the number of packs in a run.
 const PACKS_MAX: usize = 10_000;
 
 impl Site {
-    /// Every pack that a depot has signed for is on its disk, to the last byte, whatever has just happened to its process.
-    pub(super) fn require_kept(&self, depot: &DepotHost) -> Result<(), Broken> {
+    /// Checks that every pack that a depot has signed for is intact on its disk, even after a crash.
+    pub(super) fn require_signed_packs_intact(&self, depot: &DepotHost) -> Result<(), Broken> {
         if !depot.has_first_disk() {
             return Ok(());
         }
         let signed: Vec<PackId> = self
-            .desk
+            .coordinator
             .look(|rows| {
                 let packs = query::live_packs(rows, SOURCE, None, PACKS_MAX)?.rows.into_iter().map(|(pack, _)| pack);
                 let has_signed = |pack: &PackId| Ok(query::copies(rows, *pack)?.iter().any(|(by, _)| *by == depot.id));
@@ -39,14 +39,15 @@ impl Site {
         Ok(())
     }
 
-    /// What has left the agent's spool is with all depots whose disk was never lost. One that can't read what it has may say that
-    /// it lacks what came before, and is filled up by the others.
+    /// Checks that the last snapshot to leave the spool is on every assigned depot that still has its original disk.
+    /// Skipped in runs with disk faults: a depot with read errors may report that it lacks the base, and then catches
+    /// up by replication.
     pub(super) fn require_delivered(&self) -> Result<(), Broken> {
         if self.plan.has_disk_faults {
             return Ok(());
         }
         let Some(place @ 1..) = self.agent.delivered() else { return Ok(()) };
-        let chosen = self.desk.chosen();
+        let chosen = self.coordinator.chosen();
         let lacks = |depot: &&Arc<DepotHost>| depot.depot().read_manifest(SOURCE, place).is_err();
         let holders = self.depots.iter().filter(|depot| chosen.contains(&depot.id) && depot.has_first_disk());
         match holders.clone().find(lacks) {
@@ -58,44 +59,45 @@ impl Site {
         }
     }
 
-    /// Whether a depot has every snapshot that the group knows; says what it lacks.
+    /// Checks that an assigned depot has every committed snapshot. The error describes what is missing.
     pub(super) fn has_all(&self, depot: &DepotHost) -> Result<(), String> {
-        if !self.desk.chosen().contains(&depot.id) {
+        if !self.coordinator.chosen().contains(&depot.id) {
             return Ok(());
         }
         let here = depot.depot().sequences(SOURCE).map_err(|error| error.to_string())?;
-        let newest = self.desk.newest();
+        let newest = self.coordinator.newest();
         if here.iter().copied().eq(1..=newest) {
             return Ok(());
         }
         Err(format!("depot {} has {} of {newest} manifests", depot.id, here.len()))
     }
 
-    /// Whether everything is where it belongs; says what is not.
-    pub(super) fn is_whole(&self) -> Result<(), String> {
-        let (taken, newest) = (self.agent.taken().len() as u64, self.desk.newest());
+    /// Checks that every snapshot is committed, protected and on its depots. The error describes what is missing.
+    pub(super) fn check_recovered(&self) -> Result<(), String> {
+        let (taken, newest) = (self.agent.taken().len() as u64, self.coordinator.newest());
         if !self.agent.is_up() || newest < taken || self.agent.delivered() != Some(newest) {
             return Err(format!("{newest} of {taken} snapshots are committed, {:?} delivered", self.agent.delivered()));
         }
-        if let Some(open) = (1..=newest).find(|place| !self.desk.snapshot_at(*place).is_some_and(|(_, safe)| safe)) {
+        if let Some(open) = (1..=newest).find(|place| !self.coordinator.snapshot_at(*place).is_some_and(|(_, safe)| safe)) {
             return Err(format!("snapshot {open} is not protected"));
         }
         self.depots.iter().try_for_each(|depot| self.has_all(depot))
     }
 
-    /// The end of a run: what was taken is what is known and kept, and all of it can be read.
-    pub(super) fn judge(&self) -> Result<(), Broken> {
+    /// The final check: the committed snapshots are those that the agent took, and the depots' copies pass
+    /// verification.
+    pub(super) fn check_final(&self) -> Result<(), Broken> {
         for (place, head) in (1..).zip(self.agent.taken()) {
-            let known = self.desk.snapshot_at(place).map(|(head, _)| head);
+            let known = self.coordinator.snapshot_at(place).map(|(head, _)| head);
             if head != HeadHash([0; 32]) && known != Some(head) {
                 return Err(Broken::new("what was taken is known", format!("another snapshot than {place} is known")));
             }
         }
         let signer = self.domain.signing.verifying_key();
-        for depot in self.depots.iter().filter(|depot| self.desk.chosen().contains(&depot.id)) {
+        for depot in self.depots.iter().filter(|depot| self.coordinator.chosen().contains(&depot.id)) {
             let report = verify(&depot.depot(), &|_| vec![signer.clone()], Some(self.domain.as_ref()));
-            let report = report.map_err(|error| unfit(&error))?;
-            let read = scrub(&depot.depot(), &[], &mut |_, _| ()).map_err(|error| unfit(&error))?;
+            let report = report.map_err(|error| simulator_error(&error))?;
+            let read = scrub(&depot.depot(), &[], &mut |_, _| ()).map_err(|error| simulator_error(&error))?;
             if !report.is_ok() || !read.findings.is_empty() {
                 let found = (report.findings, read.findings);
                 return Err(Broken::new("depots are sound", format!("depot {}: {found:?}", depot.id)));

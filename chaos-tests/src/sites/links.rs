@@ -1,4 +1,4 @@
-//! The ways from the agent to depots: they take their time, are cut, and fall silent.
+//! Simulated network links from an agent to the depots, which add latency and can be cut or stall.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
@@ -17,64 +17,64 @@ use tokio::task::JoinSet;
 
 use super::depot::DepotHost;
 
-/// Bytes that a pipe holds, and that go at once.
-const ROOM: usize = 64 << 10;
-/// After so long without a sign of life, ends give a connection up.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// How long dialling takes where nobody answers.
-const DIAL_TIME_MAX: Duration = Duration::from_secs(10);
+/// The buffer size of a pipe, and the largest block forwarded at once.
+const BUFFER_BYTES: usize = 64 << 10;
+/// Time after which a stalled connection times out.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for connecting over a stalled link.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// All ways.
+/// An agent's links to all depots.
 pub(super) struct Links {
-    /// The agent at their near end.
+    /// The agent's identity.
     agent: PeerIdentity,
-    ways: Vec<Way>,
+    by_depot: Vec<DepotLink>,
     piece_takes: Duration,
     lanes_max: AtomicUsize,
 }
 
-struct Way {
+struct DepotLink {
     to: Arc<DepotHost>,
     is_silent: Arc<AtomicBool>,
-    /// How many times as long a piece takes here.
-    slower: AtomicU32,
-    /// What carries bytes on it.
-    carriers: Mutex<JoinSet<()>>,
+    /// The factor by which this link's latency is multiplied.
+    latency_factor: AtomicU32,
+    /// The tasks that forward bytes, one per connection.
+    forwarders: Mutex<JoinSet<()>>,
 }
 
 impl Links {
     pub(super) fn new(agent: PeerIdentity, piece_takes: Duration, depots: Vec<Arc<DepotHost>>) -> Self {
-        let way = |to| Way { to, slower: AtomicU32::new(1), is_silent: Arc::default(), carriers: Mutex::default() };
-        Self { agent, ways: depots.into_iter().map(way).collect(), piece_takes, lanes_max: AtomicUsize::new(0) }
+        let link = |to| DepotLink { to, latency_factor: AtomicU32::new(1), is_silent: Arc::default(), forwarders: Mutex::default() };
+        Self { agent, by_depot: depots.into_iter().map(link).collect(), piece_takes, lanes_max: AtomicUsize::new(0) }
     }
 
-    fn to(&self, depot: DepotId) -> Option<&Way> {
-        self.ways.iter().find(|way| way.to.id == depot)
+    fn to(&self, depot: DepotId) -> Option<&DepotLink> {
+        self.by_depot.iter().find(|link| link.to.id == depot)
     }
 
-    /// Ends all connections to a depot.
+    /// Closes all connections to a depot.
     pub(super) fn cut(&self, depot: DepotId) {
-        if let Some(way) = self.to(depot) {
-            way.carriers.lock().unwrap_or_else(PoisonError::into_inner).abort_all();
+        if let Some(link) = self.to(depot) {
+            link.forwarders.lock().unwrap_or_else(PoisonError::into_inner).abort_all();
         }
     }
 
-    /// Connections that are made to a depot from now on are slower by a factor.
+    /// Multiplies the latency of new connections to a depot by `factor`.
     pub(super) fn slow_down(&self, depot: DepotId, factor: u32) {
-        if let Some(way) = self.to(depot) {
-            way.slower.store(factor, Ordering::Relaxed);
+        if let Some(link) = self.to(depot) {
+            link.latency_factor.store(factor, Ordering::Relaxed);
         }
     }
 
-    /// The most connections that one depot has had at once.
+    /// The peak number of concurrent connections to one depot.
     pub(super) fn lanes_max(&self) -> usize {
         self.lanes_max.load(Ordering::Relaxed)
     }
 
-    /// Nothing passes for a while, or again.
+    /// Stalls or resumes all traffic to a depot.
     pub(super) fn set_silent(&self, depot: DepotId, is_silent: bool) {
-        if let Some(way) = self.to(depot) {
-            way.is_silent.store(is_silent, Ordering::Relaxed);
+        if let Some(link) = self.to(depot) {
+            link.is_silent.store(is_silent, Ordering::Relaxed);
         }
     }
 }
@@ -82,25 +82,25 @@ impl Links {
 #[async_trait]
 impl Reach for Links {
     async fn dial(&self, depot: &Destination) -> io::Result<Connection> {
-        let way = self.to(depot.depot).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let link = self.to(depot.depot).ok_or(io::ErrorKind::AddrNotAvailable)?;
         pause(self.piece_takes).await;
-        if way.is_silent.load(Ordering::Relaxed) {
-            pause(DIAL_TIME_MAX).await;
+        if link.is_silent.load(Ordering::Relaxed) {
+            pause(CONNECT_TIMEOUT).await;
             return Err(io::ErrorKind::TimedOut.into());
         }
         let (agent, to) = (self.agent.clone(), peer("lab-a", "depot", depot.depot.0)?);
-        let (here, near) = Connection::pair((agent.clone(), to.clone()), ROOM);
-        let (far, there) = Connection::pair((agent, to), ROOM);
-        if !way.to.serve(there) {
+        let (here, near) = Connection::pair((agent.clone(), to.clone()), BUFFER_BYTES);
+        let (far, there) = Connection::pair((agent, to), BUFFER_BYTES);
+        if !link.to.serve(there) {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        let mut carriers = way.carriers.lock().unwrap_or_else(PoisonError::into_inner);
-        while carriers.try_join_next().is_some() {}
-        self.lanes_max.fetch_max(carriers.len() + 1, Ordering::Relaxed);
-        let takes = self.piece_takes * way.slower.load(Ordering::Relaxed);
-        let carry = |from, to| carry((from, to), takes, Arc::clone(&way.is_silent));
-        let (out, back) = (carry(near.incoming, far.outgoing), carry(far.incoming, near.outgoing));
-        carriers.spawn(async move {
+        let mut forwarders = link.forwarders.lock().unwrap_or_else(PoisonError::into_inner);
+        while forwarders.try_join_next().is_some() {}
+        self.lanes_max.fetch_max(forwarders.len() + 1, Ordering::Relaxed);
+        let takes = self.piece_takes * link.latency_factor.load(Ordering::Relaxed);
+        let forward = |from, to| forward((from, to), takes, Arc::clone(&link.is_silent));
+        let (out, back) = (forward(near.incoming, far.outgoing), forward(far.incoming, near.outgoing));
+        forwarders.spawn(async move {
             // A timeout ends both directions.
             tokio::try_join!(out, back).ok();
         });
@@ -108,18 +108,18 @@ impl Reach for Links {
     }
 }
 
-/// Carries bytes one way until either end is gone, or has been silent for too long.
-async fn carry(
+/// Forwards bytes in one direction until either end closes or the link stalls for too long.
+async fn forward(
     (mut from, mut to): (Incoming, Outgoing),
     takes: Duration,
     is_silent: Arc<AtomicBool>,
 ) -> io::Result<()> {
-    let mut piece = vec![0; ROOM];
+    let mut piece = vec![0; BUFFER_BYTES];
     while let Ok(len @ 1..) = from.read(&mut piece).await {
         pause(takes).await;
         let mut waited = Duration::ZERO;
         while is_silent.load(Ordering::Relaxed) {
-            if waited > SILENCE_MAX {
+            if waited > STALL_TIMEOUT {
                 return Err(io::ErrorKind::TimedOut.into());
             }
             pause(Duration::from_secs(1)).await;

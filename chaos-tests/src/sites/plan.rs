@@ -1,4 +1,4 @@
-//! What a run is like, drawn from its seed.
+//! The parameters of an agent and depot simulation, generated from a seed.
 
 use std::time::Duration;
 
@@ -6,48 +6,48 @@ use strongroom_platform::mutant::Mutant;
 
 use crate::dice::Dice;
 
-/// What is wrong from the beginning of a run until it heals.
+/// A fault that lasts from the start of a run until the healing phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ordeal {
-    /// The way to the first depot is slower by a thousand than the others.
+    /// The link to the first depot is 1,000 times slower than the others.
     SlowDepot,
-    /// The agent reaches nobody.
+    /// The agent can reach neither the coordinator nor any depot.
     NoNetwork,
-    /// The receipts that the agent gets from the first depot are not those of the key that it knows.
+    /// The first depot's receipts don't match the key that the agent has for it.
     FalseReceipts,
 }
 
-/// What is there, and what goes wrong how often.
+/// The topology and fault settings of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// All chance of the run comes from here.
+    /// The seed of all randomness in the run.
     pub seed: u64,
-    /// Depots, of which as many hold the source as there are copies.
+    /// The number of depots. `copies` of them are assigned to the source.
     pub depots: u8,
-    /// Copies that the contract asks for.
+    /// The number of copies that the backup policy requires.
     pub copies: u8,
-    /// How long things go wrong.
+    /// The duration of the fault phase.
     pub length: Duration,
-    /// How long it may take until everything has come to its place.
+    /// The time allowed after the fault phase for every snapshot to reach its depots.
     pub healing: Duration,
-    /// The longest wait between two faults.
+    /// The maximum interval between faults.
     pub fault_gap: Duration,
-    /// The longest wait between two snapshots.
+    /// The maximum interval between snapshots.
     pub snapshot_gap: Duration,
-    /// The longest time that a piece of 64 KiB takes on its way.
+    /// The time that a link takes to forward a block of up to 64 KiB.
     pub piece_takes: Duration,
     /// Whether depots lose their disks.
     pub has_losses: bool,
-    /// Whether disks fail.
+    /// Whether disk operations fail and disks fill up.
     pub has_disk_faults: bool,
-    /// Whether the group is silent at times.
+    /// Whether the coordinator is sometimes unavailable or loses responses.
     pub has_silence: bool,
-    /// What is wrong all the time.
+    /// The fault that lasts for the whole fault phase, if any.
     pub ordeal: Option<Ordeal>,
 }
 
 impl Plan {
-    /// The run of a seed.
+    /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
         let mut dice = Dice::new(seed, "plan");
         let seconds = |dice: &mut Dice, low, high| Duration::from_secs(dice.between(low, high));
@@ -65,13 +65,13 @@ impl Plan {
             has_silence: dice.in_a_thousand(600),
             ordeal: None,
         };
-        // On slower ways no lane would be opened in time, which is a depot that is away.
+        // With a higher latency, no connection to the slow depot would open in time, so it would just be unreachable.
         let slow =
             Self { ordeal: Some(Ordeal::SlowDepot), piece_takes: Duration::from_millis(dice.between(1, 9)), ..plan };
         if dice.in_a_thousand(100) { slow } else { plan }
     }
 
-    /// Nothing goes wrong.
+    /// Generates a plan without faults.
     pub fn calm(seed: u64) -> Self {
         let plan = Self::from_seed(seed);
         Self {
@@ -84,7 +84,7 @@ impl Plan {
         }
     }
 
-    /// A run that is sharpened against a mutant.
+    /// Generates a plan tuned to detect a mutant.
     pub fn against(mutant: Mutant, seed: u64) -> Self {
         let plan = Self::from_seed(seed);
         let often = Self { fault_gap: Duration::from_secs(10), snapshot_gap: Duration::from_secs(30), ..plan };

@@ -1,5 +1,5 @@
-//! A whole installation in four regions on virtual time: Raft members with their services and failure detectors, two
-//! agents, and four depots.
+//! Simulates a whole deployment in four regions in virtual time: Raft members with their services and failure
+//! detectors, two agents, and four depots.
 //!
 //! | region | jurisdiction | hosts |
 //! |---|---|---|
@@ -8,8 +8,8 @@
 //! | ohio | US, which the policy forbids | member, depot |
 //! | lyon | FR | depot |
 //!
-//! Regions are lost and cut off, clocks go wrong, and an operator moves the source between the agents. Messages between
-//! members arrive at once or not at all; [`crate::world`] covers their reordering.
+//! Regions fail and are partitioned, clocks are skewed, and an operator moves the source between the agents. Messages
+//! between members arrive immediately or not at all; [`crate::world`] covers their reordering.
 
 mod agent;
 mod cluster;
@@ -28,29 +28,29 @@ use std::time::Duration;
 use strongroom_platform::disk::Unsynced;
 
 use super::depot::DepotHost;
-use super::diary::Diary;
+use super::diary::EventLog;
 use super::domain::Domain;
-use super::{on_virtual_time, unfit};
+use super::{on_virtual_time, simulator_error};
 use crate::dice::Dice;
 use crate::invariants::Broken;
 use agent::Agent;
 use cluster::Cluster;
-use judge::Ledger;
+use judge::Checker;
 use network::{Network, Region};
 
-/// How long protection may take to return. An agent waits an hour before it gives up on a base that no depot has.
+/// The time allowed for protection to be restored. An agent waits an hour before it abandons a base that no depot has.
 const HEALING: Duration = Duration::from_hours(2);
 
-/// The policy and the pace of a run.
+/// The backup policy and timing of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// The source of all its randomness.
+    /// The seed of all randomness in the run.
     pub seed: u64,
     /// The required copies, each in its own region.
     pub copies: u8,
     /// The countries that the cluster's policy allows. The checks always forbid the US.
     pub countries: &'static [&'static str],
-    /// How many outages follow each other.
+    /// The number of consecutive outages.
     pub outages: u64,
     /// The cluster's repair delay, in seconds.
     pub repair_delay_s: u32,
@@ -58,12 +58,12 @@ pub struct Plan {
     pub snapshot_gap_s: u64,
     /// Messages between members that are lost, per thousand.
     pub loss: u64,
-    /// Whether snapshots are forgotten and collected meanwhile.
+    /// Whether retention forgets and collects snapshots during the run.
     pub has_retention: bool,
 }
 
 impl Plan {
-    /// The run of a seed.
+    /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
         let mut dice = Dice::new(seed, "regions");
         Self {
@@ -78,17 +78,17 @@ impl Plan {
         }
     }
 
-    /// The run of a seed, with retention, holds, restores, kills and clocks that are ten years off.
+    /// Generates a plan with retention, holds, restores, killed depots and clocks that are wrong by ten years.
     pub fn with_retention(seed: u64) -> Self {
         let plan = Self::from_seed(seed);
         Self { has_retention: true, outages: plan.outages.min(3), snapshot_gap_s: plan.snapshot_gap_s / 2, ..plan }
     }
 }
 
-/// How a run ended.
+/// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// A digest of its events, in their order.
+    /// A digest of all events, in order.
     pub trace: [u8; 32],
     /// The virtual time that passed.
     pub elapsed: Duration,
@@ -99,11 +99,11 @@ pub struct Report {
 struct Installation {
     plan: Plan,
     dice: Dice,
-    diary: Arc<Diary>,
+    log: Arc<EventLog>,
     domain: Arc<Domain>,
     network: Arc<Network>,
     cluster: Arc<Cluster>,
-    ledger: Arc<Ledger>,
+    checker: Arc<Checker>,
     /// In the order of [`Region::ALL`].
     depots: Vec<Arc<DepotHost>>,
     agents: Vec<Agent>,
@@ -112,7 +112,7 @@ struct Installation {
     operations: retention::Operations,
 }
 
-/// Runs a plan to its end, and returns the first invariant that broke.
+/// Runs a plan to its end, and returns its report or the first invariant violation.
 pub fn run(plan: Plan) -> Result<Report, Broken> {
     on_virtual_time(async { Installation::new(plan)?.run().await })
 }
@@ -128,21 +128,21 @@ impl Drop for Installation {
 
 impl Installation {
     fn new(plan: Plan) -> Result<Self, Broken> {
-        let diary = Arc::new(Diary::new(plan.seed));
-        let mut domain = Domain::new(plan.seed).map_err(|error| unfit(error.as_ref()))?;
+        let log = Arc::new(EventLog::new(plan.seed));
+        let mut domain = Domain::new(plan.seed).map_err(|error| simulator_error(error.as_ref()))?;
         domain.body_bytes = 4_000;
-        let depots = (1..).zip(Region::ALL).map(|(number, _)| DepotHost::new(number, &diary).map(Arc::new));
+        let depots = (1..).zip(Region::ALL).map(|(number, _)| DepotHost::new(number, &log).map(Arc::new));
         let depots: Vec<_> = depots.collect::<Result<_, _>>()?;
-        let network = Arc::new(Network::new(&diary));
+        let network = Arc::new(Network::new(&log));
         let agents = Region::OF_AGENTS.into_iter().map(|region| Agent::new(plan.seed, region, &depots));
         Ok(Self {
             plan,
             dice: Dice::new(plan.seed, "faults"),
             domain: Arc::new(domain),
-            cluster: Arc::new(Cluster::new(plan.seed, &network, &diary)),
-            ledger: Arc::new(Ledger::new(&diary)),
+            cluster: Arc::new(Cluster::new(plan.seed, &network, &log)),
+            checker: Arc::new(Checker::new(&log)),
             agents: agents.collect::<Result<_, _>>()?,
-            diary,
+            log,
             network,
             depots,
             requests: 0,
@@ -163,12 +163,12 @@ impl Installation {
         }
         self.cluster.set_loss(0);
         self.network.correct_clocks();
-        let (healed, newest) = (self.diary.elapsed(), self.ledger.newest());
+        let (healed, newest) = (self.log.elapsed(), self.checker.newest());
         let collected = self.tombstones().unwrap_or_default().collected;
-        self.ledger.begin_healing();
+        self.checker.begin_healing();
         while let Err(missing) = self.is_protected(newest).and_then(|()| self.has_freed(&collected)) {
             tracing::debug!(missing, "protection has not returned yet");
-            if self.diary.elapsed() > healed + HEALING {
+            if self.log.elapsed() > healed + HEALING {
                 return Err(Broken::new("protection returns", missing));
             }
             self.continue_move();
@@ -179,7 +179,7 @@ impl Installation {
         if !self.plan.has_retention {
             self.damage_copies().await?;
         }
-        Ok(Report { trace: self.diary.trace(), elapsed: self.diary.elapsed(), events: self.ledger.events() })
+        Ok(Report { trace: self.log.trace(), elapsed: self.log.elapsed(), events: self.checker.events() })
     }
 
     fn seconds(&mut self, least: u64, most: u64) -> Duration {
@@ -191,7 +191,7 @@ impl Installation {
         self.wait(duration).await
     }
 
-    /// Starts the processes of a region that do not run.
+    /// Starts a region's processes that are not running.
     fn start(&self, region: Region) -> Result<(), Broken> {
         self.cluster.start(region)?;
         self.start_depot(region)?;

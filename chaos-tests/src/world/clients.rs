@@ -1,8 +1,8 @@
-//! Clients: each writes and reads objects, one request at a time, and never takes silence for failure.
+//! Simulated clients that write and read registers, one request at a time, and never treat a timeout as a failure.
 //!
-//! Owns the workload and its history. A write is sent again, under the same session and number, until an answer comes or
-//! its client gives up; then it stays open in the history for ever. An object is a jurisdiction, its value the set of
-//! countries under the name. Behind those who do that come others, who ask for all else in the same way ([`Staff`]).
+//! A write is retried with the same session and sequence number until it gets a response or its client gives up, which
+//! leaves it indeterminate in the history. Each register is a jurisdiction, and its value is encoded in the
+//! jurisdiction's country codes. Further clients ([`Actors`]) send all other kinds of commands in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,29 +14,29 @@ use strongroom_coordinator::state::registry::places;
 use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Refusal, Request, Rows, Sequence, Stamp};
 use strongroom_core::id::ClientSession;
 
-use super::staff::Staff;
-use super::{HostNumber, MS, Plan, What, World};
+use super::staff::Actors;
+use super::{HostNumber, MS, Plan, SimEvent, World};
 use crate::dice::Dice;
 use crate::invariants::Broken;
 use crate::oracle::spec::{Keyed, ObjectKey, Register, RegisterAction, RegisterAnswer, Value};
 use crate::oracle::{ClientId, OperationId, Recorder, RunTime, Steps, Verdict, check};
 
-/// Objects that exist at most.
+/// Maximum number of registers.
 pub(super) const OBJECTS_MAX: u64 = 4;
-/// Attempts after which a client gives a request up.
+/// Number of attempts after which a client abandons a request.
 const ATTEMPTS_MAX: u64 = 60;
-/// By how much longer the staff rests between two requests than clients do.
-const STAFF_PAUSES: u64 = 4;
-/// The longest of these pauses: at the end of a run, all are waited for.
-const STAFF_PAUSE_MAX: u64 = 4_000 * MS;
+/// The factor by which the actors' pauses between requests are longer than those of register clients.
+const ACTOR_PAUSE_FACTOR: u64 = 4;
+/// Upper bound on an actor's pause, because the end of a run waits for every client.
+const ACTOR_PAUSE_MAX: u64 = 4_000 * MS;
 
-/// What comes back to a client.
+/// A member's response to a client.
 #[derive(Debug, Clone)]
 pub(super) enum Reply {
     Done(Outcome),
     Read(Vec<Option<u64>>),
-    Elsewhere(Option<MemberId>),
-    /// It was not proposed, and never will be on this account.
+    Redirect(Option<MemberId>),
+    /// This attempt was not proposed and never will be.
     Refused,
     Unknown,
 }
@@ -45,7 +45,7 @@ impl Reply {
     pub(super) fn of(answer: Answer) -> Self {
         match answer {
             Answer::Applied { outcome, .. } => Self::Done(outcome),
-            Answer::NotLeader { leader } => Self::Elsewhere(leader),
+            Answer::NotLeader { leader } => Self::Redirect(leader),
             Answer::Busy | Answer::TooLong(_) | Answer::Unchanged(_) | Answer::Refused(_) | Answer::Damaged => {
                 Self::Refused
             }
@@ -54,11 +54,11 @@ impl Reply {
     }
 }
 
-/// All clients and what they saw.
+/// All clients and their history.
 pub(super) struct Clients {
-    /// Those who work on registers, and then the staff.
+    /// The register clients, followed by the actors.
     all: Vec<Client>,
-    staff: Staff,
+    actors: Actors,
     dice: Dice,
     recorder: Recorder<Keyed<RegisterAction>, RegisterAnswer>,
     objects: u64,
@@ -77,14 +77,14 @@ struct Client {
     guess: HostNumber,
     attempt: u64,
     attempts: u64,
-    /// How often the request under way was put on the network.
+    /// The number of copies of the current request that were put on the network.
     copies: u64,
     is_done: bool,
 }
 
-/// A request as it travels: it may arrive long after its client has gone on.
+/// A request in flight. It may arrive long after its client has moved on.
 #[derive(Clone)]
-pub(super) struct Asked {
+pub(super) struct InFlightRequest {
     client: usize,
     attempt: u64,
     session: ClientSession,
@@ -104,7 +104,7 @@ enum Task {
         object: u64,
         operation: OperationId,
     },
-    /// Something that the staff asks for.
+    /// A command from an actor.
     Other(Box<Command>),
 }
 
@@ -121,10 +121,10 @@ impl Clients {
             copies: 0,
             is_done: false,
         };
-        let staff = Staff::new(plan.has_staff);
+        let actors = Actors::new(plan.has_staff);
         Self {
-            all: (0..plan.clients + staff.len()).map(client).collect(),
-            staff,
+            all: (0..plan.clients + actors.len()).map(client).collect(),
+            actors,
             dice: Dice::new(plan.seed, "clients"),
             recorder: Recorder::new(),
             objects: plan.objects.min(OBJECTS_MAX),
@@ -144,27 +144,27 @@ impl Clients {
         self.answered
     }
 
-    /// Writes that were acknowledged.
+    /// The number of acknowledged writes.
     pub(super) const fn written(&self) -> u64 {
         self.written
     }
 
-    /// Reads that were answered.
+    /// The number of completed reads.
     pub(super) const fn read(&self) -> u64 {
         self.read
     }
 
-    /// What the staff got done, by its action.
-    pub(super) fn staff_done(&self) -> BTreeMap<&'static str, u64> {
-        self.staff.done()
+    /// The actors' successful commands, counted by action.
+    pub(super) fn actor_commands_done(&self) -> BTreeMap<&'static str, u64> {
+        self.actors.done()
     }
 
-    /// The number of a client among the staff, if it is one of them.
-    fn of_staff(&self, number: usize) -> Option<usize> {
-        number.checked_sub(self.all.len() - self.staff.len())
+    /// Returns a client's index among the actors, if it is one.
+    fn actor_index(&self, number: usize) -> Option<usize> {
+        number.checked_sub(self.all.len() - self.actors.len())
     }
 
-    /// No new requests from here on but one last read each, which must be answered.
+    /// Stops the workload. Each register client makes one final read, which must succeed.
     pub(super) fn finish(&mut self) {
         self.is_finishing = true;
     }
@@ -177,8 +177,8 @@ impl Clients {
         format!("{} answered, {} done", self.answered, self.all.iter().filter(|client| client.is_done).count())
     }
 
-    /// Judges what all clients saw.
-    pub(super) fn judge(&mut self) -> Result<(), Broken> {
+    /// Checks the history for linearizability.
+    pub(super) fn check_history(&mut self) -> Result<(), Broken> {
         let history = std::mem::take(&mut self.recorder).finish();
         match check(&Register, &history, Steps::PER_KEY) {
             Verdict::Linearizable { .. } => Ok(()),
@@ -207,8 +207,8 @@ impl Clients {
     }
 }
 
-impl Asked {
-    /// The request as the member gets it; nothing for a read.
+impl InFlightRequest {
+    /// Builds the request that the member receives, or `None` for a read.
     fn request(&self, stamp: Stamp) -> Option<Request> {
         let command = match &self.task {
             Task::Read { .. } => return None,
@@ -229,7 +229,7 @@ impl Asked {
 }
 
 impl World {
-    /// A client begins its next request, or sends the one under way again.
+    /// Starts a client's next request, or retries its current one.
     pub(super) fn ask(&mut self, number: usize) {
         let now = self.now;
         let is_idle = self.clients.all.get(number).is_some_and(|client| client.task.is_none());
@@ -237,13 +237,13 @@ impl World {
             if self.clients.all.get(number).is_some_and(|client| client.is_done) {
                 return;
             }
-            let task = match self.clients.of_staff(number) {
-                Some(at) => self.staff_begins(number, at),
+            let task = match self.clients.actor_index(number) {
+                Some(at) => self.next_actor_task(number, at),
                 None => self.clients.begin(number, now),
             };
-            if task.is_none() && self.clients.of_staff(number).is_some() {
-                let pause = self.staff_pause();
-                self.plan_in(pause, What::Ask { client: number });
+            if task.is_none() && self.clients.actor_index(number).is_some() {
+                let pause = self.actor_pause();
+                self.schedule_in(pause, SimEvent::SendRequest { client: number });
                 return;
             }
             if let Some(client) = self.clients.all.get_mut(number) {
@@ -255,8 +255,8 @@ impl World {
         self.send_request(number);
     }
 
-    /// What one of the staff asks for next. Nobody of them begins anything once the run comes to its end.
-    fn staff_begins(&mut self, number: usize, at: usize) -> Option<Task> {
+    /// Returns an actor's next task. Actors start no new commands once the run is finishing.
+    fn next_actor_task(&mut self, number: usize, at: usize) -> Option<Task> {
         let (now_ms, is_finishing) = (self.now / MS, self.clients.is_finishing);
         let client = self.clients.all.get_mut(number)?;
         if !client.has_session {
@@ -266,48 +266,48 @@ impl World {
             client.is_done = true;
             return None;
         }
-        let command = self.clients.staff.next(at, &self.invariants.deeds, now_ms)?;
+        let command = self.clients.actors.next(at, &self.invariants.checks, now_ms)?;
         client.sequence += 1;
         Some(Task::Other(Box::new(command)))
     }
 
-    fn staff_pause(&mut self) -> u64 {
-        let pause_max = (STAFF_PAUSES * self.plan.pause_max).min(STAFF_PAUSE_MAX);
+    fn actor_pause(&mut self) -> u64 {
+        let pause_max = (ACTOR_PAUSE_FACTOR * self.plan.pause_max).min(ACTOR_PAUSE_MAX);
         self.clients.dice.between(1, pause_max / MS) * MS
     }
 
-    /// Puts the request under way on the network: once, twice or never.
+    /// Sends the current request, which the network may drop or duplicate.
     fn send_request(&mut self, number: usize) {
         let hosts = self.hosts.len() as u64;
-        let patience = self.clients.dice.between(300, 1_500) * MS;
+        let timeout = self.clients.dice.between(300, 1_500) * MS;
         let copies = self.network.request_delays();
-        let wanders = self.clients.dice.in_a_thousand(100);
+        let switches_host = self.clients.dice.in_a_thousand(100);
         let other = usize::try_from(self.clients.dice.below(hosts)).unwrap_or_default();
         let Some(client) = self.clients.all.get_mut(number) else { return };
         client.attempt += 1;
         client.attempts += 1;
         client.copies += copies.len() as u64;
-        if wanders {
+        if switches_host {
             client.guess = other;
         }
         let (attempt, host) = (client.attempt, client.guess);
         let (session, sequence) = (client.session, client.sequence);
         if let Some(task) = client.task.clone() {
-            for (delay, is_astray) in copies {
-                let asked = Asked { client: number, attempt, session, sequence, task: task.clone() };
-                let host = if is_astray { other } else { host };
-                self.plan_in(delay, What::Arrive { host, asked: Box::new(asked) });
+            for (delay, is_misrouted) in copies {
+                let asked = InFlightRequest { client: number, attempt, session, sequence, task: task.clone() };
+                let host = if is_misrouted { other } else { host };
+                self.schedule_in(delay, SimEvent::Arrive { host, asked: Box::new(asked) });
             }
         }
-        self.plan_in(patience, What::GiveUp { client: number, attempt });
+        self.schedule_in(timeout, SimEvent::Timeout { client: number, attempt });
     }
 
-    /// A request reaches a host.
-    pub(super) fn arrive(&mut self, number: HostNumber, asked: Asked) -> Result<(), Broken> {
+    /// Delivers a request to a host.
+    pub(super) fn arrive(&mut self, number: HostNumber, asked: InFlightRequest) -> Result<(), Broken> {
         let Some(host) = self.hosts.get(number).filter(|host| host.member.is_some()) else { return Ok(()) };
         if host.paused_until > self.now {
             let delay = host.paused_until - self.now;
-            self.plan_in(delay, What::Arrive { host: number, asked: Box::new(asked) });
+            self.schedule_in(delay, SimEvent::Arrive { host: number, asked: Box::new(asked) });
             return Ok(());
         }
         let stamp = host.stamp(self.now);
@@ -316,12 +316,12 @@ impl World {
         if let Task::Write { value, .. } = asked.task
             && let Ok((_, digest)) = request.encode().map_or(Err(Refusal::Malformed), |bytes| Request::decode(&bytes))
         {
-            self.invariants.effects.asked(digest.0, value);
+            self.invariants.effects.submitted(digest.0, value);
         }
         self.feed(number, Event::Submit { ticket, request })
     }
 
-    /// A member answers somebody.
+    /// Sends a member's response to the client.
     pub(super) fn reply(&mut self, _host: HostNumber, ticket: Ticket, reply: Reply) {
         if ticket.0 == u64::MAX {
             return;
@@ -331,15 +331,15 @@ impl World {
             return;
         }
         let delay = self.network.delay();
-        self.plan_in(delay, What::Answer { client, attempt, reply });
+        self.schedule_in(delay, SimEvent::Answer { client, attempt, reply });
     }
 
-    /// An answer reaches its client.
+    /// Delivers a response to its client.
     pub(super) fn answer(&mut self, number: usize, attempt: u64, reply: Reply) -> Result<(), Broken> {
         let now = self.now;
         self.note(8, number, format!("{reply:?}").as_bytes());
         let leader = match &reply {
-            Reply::Elsewhere(Some(leader)) => self.host_of(*leader),
+            Reply::Redirect(Some(leader)) => self.host_of(*leader),
             _ => None,
         };
         let hosts = self.hosts.len();
@@ -360,7 +360,7 @@ impl World {
             }
             (Some(Task::Other(command)), Reply::Done(outcome)) => {
                 (client.task, client.attempt) = (None, client.attempt + 1);
-                return self.staff_told(number, &command, &outcome);
+                return self.handle_actor_outcome(number, &command, &outcome);
             }
             (Some(Task::Write { .. }), Reply::Done(outcome)) => {
                 return Err(Broken::new("workload", format!("a write was rejected: {outcome:?}")));
@@ -370,10 +370,10 @@ impl World {
                 client.is_done = self.clients.is_finishing;
                 Some((operation, RegisterAnswer::Holds(seen.map(Value))))
             }
-            (Some(Task::Write { operation, value, .. }), Reply::Elsewhere(_) | Reply::Refused)
+            (Some(Task::Write { operation, value, .. }), Reply::Redirect(_) | Reply::Refused)
                 if client.copies == 1 && value % 2 == 0 =>
             {
-                // It left once, and was not proposed: this client takes the group at its word, and forgets about it.
+                // The only copy was not proposed, so the client treats the rejection as final and does not retry.
                 self.invariants.effects.refused(value);
                 client.guess = leader.unwrap_or((client.guess + 1) % hosts);
                 Some((operation, RegisterAnswer::Refused))
@@ -381,8 +381,8 @@ impl World {
             (_, reply) => {
                 client.guess = leader.unwrap_or((client.guess + 1) % hosts);
                 client.attempt += 1;
-                let delay = if matches!(reply, Reply::Elsewhere(_)) { 20 * MS } else { 100 * MS };
-                self.plan_in(delay, What::Ask { client: number });
+                let delay = if matches!(reply, Reply::Redirect(_)) { 20 * MS } else { 100 * MS };
+                self.schedule_in(delay, SimEvent::SendRequest { client: number });
                 return Ok(());
             }
         };
@@ -396,21 +396,21 @@ impl World {
             recorded.map_err(|error| Broken::new("workload", error.to_string()))?;
         }
         let pause = self.clients.dice.between(1, self.plan.pause_max / MS) * MS;
-        self.plan_in(pause, What::Ask { client: number });
+        self.schedule_in(pause, SimEvent::SendRequest { client: number });
         Ok(())
     }
 
-    fn staff_told(&mut self, number: usize, command: &Command, outcome: &Outcome) -> Result<(), Broken> {
-        if let Some(at) = self.clients.of_staff(number) {
-            self.clients.staff.told(at, &mut self.invariants.deeds, command, outcome)?;
+    fn handle_actor_outcome(&mut self, number: usize, command: &Command, outcome: &Outcome) -> Result<(), Broken> {
+        if let Some(at) = self.clients.actor_index(number) {
+            self.clients.actors.on_outcome(at, &mut self.invariants.checks, command, outcome)?;
         }
-        let pause = self.staff_pause();
-        self.plan_in(pause, What::Ask { client: number });
+        let pause = self.actor_pause();
+        self.schedule_in(pause, SimEvent::SendRequest { client: number });
         Ok(())
     }
 
-    /// A client has waited long enough for this attempt.
-    pub(super) fn give_up(&mut self, number: usize, attempt: u64) -> Result<(), Broken> {
+    /// Handles the timeout of a client's attempt.
+    pub(super) fn time_out(&mut self, number: usize, attempt: u64) -> Result<(), Broken> {
         let now = self.now;
         let hosts = self.hosts.len();
         let Some(client) = self.clients.all.get_mut(number).filter(|client| client.attempt == attempt) else {
@@ -425,12 +425,12 @@ impl World {
             let recorded = self.clients.recorder.lost(operation, RunTime(now));
             recorded.map_err(|error| Broken::new("workload", error.to_string()))?;
         }
-        self.plan_in(MS, What::Ask { client: number });
+        self.schedule_in(MS, SimEvent::SendRequest { client: number });
         Ok(())
     }
 }
 
-/// What an object holds in the state.
+/// Reads a register's value from the state.
 pub(super) fn read_object(rows: &Rows, object: u64) -> Option<u64> {
     let row = rows.get::<places::Jurisdictions>(&name(object)?).ok()??;
     row.codes.iter().try_fold(0_u64, |value, code| Some(value + digit(code.as_str())?))
@@ -450,7 +450,7 @@ fn object_key(object: u64) -> ObjectKey {
     ObjectKey::new(&format!("object-{object}"))
 }
 
-/// Digits to base 208, each as a country code; the first letter says which place the digit has.
+/// Values are encoded in base 208, one country code per digit. The first letter also gives the digit's position.
 const BASE: u64 = 208;
 
 fn code(value: u64, place: u32) -> Option<text::CountryCode> {

@@ -1,4 +1,4 @@
-//! What a member wants done, collected while it turns and followed afterwards.
+//! Collects a member's outputs during one event loop iteration, and executes them afterwards.
 
 use strongroom_coordinator::id::{MemberId, Position};
 use strongroom_coordinator::member::{Answer, Event, Job, Outbox, PassingFile, SnapshotJob, Ticket};
@@ -7,12 +7,12 @@ use strongroom_coordinator::state::{Outcome, Rows};
 use strongroom_proto::peers::v1::Envelope;
 
 use super::clients::{Reply, read_object};
-use super::host::Past;
-use super::outlived::outlive;
-use super::{HostNumber, MS, What, World};
+use super::host::DiskHistory;
+use super::outlived::run_abortable;
+use super::{HostNumber, MS, SimEvent, World};
 use crate::invariants::Broken;
 
-/// Effects in the order in which they came.
+/// A member's outputs, each kind in the order produced.
 #[derive(Default)]
 pub(super) struct Effects {
     sent: Vec<Envelope>,
@@ -25,7 +25,7 @@ pub(super) struct Effects {
 }
 
 impl Effects {
-    /// Where the entries stand that somebody is told of.
+    /// The log positions of the entries acknowledged to clients.
     pub(super) fn acknowledged(&self) -> impl Iterator<Item = Position> {
         self.answers.iter().filter_map(|(_, answer)| match answer {
             Answer::Applied { at, .. } => Some(*at),
@@ -44,7 +44,7 @@ impl Outbox for Effects {
     }
 
     fn read_ready(&mut self, ticket: Ticket, rows: &Rows) {
-        // All objects are read at once; the client that asked takes the one that it wants.
+        // Read all registers; the client picks the one that it requested.
         let objects = (0..super::clients::OBJECTS_MAX).map(|object| read_object(rows, object));
         self.reads.push((ticket, objects.collect()));
     }
@@ -70,8 +70,8 @@ impl Outbox for Effects {
 }
 
 impl World {
-    /// Sees to what a member wants done.
-    pub(super) fn follow(&mut self, host: HostNumber, effects: Effects) -> Result<(), Broken> {
+    /// Executes a member's outputs.
+    pub(super) fn execute_effects(&mut self, host: HostNumber, effects: Effects) -> Result<(), Broken> {
         let Effects { sent, answers, reads, jobs, snapshots, standings, applied } = effects;
         for standing in standings {
             let id = self.hosts.get(host).and_then(|host| host.id);
@@ -94,7 +94,7 @@ impl World {
         let life = self.hosts.get(host).map_or(0, |host| host.life);
         for job in jobs {
             let delay = self.network.work_delay() + 10 * self.lag_of(host);
-            self.plan_in(delay, What::Job { host, life, job });
+            self.schedule_in(delay, SimEvent::Job { host, life, job });
         }
         for job in snapshots {
             self.send_snapshot(host, life, &job);
@@ -102,12 +102,12 @@ impl World {
         Ok(())
     }
 
-    /// A job is done, unless its process died before.
+    /// Runs a background job, unless its process has died since the job was scheduled.
     pub(super) fn job(&mut self, host: HostNumber, life: u64, job: Job) -> Result<(), Broken> {
-        let Some(past) = self.hosts.get(host).filter(|host| host.life == life).map(|host| host.past) else {
+        let Some(disk_history) = self.hosts.get(host).filter(|host| host.life == life).map(|host| host.disk_history) else {
             return Ok(());
         };
-        let done = if past == Past::Rotten { outlive(|| job.run()) } else { Some(job.run()) };
+        let done = if disk_history == DiskHistory::Corrupt { run_abortable(|| job.run()) } else { Some(job.run()) };
         if let Some(event) = done {
             return self.work(host, life, event);
         }
@@ -116,18 +116,18 @@ impl World {
         Ok(())
     }
 
-    /// An event of a process's own, unless that process died before.
+    /// Delivers a process's internal event, unless the process has died since the event was scheduled.
     pub(super) fn work(&mut self, host: HostNumber, life: u64, event: Event) -> Result<(), Broken> {
         let Some(target) = self.hosts.get(host).filter(|host| host.life == life) else { return Ok(()) };
         if target.paused_until > self.now {
             let delay = target.paused_until - self.now;
-            self.plan_in(delay, What::Work { host, life, event: Box::new(event) });
+            self.schedule_in(delay, SimEvent::Work { host, life, event: Box::new(event) });
             return Ok(());
         }
         self.feed(host, event)
     }
 
-    /// The host on which a member lives.
+    /// Returns the host that runs a member.
     pub(super) fn host_of(&self, member: MemberId) -> Option<HostNumber> {
         self.hosts.iter().position(|host| host.id == Some(member))
     }

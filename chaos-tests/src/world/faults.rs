@@ -1,59 +1,59 @@
-//! What goes wrong, drawn from the seed while the safety phase lasts.
+//! Injects faults chosen from the seed during the safety phase.
 //!
-//! Owns the nemesis and the faults that pass: processes that die or stand still, links, full and failing disks, clocks.
-//! What does not pass is in [`super::harm`].
+//! This module has the fault scheduler and the transient faults: crashes, pauses, partitions, full or failing disks,
+//! and clock skew. Permanent faults are in [`super::harm`].
 
 use strongroom_coordinator::member::{Event, OpenError};
 use strongroom_coordinator::raft::Role;
 use strongroom_platform::disk::Fault as DiskFault;
 use strongroom_platform::disk::{Disk, Unsynced};
 
-use super::plan::STANDSTILL_MAX;
-use super::{HostNumber, MS, Nanos, Report, What, World};
+use super::plan::PROCESS_PAUSE_MAX;
+use super::{HostNumber, MS, Nanos, Report, SimEvent, World};
 use crate::invariants::Broken;
 
-/// One fault, or the end of one.
+/// A scheduled fault event: the start or the end of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// The next one is drawn.
+    /// Chooses and injects the next fault.
     Draw,
-    /// All links are up again.
-    Mend,
-    /// A full disk has space again.
-    Space(HostNumber),
-    /// A link goes up or down, and will so often again.
+    /// Restores all links.
+    Reconnect,
+    /// Gives a full disk free space again.
+    FreeSpace(HostNumber),
+    /// Toggles the link between two hosts. The number is the count of remaining toggles.
     Flap(HostNumber, HostNumber, u64),
-    /// A slow host is fast again.
-    Quick(HostNumber),
-    /// The power of a host fails whose disk has kept nothing of late.
-    Forget(HostNumber),
+    /// Restores a slow host to normal speed.
+    EndSlowness(HostNumber),
+    /// Cuts the power of a host whose disk has been ignoring fsync.
+    LoseIgnoredWrites(HostNumber),
 }
 
 impl World {
-    pub(super) fn plan_next_fault(&mut self) {
+    pub(super) fn schedule_next_fault(&mut self) {
         if self.plan.fault_gap > 0 && !self.is_healing {
             let delay = self.nemesis.between(self.plan.fault_gap / 4, self.plan.fault_gap * 2);
-            self.plan_in(delay, What::Fault(Fault::Draw));
+            self.schedule_in(delay, SimEvent::Fault(Fault::Draw));
         }
     }
 
-    pub(super) fn strike(&mut self, fault: Fault) -> Result<(), Broken> {
+    pub(super) fn inject(&mut self, fault: Fault) -> Result<(), Broken> {
         match fault {
-            Fault::Draw | Fault::Forget(_) | Fault::Flap(..) if self.is_healing => {}
+            Fault::Draw | Fault::LoseIgnoredWrites(_) | Fault::Flap(..) if self.is_healing => {}
             Fault::Draw => {
                 self.draw()?;
-                self.plan_next_fault();
+                self.schedule_next_fault();
             }
-            Fault::Mend => self.network.mend_all(),
-            Fault::Space(host) => self.free(host),
-            Fault::Quick(host) => self.slow(host, 0),
-            Fault::Forget(host) => self.forget(host),
+            Fault::Reconnect => self.network.reconnect_all(),
+            Fault::FreeSpace(host) => self.free(host),
+            Fault::EndSlowness(host) => self.slow(host, 0),
+            Fault::LoseIgnoredWrites(host) => self.lose_ignored_writes(host),
             Fault::Flap(one, other, left) => self.flap(one, other, left),
         }
         Ok(())
     }
 
-    /// The safety phase is over: nothing fails from here on.
+    /// Ends the safety phase: clears all faults and injects no more.
     pub(super) fn heal(&mut self) {
         self.is_healing = true;
         self.network.heal();
@@ -61,12 +61,12 @@ impl World {
         for number in 0..self.hosts.len() {
             self.free(number);
             self.slow(number, 0);
-            self.end_lie(number);
+            self.stop_ignoring_sync(number);
             let Some(host) = self.hosts.get_mut(number) else { continue };
             host.paused_until = 0;
             host.armed = None;
             if host.member.is_none() {
-                self.plan_in(MS, What::Start { host: number });
+                self.schedule_in(MS, SimEvent::Start { host: number });
             }
         }
     }
@@ -83,13 +83,13 @@ impl World {
             Some("fill") => self.fill(host),
             Some("break") => self.break_disk(host),
             Some("rot") => self.rot(host),
-            Some("lose") => self.lose(host),
-            Some("lie") => self.lie(host),
+            Some("lose") => self.lose_storage(host),
+            Some("lie") => self.ignore_sync(host),
             Some("skew") => self.skew(host),
             Some("transfer") => return self.transfer(host),
             Some("retire") => self.begin_retirement(host),
-            Some("twin") => return self.start_twin(host),
-            Some("rule") => return self.leader().map_or(Ok(()), |leader| self.order_rules(leader)),
+            Some("twin") => return self.start_second_process(host),
+            Some("rule") => return self.leader().map_or(Ok(()), |leader| self.submit_rule_changes(leader)),
             _ => {}
         }
         Ok(())
@@ -102,30 +102,30 @@ impl World {
     }
 
     fn crash(&mut self, number: HostNumber, is_power: bool) {
-        let is_spared = self.is_lying(number);
+        let is_spared = self.is_ignoring_sync(number);
         let Some(host) = self.hosts.get_mut(number).filter(|host| host.member.is_some() && !is_spared) else { return };
         host.stop();
         host.disk.crash_with(if is_power { Unsynced::BySeed } else { Unsynced::Kept });
         self.count(if is_power { "power cut" } else { "kill" }, number);
         let delay = self.nemesis.between(10, self.plan.down_max / MS) * MS;
-        self.plan_in(delay, What::Start { host: number });
+        self.schedule_in(delay, SimEvent::Start { host: number });
     }
 
-    /// A process is killed, and started again soon.
+    /// Kills a process and schedules its restart.
     pub(super) fn kill(&mut self, number: HostNumber) {
         let Some(host) = self.hosts.get_mut(number).filter(|host| host.member.is_some()) else { return };
         host.stop();
         host.disk.crash_with(Unsynced::Kept);
-        self.plan_in(MS, What::Start { host: number });
+        self.schedule_in(MS, SimEvent::Start { host: number });
     }
 
     fn pause(&mut self, number: HostNumber) {
-        let length: Nanos = self.nemesis.between(self.plan.standstill_min / MS, STANDSTILL_MAX / MS) * MS;
+        let length: Nanos = self.nemesis.between(self.plan.standstill_min / MS, PROCESS_PAUSE_MAX / MS) * MS;
         let until = self.now + length.min(self.plan.safety);
         let Some(host) = self.hosts.get_mut(number).filter(|host| host.member.is_some()) else { return };
         let was_leader = host.member.as_ref().is_some_and(|member| member.standing().role == Role::Leader);
         host.paused_until = until;
-        let is_whole = length == STANDSTILL_MAX && until < self.plan.safety;
+        let is_whole = length == PROCESS_PAUSE_MAX && until < self.plan.safety;
         self.count(
             match (is_whole, was_leader) {
                 (true, true) => "a leader's minute",
@@ -136,9 +136,10 @@ impl World {
         );
     }
 
-    /// Cuts links: around one host, to one side only, between two halves, or between two hosts that a third still reaches.
+    /// Cuts links: all links of one host, one direction only, between two halves, or between two halves that one host
+    /// bridges.
     fn partition(&mut self, host: HostNumber) {
-        self.network.mend_all();
+        self.network.reconnect_all();
         let others: Vec<HostNumber> = (0..self.hosts.len()).filter(|other| *other != host).collect();
         let shape = self.nemesis.below(5);
         for other in &others {
@@ -158,11 +159,11 @@ impl World {
         let kind = ["isolated", "mute", "deaf", "bridge", "halves"].get(usize::try_from(shape).unwrap_or_default());
         self.count(kind.copied().unwrap_or("partition"), host);
         let delay = self.nemesis.between(200, 12_000) * MS;
-        self.plan_in(delay, What::Fault(Fault::Mend));
+        self.schedule_in(delay, SimEvent::Fault(Fault::Reconnect));
     }
 
-    /// Cuts between the first half of `others` and the rest; the host that is not among them reaches both, unless it
-    /// belongs to the first half.
+    /// Cuts the links between the two halves of `others`. The remaining host joins the first half if `is_whole` is set,
+    /// and otherwise reaches both.
     fn split(&mut self, others: &[HostNumber], is_whole: bool) {
         let (left, right) = others.split_at(others.len() / 2);
         let apart: Vec<HostNumber> =
@@ -187,11 +188,11 @@ impl World {
             self.network.cut(one, other);
             self.network.cut(other, one);
         } else {
-            self.network.mend(one, other);
+            self.network.reconnect(one, other);
         }
         if left > 0 {
             let delay = self.nemesis.between(20, 600) * MS;
-            self.plan_in(delay, What::Fault(Fault::Flap(one, other, left - 1)));
+            self.schedule_in(delay, SimEvent::Fault(Fault::Flap(one, other, left - 1)));
         }
     }
 
@@ -200,7 +201,7 @@ impl World {
         self.slow(number, lag);
         self.count("slow host", number);
         let delay = self.nemesis.between(500, 8_000) * MS;
-        self.plan_in(delay, What::Fault(Fault::Quick(number)));
+        self.schedule_in(delay, SimEvent::Fault(Fault::EndSlowness(number)));
     }
 
     fn slow(&mut self, number: HostNumber, lag: Nanos) {
@@ -221,7 +222,7 @@ impl World {
         host.disk.set_capacity(used + spare);
         self.count("full disk", number);
         let delay = self.nemesis.between(500, 8_000) * MS;
-        self.plan_in(delay, What::Fault(Fault::Space(number)));
+        self.schedule_in(delay, SimEvent::Fault(Fault::FreeSpace(number)));
     }
 
     fn free(&mut self, number: HostNumber) {
@@ -230,12 +231,12 @@ impl World {
         }
     }
 
-    /// The next life of the host meets a disk that fails at some operation.
+    /// Restarts a host with a disk that fails at a random operation.
     fn break_disk(&mut self, number: HostNumber) {
-        if self.is_lying(number) {
+        if self.is_ignoring_sync(number) {
             return;
         }
-        // Some disks fail while the member is opened, some soon after, some late.
+        // Some disks fail while the member starts, some soon after, and some much later.
         let most = self.nemesis.one_of(&[60, 300, 3_000]).copied().unwrap_or(300);
         let at = usize::try_from(self.nemesis.between(0, most)).unwrap_or_default();
         let faults = [DiskFault::SyncFails, DiskFault::Eio, DiskFault::TornWrite, DiskFault::Kill];
@@ -246,11 +247,11 @@ impl World {
         self.count("failing disk", number);
     }
 
-    /// A second process is started on the folder of a member that runs: it must be refused, and change nothing.
-    fn start_twin(&mut self, number: HostNumber) -> Result<(), Broken> {
+    /// Starts a second process on a running member's directory. It must fail on the lock and change nothing.
+    fn start_second_process(&mut self, number: HostNumber) -> Result<(), Broken> {
         let config = self.plan.member;
         let Some(host) = self.hosts.get(number).filter(|host| host.member.is_some()) else { return Ok(()) };
-        let refused = host.start_twin(config);
+        let refused = host.start_second_process(config);
         self.count("second process", number);
         match refused {
             Err(OpenError::InUse) => Ok(()),
@@ -270,7 +271,7 @@ impl World {
         self.count("wrong clocks", number);
     }
 
-    /// Whoever leads is asked to hand over.
+    /// Asks the leader to transfer leadership to host `to`.
     fn transfer(&mut self, to: HostNumber) -> Result<(), Broken> {
         let to_id = self.hosts.get(to).and_then(|host| host.id);
         let (Some(leader), Some(id)) = (self.leader().filter(|leader| *leader != to), to_id) else { return Ok(()) };
@@ -280,7 +281,7 @@ impl World {
 }
 
 impl Report {
-    /// How often faults struck.
+    /// The total number of injected faults.
     pub fn faults_total(&self) -> u64 {
         self.faults.values().sum()
     }

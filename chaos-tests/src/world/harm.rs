@@ -1,7 +1,7 @@
-//! Harm that does not pass: media that fail, disks that are lost or lie, members that leave.
+//! Permanent faults: corruption, lost disks, disks that ignore fsync, and member removal.
 //!
-//! Owns the bound on it: at most one member at a time is harmed in a way that the protocol does not promise to survive for
-//! a majority, and it must be replaced by a voter before the next one is. So every failure of a run is a defect of ours.
+//! The protocol does not guarantee to survive such faults on a majority. At most one member is therefore affected at a
+//! time, and it must be replaced by a voter before the next is. Any failed run thus indicates a bug.
 
 use std::collections::BTreeSet;
 
@@ -10,48 +10,48 @@ use strongroom_coordinator::store;
 use strongroom_platform::disk::{Disk, Unsynced};
 
 use super::faults::Fault;
-use super::host::Past;
-use super::{HostNumber, MS, What, World};
+use super::host::DiskHistory;
+use super::{HostNumber, MS, SimEvent, World};
 
-/// The unit in which a device writes.
+/// The size of a disk sector.
 const SECTOR_BYTES: usize = 512;
-/// What a frame of the log begins with.
+/// The magic bytes at the start of a log frame.
 const FRAME: &[u8] = b"SRL1";
-/// Sectors of a segment among which one is harmed: those that are in use.
+/// Corruption is limited to this many sectors at the start of a segment, which are the ones in use.
 const SECTORS_MAX: u64 = 64;
 
 impl World {
-    /// Whether one more member may be harmed for good: all others are whole, up, and have a vote.
-    fn may_harm(&self, number: HostNumber) -> bool {
+    /// Whether a host may get a permanent fault: every member is a running voter, and none is already affected.
+    fn may_damage(&self, number: HostNumber) -> bool {
         let Some(now) = self.newest_configuration().filter(|it| !it.is_joint()) else { return false };
-        // A host whose new member has no vote yet still counts as harmed.
+        // A host whose replacement member is not yet a voter still counts as affected.
         let ids: Option<BTreeSet<MemberId>> = self.hosts.iter().map(|host| host.id).collect();
         let is_up = |host: &super::Host| host.member.is_some() && host.paused_until <= self.now;
         ids.as_ref() == Some(&now.voters)
-            && self.is_spared_by(number)
+            && self.spans_regions_without(number)
             && self.hosts.iter().enumerate().all(|(it, host)| it == number || is_up(host))
             && self.hosts.get(number).is_some_and(|host| host.member.is_some())
-            && !self.hosts.iter().any(|host| host.is_harmed || host.past != Past::Sound || host.is_retiring)
+            && !self.hosts.iter().any(|host| host.is_damaged || host.disk_history != DiskHistory::Healthy || host.is_retiring)
     }
 
     pub(super) fn rot(&mut self, number: HostNumber) {
-        if !self.may_harm(number) {
+        if !self.may_damage(number) {
             return;
         }
         let Some(host) = self.hosts.get_mut(number) else { return };
         host.stop();
         host.disk.crash_with(Unsynced::Kept);
-        host.is_harmed = true;
+        host.is_damaged = true;
         if self.nemesis.in_a_thousand(300) {
-            self.spoil_state(number);
+            self.corrupt_state(number);
         } else {
-            self.spoil_log(number);
+            self.corrupt_log(number);
         }
-        self.plan_in(50 * MS, What::Start { host: number });
+        self.schedule_in(50 * MS, SimEvent::Start { host: number });
     }
 
-    /// Turns bits of the state's database over where something is written: pages in use, and pages that were.
-    fn spoil_state(&mut self, number: HostNumber) {
+    /// Flips bits in non-zero sectors of the state store, which include both live and freed pages.
+    fn corrupt_state(&mut self, number: HostNumber) {
         let Some(disk) = self.hosts.get(number).map(|host| host.disk.clone()) else { return };
         let Some(path) = store::generations(&disk).ok().and_then(|all| all.last().copied()).map(store::path) else {
             return;
@@ -66,19 +66,19 @@ impl World {
             drop(disk.flip_bit(&path, sector * SECTOR_BYTES as u64 * 8 + bit));
         }
         if let Some(host) = self.hosts.get_mut(number) {
-            host.past = Past::Rotten;
+            host.disk_history = DiskHistory::Corrupt;
         }
         self.count("rotten state", number);
     }
 
-    /// Spoils the log in one place: a bit, a sector that another one was written over, or one that was never written.
-    fn spoil_log(&mut self, number: HostNumber) {
+    /// Corrupts the log in one place with a bit flip, a misdirected write or a lost write.
+    fn corrupt_log(&mut self, number: HostNumber) {
         let Some(disk) = self.hosts.get(number).map(|host| host.disk.clone()) else { return };
         let files: Vec<_> = disk.list("log").into_iter().flatten().filter(|entry| entry.len > 0).collect();
         let Some(file) = self.nemesis.one_of(&files).cloned() else { return };
         let path = format!("log/{}", file.name);
         let end = last_frame(&disk, &files).filter(|(name, _)| *name == file.name).map(|(_, sector)| sector);
-        // What is damaged in a last frame can't be told from a write that was interrupted.
+        // Spare the last frame, because corruption there can't be distinguished from a torn write.
         let sectors = end.unwrap_or(file.len / SECTOR_BYTES as u64).min(SECTORS_MAX);
         if sectors == 0 {
             return;
@@ -99,82 +99,83 @@ impl World {
         }
     }
 
-    /// The disk is lost, or only the folder of the log.
-    pub(super) fn lose(&mut self, number: HostNumber) {
-        if !self.may_harm(number) {
+    /// Loses a host's whole disk, or only its log files.
+    pub(super) fn lose_storage(&mut self, number: HostNumber) {
+        if !self.may_damage(number) {
             return;
         }
         if self.nemesis.in_a_thousand(300) {
             let Some(host) = self.hosts.get_mut(number) else { return };
             host.stop();
             host.disk.crash_with(Unsynced::Kept);
-            host.is_harmed = true;
+            host.is_damaged = true;
             for entry in host.disk.list("log").into_iter().flatten() {
                 drop(host.disk.remove(&format!("log/{}", entry.name)));
             }
             drop(host.disk.sync_dir("log"));
             self.count("lost log", number);
         } else {
-            self.empty(number);
+            self.wipe_host(number);
             self.count("lost disk", number);
         }
         let delay = self.nemesis.between(100, 3_000) * MS;
-        self.plan_in(delay, What::Start { host: number });
+        self.schedule_in(delay, SimEvent::Start { host: number });
     }
 
-    /// From here on the disk confirms syncs and keeps nothing, until its power fails.
-    pub(super) fn lie(&mut self, number: HostNumber) {
-        if !self.may_harm(number) {
+    /// Makes a host's disk acknowledge fsync without persisting anything, until a power cut.
+    pub(super) fn ignore_sync(&mut self, number: HostNumber) {
+        if !self.may_damage(number) {
             return;
         }
         let Some(host) = self.hosts.get_mut(number) else { return };
         host.disk.forget_syncs();
-        host.past = Past::Lied;
-        host.is_harmed = true;
+        host.disk_history = DiskHistory::IgnoredSync;
+        host.is_damaged = true;
         if let Some(id) = host.id {
-            self.invariants.excuse(id);
+            self.invariants.exempt(id);
         }
         self.count("lying disk", number);
         let delay = self.nemesis.between(300, 4_000) * MS;
-        self.plan_in(delay, What::Fault(Fault::Forget(number)));
+        self.schedule_in(delay, SimEvent::Fault(Fault::LoseIgnoredWrites(number)));
     }
 
-    /// Whether a host's disk keeps nothing at the moment.
-    pub(super) fn is_lying(&self, number: HostNumber) -> bool {
-        self.hosts.get(number).is_some_and(|host| host.past == Past::Lied && host.is_harmed)
+    /// Whether a host's disk is currently ignoring fsync.
+    pub(super) fn is_ignoring_sync(&self, number: HostNumber) -> bool {
+        self.hosts.get(number).is_some_and(|host| host.disk_history == DiskHistory::IgnoredSync && host.is_damaged)
     }
 
-    /// The power of a lying disk's host fails. What it promised must be known to all others by then, since no protocol
-    /// survives the loss of an only copy.
-    pub(super) fn forget(&mut self, number: HostNumber) {
-        if !self.is_lying(number) {
+    /// Cuts the power of a host whose disk ignores fsync. This waits until all other members have its entries, because
+    /// no protocol survives the loss of the only copy.
+    pub(super) fn lose_ignored_writes(&mut self, number: HostNumber) {
+        if !self.is_ignoring_sync(number) {
             return;
         }
         if !self.is_settled(number) {
-            self.plan_in(100 * MS, What::Fault(Fault::Forget(number)));
+            self.schedule_in(100 * MS, SimEvent::Fault(Fault::LoseIgnoredWrites(number)));
             return;
         }
         let Some(host) = self.hosts.get_mut(number) else { return };
         host.stop();
         host.disk.crash_with(Unsynced::Lost);
-        host.is_harmed = false;
+        host.is_damaged = false;
         self.count("power cut under a lie", number);
-        self.plan_in(100 * MS, What::Start { host: number });
+        self.schedule_in(100 * MS, SimEvent::Start { host: number });
     }
 
-    /// A lying disk keeps everything after all.
-    pub(super) fn end_lie(&mut self, number: HostNumber) {
-        if !self.is_lying(number) {
+    /// Stops a host whose disk ignores fsync, without losing any of its writes.
+    pub(super) fn stop_ignoring_sync(&mut self, number: HostNumber) {
+        if !self.is_ignoring_sync(number) {
             return;
         }
         if let Some(host) = self.hosts.get_mut(number) {
             host.stop();
             host.disk.crash_with(Unsynced::Kept);
-            host.is_harmed = false;
+            host.is_damaged = false;
         }
     }
 
-    /// Whether all members are up, reach each other, follow one leader, and have what this one has.
+    /// Whether all members are running and connected, follow the same leader, and have logs at least as long as this
+    /// host's.
     fn is_settled(&self, number: HostNumber) -> bool {
         let standings: Option<Vec<_>> = self
             .hosts
@@ -189,9 +190,9 @@ impl World {
             && standings.iter().all(|it| (it.term, it.leader) == (mine.term, mine.leader) && it.last >= mine.last)
     }
 
-    /// The operator takes a healthy member out; its host gets a new one.
+    /// Has the operator remove a healthy member. Its host then gets a new member.
     pub(super) fn begin_retirement(&mut self, number: HostNumber) {
-        if !self.may_harm(number) {
+        if !self.may_damage(number) {
             return;
         }
         if let Some(host) = self.hosts.get_mut(number) {
@@ -201,7 +202,7 @@ impl World {
     }
 }
 
-/// The newest segment that holds frames, and the sector at which its last one begins.
+/// Returns the newest segment that contains frames, and the sector at which its last frame starts.
 fn last_frame(disk: &dyn Disk, files: &[strongroom_platform::disk::DirEntry]) -> Option<(String, u64)> {
     files.iter().rev().filter(|file| file.name.strip_suffix(".seg").is_some()).find_map(|file| {
         let bytes = disk.read(&format!("log/{}", file.name), u64::MAX).ok()?;

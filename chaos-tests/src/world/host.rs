@@ -1,4 +1,4 @@
-//! A host: its disk, its clocks, and the member that runs on it from one start to the next.
+//! A simulated host: its disk, its clocks, and a member process that can be stopped and restarted.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,63 +10,63 @@ use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk};
 use strongroom_platform::rng::SimEntropy;
 
-use super::outlived::outlive;
+use super::outlived::run_abortable;
 use super::{MS, Nanos};
 
-/// What a host's wall clock says when a run begins.
+/// The wall-clock time at the start of a run, in microseconds.
 const WALL_AT_START: i64 = 1_790_000_000_000_000;
 
-/// What a disk has behind it.
+/// The permanent faults that a disk has had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Past {
-    /// Nothing that lasts.
-    Sound,
-    /// It has confirmed what it did not keep, in this life or an earlier one.
-    Lied,
-    /// Bits of the state's file were turned over. A member may live with it for long: a start counts all rows, and not what
-    /// the engine notes of free pages.
-    Rotten,
+pub(super) enum DiskHistory {
+    /// No permanent fault.
+    Healthy,
+    /// The disk has ignored fsync, in this incarnation or an earlier one.
+    IgnoredSync,
+    /// Bits were flipped in the state store's file. This may go unnoticed for a long time: start-up verifies all rows,
+    /// but not the storage engine's record of free pages.
+    Corrupt,
 }
 
-/// One machine.
+/// A simulated host.
 pub(super) struct Host {
     pub(super) disk: SimDisk,
-    /// The disk as the process of this life sees it.
+    /// The disk as the current process sees it, including any injected faults.
     pub(super) volume: Option<Arc<dyn Disk>>,
     pub(super) member: Option<Member>,
-    /// What has come since the member's last turn.
+    /// The events received since the member's last event loop iteration.
     pub(super) inbox: VecDeque<Event>,
-    /// Snapshots that were received, each under a name of its own.
-    pub(super) receipts: u64,
-    /// Counts the starts: what was planned for an earlier one does not happen.
+    /// The number of Raft snapshots received, which gives each a unique file name.
+    pub(super) snapshots_received: u64,
+    /// The process's incarnation number. Events scheduled for an earlier incarnation are dropped.
     pub(super) life: u64,
-    /// The id of the member in the folder, once there is one.
+    /// The id of the member on this host's disk, once there is one.
     pub(super) id: Option<MemberId>,
-    /// Whether the process stands still, and until when.
+    /// The time until which the process is paused.
     pub(super) paused_until: Nanos,
-    /// Microseconds by which the wall clock is wrong.
+    /// The wall clock's offset in microseconds.
     pub(super) skew_us: i64,
-    /// How many ticks the monotonic clock makes in the time of a thousand.
+    /// The rate of the monotonic clock, where 1,000 is the correct rate.
     pub(super) pace: u64,
-    /// A fault of the disk that strikes in the next life, after so many operations.
+    /// A disk fault for the next incarnation, and the number of operations after which it occurs.
     pub(super) armed: Option<(usize, Fault)>,
-    /// Faults that strike in lives that are chosen.
-    pub(super) strikes: BTreeMap<u64, (usize, Fault)>,
-    /// The disk of the last life for which one was chosen.
+    /// Disk faults for specific incarnations, by incarnation number.
+    pub(super) planned_faults: BTreeMap<u64, (usize, Fault)>,
+    /// The failing disk of the last incarnation that had such a fault.
     pub(super) struck: Option<Arc<FailpointDisk>>,
-    /// What each life asked of its disk, if somebody wants to know.
-    pub(super) journals: Option<BTreeMap<u64, Arc<FailpointDisk>>>,
-    /// By how much everything takes longer.
+    /// The disk operations of each incarnation, if recording is enabled.
+    pub(super) operation_logs: Option<BTreeMap<u64, Arc<FailpointDisk>>>,
+    /// The extra latency of this host's messages and jobs.
     pub(super) lag: Nanos,
-    /// Whether something was done to the disk that the member may refuse to live with.
-    pub(super) is_harmed: bool,
-    /// What was done to this disk that may show late.
-    pub(super) past: Past,
-    /// Whether an operator wants the member out of the group.
+    /// Whether the disk has a fault that may make the member refuse to start.
+    pub(super) is_damaged: bool,
+    /// The disk's permanent fault, which may be detected much later.
+    pub(super) disk_history: DiskHistory,
+    /// Whether the operator wants to remove the member.
     pub(super) is_retiring: bool,
-    /// How often the member has refused to start since it last did.
+    /// The number of times that the member has refused to start since its last successful start.
     pub(super) refusals: u64,
-    /// Disks that this host has had.
+    /// The number of disks that this host has lost.
     disks: u64,
     seed: u64,
     number: u64,
@@ -79,19 +79,19 @@ impl Host {
             volume: None,
             member: None,
             inbox: VecDeque::new(),
-            receipts: 0,
+            snapshots_received: 0,
             life: 0,
             id: None,
             paused_until: 0,
             skew_us: 0,
             pace: 1_000,
             armed: None,
-            strikes: BTreeMap::new(),
+            planned_faults: BTreeMap::new(),
             struck: None,
-            journals: None,
+            operation_logs: None,
             lag: 0,
-            is_harmed: false,
-            past: Past::Sound,
+            is_damaged: false,
+            disk_history: DiskHistory::Healthy,
             is_retiring: false,
             refusals: 0,
             disks: 0,
@@ -100,10 +100,10 @@ impl Host {
         }
     }
 
-    /// Starts the process: makes the member if the folder has none, and opens it. Nothing if that ends the process.
+    /// Starts the process: creates the member if there is none, and opens it. Returns `None` if the process aborts.
     pub(super) fn start(&mut self, founding: Founding, config: MemberConfig) -> Option<Result<(), OpenError>> {
         self.life += 1;
-        let disk = self.volume_of_this_life();
+        let disk = self.disk_for_incarnation();
         self.volume = Some(Arc::clone(&disk));
         let entropy = SimEntropy::from_seed(disk_seed(self.seed, self.number, 1_000 + self.life));
         let open = move || {
@@ -112,16 +112,16 @@ impl Host {
             }
             Member::open(&disk, config, &entropy)
         };
-        let opened = if self.past == Past::Rotten { outlive(open)? } else { open() };
+        let opened = if self.disk_history == DiskHistory::Corrupt { run_abortable(open)? } else { open() };
         Some(opened.map(|member| {
             self.id = Some(member.identity().member);
             self.member = Some(member);
         }))
     }
 
-    fn volume_of_this_life(&mut self) -> Arc<dyn Disk> {
+    fn disk_for_incarnation(&mut self) -> Arc<dyn Disk> {
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
-        if let Some((at, fault)) = self.strikes.remove(&self.life) {
+        if let Some((at, fault)) = self.planned_faults.remove(&self.life) {
             let failing = Arc::new(FailpointDisk::failing(disk, at, fault));
             self.struck = Some(Arc::clone(&failing));
             return failing;
@@ -129,20 +129,20 @@ impl Host {
         if let Some((at, fault)) = self.armed.take() {
             return Arc::new(FailpointDisk::failing(disk, at, fault));
         }
-        let Some(journals) = &mut self.journals else { return disk };
+        let Some(operation_logs) = &mut self.operation_logs else { return disk };
         let counting = Arc::new(FailpointDisk::counting(disk));
-        journals.insert(self.life, Arc::clone(&counting));
+        operation_logs.insert(self.life, Arc::clone(&counting));
         counting
     }
 
-    /// Starts a second process on the same folder, and ends it at once.
-    pub(super) fn start_twin(&self, config: MemberConfig) -> Result<(), OpenError> {
+    /// Starts a second process on the same directory, and stops it immediately.
+    pub(super) fn start_second_process(&self, config: MemberConfig) -> Result<(), OpenError> {
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
         let entropy = SimEntropy::from_seed(disk_seed(self.seed, self.number, 2_000_000 + self.life));
         Member::open(&disk, config, &entropy).map(drop)
     }
 
-    /// The process is gone; its disk stays.
+    /// Stops the process and keeps its disk.
     pub(super) fn stop(&mut self) {
         self.member = None;
         self.inbox.clear();
@@ -150,17 +150,17 @@ impl Host {
         self.life += 1;
     }
 
-    /// The disk is lost, and an empty one takes its place: the host will have a new member.
+    /// Replaces the disk with an empty one, so that the host will run a new member.
     pub(super) fn lose_disk(&mut self) {
         self.stop();
         self.disks += 1;
         self.disk = SimDisk::from_seed(disk_seed(self.seed, self.number, self.disks));
         self.id = None;
-        (self.is_harmed, self.past, self.is_retiring) = (false, Past::Sound, false);
+        (self.is_damaged, self.disk_history, self.is_retiring) = (false, DiskHistory::Healthy, false);
         self.refusals = 0;
     }
 
-    /// What the host's clocks say.
+    /// Reads the host's monotonic and wall clocks.
     pub(super) fn stamp(&self, now: Nanos) -> Stamp {
         let monotonic_ms = now / MS * self.pace / 1_000;
         let wall = i64::try_from(now / 1_000).unwrap_or(i64::MAX).saturating_add(WALL_AT_START);

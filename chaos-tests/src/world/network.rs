@@ -7,14 +7,14 @@ use strongroom_coordinator::id::MemberId;
 use strongroom_coordinator::member::Event;
 use strongroom_proto::peers::v1::Envelope;
 
-use super::{HostNumber, MS, Nanos, Plan, What, World};
+use super::{HostNumber, MS, Nanos, Plan, SimEvent, World};
 use crate::dice::Dice;
 use crate::invariants::Broken;
 
-/// How late the copy of a client's request can be: it has gone on by then.
+/// Maximum delay of a duplicated client request, long enough for the client to have moved on.
 const LATE_MAX: Nanos = 4_000 * MS;
 
-/// The links.
+/// The simulated network.
 pub(super) struct Network {
     dice: Dice,
     loss: u64,
@@ -22,7 +22,7 @@ pub(super) struct Network {
     delay_max: Nanos,
     stragglers: u64,
     turn_max: Nanos,
-    /// Directed links that carry nothing.
+    /// The directed links that are down.
     cut: BTreeSet<(HostNumber, HostNumber)>,
 }
 
@@ -40,7 +40,7 @@ impl Network {
         }
     }
 
-    /// From now on nothing is lost, and all links are up.
+    /// Restores all links and ends message loss, duplication and long delays.
     pub(super) fn heal(&mut self) {
         (self.loss, self.duplicates, self.stragglers) = (0, 0, 0);
         self.delay_max = 2 * MS;
@@ -51,7 +51,7 @@ impl Network {
         self.cut.insert((from, to));
     }
 
-    pub(super) fn mend_all(&mut self) {
+    pub(super) fn reconnect_all(&mut self) {
         self.cut.clear();
     }
 
@@ -76,12 +76,12 @@ impl Network {
         self.dice.between(MS, 300 * MS)
     }
 
-    /// Whether a transfer is spoilt, and where.
-    pub(super) fn spoils(&mut self) -> Option<u64> {
+    /// Decides whether a snapshot transfer is corrupted. Returns a random number that selects the location.
+    pub(super) fn corrupts_transfer(&mut self) -> Option<u64> {
         self.dice.in_a_thousand(self.loss).then(|| self.dice.below(u64::MAX))
     }
 
-    pub(super) fn mend(&mut self, one: HostNumber, other: HostNumber) {
+    pub(super) fn reconnect(&mut self, one: HostNumber, other: HostNumber) {
         self.cut.remove(&(one, other));
         self.cut.remove(&(other, one));
     }
@@ -90,7 +90,7 @@ impl Network {
         self.cut.is_empty()
     }
 
-    /// When the copies of a client's request arrive, and whether at another host than the one that it was sent to.
+    /// Returns the delay of each copy of a client's request, and whether that copy goes to a random host instead.
     pub(super) fn request_delays(&mut self) -> Vec<(Nanos, bool)> {
         if self.dice.in_a_thousand(self.loss) {
             return Vec::new();
@@ -108,21 +108,21 @@ impl Network {
 }
 
 impl World {
-    /// Puts a member's message on its way.
+    /// Sends a member's message over the network.
     pub(super) fn transmit(&mut self, from: HostNumber, envelope: &Envelope) -> Result<(), Broken> {
-        self.invariants.said(envelope)?;
+        self.invariants.check_message(envelope)?;
         let to = MemberId::from_number(envelope.to).and_then(|id| self.host_of(id));
         let Some(host) = to else { return Ok(()) };
         let lag = self.lag_of(from) + self.lag_of(host);
         let bytes = envelope.encode_to_vec();
         for _ in 0..self.network.copies(from, host) {
             let delay = self.network.delay();
-            self.plan_in(delay + lag, What::Deliver { host, bytes: bytes.clone() });
+            self.schedule_in(delay + lag, SimEvent::Deliver { host, bytes: bytes.clone() });
         }
         Ok(())
     }
 
-    /// By how much everything that a host does takes longer.
+    /// The extra latency of a slow host.
     pub(super) fn lag_of(&self, number: HostNumber) -> Nanos {
         self.hosts.get(number).map_or(0, |host| host.lag)
     }
@@ -131,7 +131,7 @@ impl World {
         let Some(host) = self.hosts.get(number).filter(|host| host.member.is_some()) else { return Ok(()) };
         if host.paused_until > self.now {
             let delay = host.paused_until - self.now;
-            self.plan_in(delay, What::Deliver { host: number, bytes: bytes.to_vec() });
+            self.schedule_in(delay, SimEvent::Deliver { host: number, bytes: bytes.to_vec() });
             return Ok(());
         }
         self.note(3, number, blake3::hash(bytes).as_bytes());

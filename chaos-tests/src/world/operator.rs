@@ -1,6 +1,6 @@
-//! The operator: starts processes, takes new members in, and takes out those whose disk is gone.
+//! The simulated operator and supervisor: starts processes, adds new members, and removes members that lost their disk.
 //!
-//! Owns what people and supervisors do. It sees everything, and acts through the leader like anybody else.
+//! The operator can inspect every host, but makes its changes through the leader like any other client.
 
 use strongroom_coordinator::daemon::growth::next_change;
 use strongroom_coordinator::id::MemberId;
@@ -9,11 +9,11 @@ use strongroom_coordinator::raft::{Change, Role};
 use strongroom_coordinator::state::{Configuration, Unreadable};
 use strongroom_platform::disk::Unsynced;
 
-use super::host::Past;
-use super::{HostNumber, MS, What, World};
+use super::host::DiskHistory;
+use super::{HostNumber, MS, SimEvent, World};
 use crate::invariants::Broken;
 
-/// The ticket under which the operator asks; nobody waits for the answer.
+/// The ticket of the operator's requests. Their responses are discarded.
 pub(super) const OPERATOR: Ticket = Ticket(u64::MAX);
 
 impl World {
@@ -21,7 +21,7 @@ impl World {
         let founding = match self.group() {
             None if number == 0 => Founding::Group,
             None => {
-                self.plan_in(20 * MS, What::Start { host: number });
+                self.schedule_in(20 * MS, SimEvent::Start { host: number });
                 return Ok(());
             }
             Some(group) => Founding::Joining(group),
@@ -35,12 +35,12 @@ impl World {
             host.stop();
             host.disk.crash_with(Unsynced::Kept);
             self.count("end over a rotten state", number);
-            self.plan_in(MS, What::Start { host: number });
+            self.schedule_in(MS, SimEvent::Start { host: number });
             return Ok(());
         };
         match started {
             Ok(()) => {
-                (host.refusals, host.is_harmed) = (0, false);
+                (host.refusals, host.is_damaged) = (0, false);
                 let life = host.life;
                 let member = host.member.as_ref().map(|member| *member.identity());
                 if let Some(identity) = member {
@@ -52,7 +52,7 @@ impl World {
                 }
                 self.note(5, number, &life.to_le_bytes());
                 tracing::debug!(ms = self.now / MS, number, life, ?member, "a member was opened");
-                self.plan_in(MS, What::Tick { host: number, life });
+                self.schedule_in(MS, SimEvent::Tick { host: number, life });
                 Ok(())
             }
             Err(error) => self.refused(number, &error),
@@ -63,22 +63,22 @@ impl World {
         let Some(host) = self.hosts.get(number).filter(|host| host.life == life) else { return Ok(()) };
         let wait = host.paused_until.saturating_sub(self.now);
         let pace = host.pace.max(1);
-        self.plan_in((50 * MS * 1_000 / pace).max(wait), What::Tick { host: number, life });
+        self.schedule_in((50 * MS * 1_000 / pace).max(wait), SimEvent::Tick { host: number, life });
         if wait > 0 { Ok(()) } else { self.feed(number, Event::Tick) }
     }
 
-    /// A member ended itself. Its supervisor starts it again.
-    pub(super) fn die(&mut self, number: HostNumber, error: &MemberError) -> Result<(), Broken> {
+    /// Handles a member that exited with an error, and schedules its restart.
+    pub(super) fn handle_exit(&mut self, number: HostNumber, error: &MemberError) -> Result<(), Broken> {
         self.note(6, number, error.to_string().as_bytes());
         tracing::debug!(ms = self.now / MS, number, ?error, "a member ended");
-        let has_lied = self.hosts.get(number).is_some_and(|host| host.past == Past::Lied);
-        let is_astray = self.invariants.is_astray(number);
+        let has_lied = self.hosts.get(number).is_some_and(|host| host.disk_history == DiskHistory::IgnoredSync);
+        let is_divergent = self.invariants.is_divergent(number);
         match error {
-            MemberError::Diverged { .. } if is_astray => {
+            MemberError::Diverged { .. } if is_divergent => {
                 self.count("divergence", number);
-                self.silence(number);
+                self.expect_silence(number);
             }
-            MemberError::Amnesia(_) if has_lied => self.silence(number),
+            MemberError::Amnesia(_) if has_lied => self.expect_silence(number),
             MemberError::Amnesia(_) => {
                 let seen = format!("host {number} forgot without having lost anything: {error:?}");
                 return Err(Broken::new("amnesia", seen));
@@ -94,20 +94,20 @@ impl World {
             }
             _ => {}
         }
-        let unsynced = self.left_by(number, &format!("{error:?}"), Unsynced::BySeed);
+        let unsynced = self.unsynced_after_error(number, &format!("{error:?}"), Unsynced::BySeed);
         if let Some(host) = self.hosts.get_mut(number) {
             host.stop();
             host.disk.crash_with(unsynced);
         }
         let delay = self.nemesis.between(100, 1_000) * MS;
-        self.plan_in(delay, What::Start { host: number });
+        self.schedule_in(delay, SimEvent::Start { host: number });
         Ok(())
     }
 
-    /// What a process leaves that ended with an error. A system that failed to sync may drop what it could not write, and
-    /// either forget it at once or show it until the power is cut.
-    fn left_by(&mut self, number: HostNumber, error: &str, otherwise: Unsynced) -> Unsynced {
-        if self.is_lying(number) {
+    /// Decides what happens to unsynced writes after a process fails. After a failed fsync, the kernel may drop the
+    /// unwritten pages immediately or keep returning them until a power cut.
+    fn unsynced_after_error(&mut self, number: HostNumber, error: &str, otherwise: Unsynced) -> Unsynced {
+        if self.is_ignoring_sync(number) {
             return Unsynced::Kept;
         }
         if error.contains("SyncFailed") && self.nemesis.in_a_thousand(600) {
@@ -117,53 +117,53 @@ impl World {
         otherwise
     }
 
-    /// A member could not be opened: its disk failed, or it must never speak again.
+    /// Handles a member that failed to open, because of either a disk error or permanent damage.
     fn refused(&mut self, number: HostNumber, error: &OpenError) -> Result<(), Broken> {
         self.note(7, number, error.to_string().as_bytes());
         tracing::debug!(ms = self.now / MS, number, ?error, "a member was not opened");
-        let unsynced = self.left_by(number, &format!("{error:?}"), Unsynced::Kept);
+        let unsynced = self.unsynced_after_error(number, &format!("{error:?}"), Unsynced::Kept);
         let Some(host) = self.hosts.get_mut(number) else { return Ok(()) };
         host.stop();
         if !is_damage(error) {
             host.disk.crash_with(unsynced);
             let delay = self.nemesis.between(100, 1_000) * MS;
-            self.plan_in(delay, What::Start { host: number });
+            self.schedule_in(delay, SimEvent::Start { host: number });
             return Ok(());
         }
-        if !host.is_harmed && host.past == Past::Sound && !self.invariants.is_astray(number) {
+        if !host.is_damaged && host.disk_history == DiskHistory::Healthy && !self.invariants.is_divergent(number) {
             return Err(Broken::new("damage", format!("host {number} is damaged, and nothing was harmed: {error:?}")));
         }
         host.refusals += 1;
         if host.refusals > 1 {
-            // The operator empties the folder: whoever starts there is a new member.
-            self.empty(number);
+            // The operator empties the directory, so the next start creates a new member.
+            self.wipe_host(number);
         } else {
-            // Its supervisor tries again first. What was refused once must be refused for ever.
-            self.silence(number);
+            // The supervisor retries first. A member that refused to start must never send a message again.
+            self.expect_silence(number);
         }
-        self.plan_in(500 * MS, What::Start { host: number });
+        self.schedule_in(500 * MS, SimEvent::Start { host: number });
         Ok(())
     }
 
-    /// The member of a host must not be heard any more.
-    fn silence(&mut self, number: HostNumber) {
+    /// Records that a host's member must not send any more messages.
+    fn expect_silence(&mut self, number: HostNumber) {
         if let Some(id) = self.hosts.get(number).and_then(|host| host.id) {
-            self.invariants.silence(id);
+            self.invariants.expect_silence(id);
         }
     }
 
-    /// Empties a host's folder.
-    pub(super) fn empty(&mut self, number: HostNumber) {
-        self.silence(number);
+    /// Replaces a host's disk with an empty one.
+    pub(super) fn wipe_host(&mut self, number: HostNumber) {
+        self.expect_silence(number);
         if let Some(host) = self.hosts.get_mut(number) {
             host.lose_disk();
         }
-        if self.invariants.is_astray(number) {
-            self.invariants.lead_astray(None);
+        if self.invariants.is_divergent(number) {
+            self.invariants.set_divergent(None);
         }
     }
 
-    /// The configuration of the member that has come furthest.
+    /// Returns the configuration of the running member with the highest applied position.
     pub(super) fn newest_configuration(&self) -> Option<Configuration> {
         let members = self
             .hosts
@@ -173,7 +173,7 @@ impl World {
         members.max_by_key(|machine| machine.position()).map(|machine| machine.configuration().clone())
     }
 
-    /// Makes room for a new member where one was to leave and has left.
+    /// Empties and restarts each retiring host whose member has been removed from the configuration.
     fn retire(&mut self) {
         let Some(now) = self.newest_configuration().filter(|it| !it.is_joint() && !it.voters.is_empty()) else {
             return;
@@ -181,18 +181,18 @@ impl World {
         for number in 0..self.hosts.len() {
             let host = self.hosts.get(number).filter(|host| host.is_retiring);
             if host.and_then(|host| host.id).is_some_and(|id| !now.has(id)) {
-                self.empty(number);
-                self.plan_in(100 * MS, What::Start { host: number });
+                self.wipe_host(number);
+                self.schedule_in(100 * MS, SimEvent::Start { host: number });
             }
         }
     }
 
-    /// Looks after the members: a new one listens first, then votes; one that is gone is taken out.
+    /// Manages membership: adds a new member as a learner, promotes it, and removes members that are gone.
     pub(super) fn operate(&mut self) -> Result<(), Broken> {
-        self.plan_in(250 * MS, What::Operate);
+        self.schedule_in(250 * MS, SimEvent::Operate);
         self.retire();
         let Some(number) = self.leader() else { return Ok(()) };
-        self.tell_places(number)?;
+        self.register_regions(number)?;
         let Some(change) = self.wanted_change(number) else { return Ok(()) };
         let leader = self.hosts.get(number).and_then(|host| host.member.as_ref());
         let registration = match (&change, leader) {
@@ -203,7 +203,7 @@ impl World {
         self.feed(number, Event::Change { ticket: OPERATOR, change, request })
     }
 
-    /// A host whose member leads and is not paused.
+    /// Returns a host whose member is a leader and is not paused.
     pub(super) fn leader(&self) -> Option<HostNumber> {
         self.hosts.iter().position(|host| {
             host.paused_until <= self.now
@@ -219,7 +219,7 @@ impl World {
         let gone = now.voters.iter().chain(&now.learners).find(|id| !wanted.contains(id)).copied();
         let new = wanted.iter().find(|id| !now.has(**id)).copied();
         match (next_change(member), gone, new) {
-            // Who gets its vote is for the leader's own rule to say; the operator adds who is to leave in its favour.
+            // The leader's own rule chooses the learner to promote; the operator adds the voter that it replaces.
             (Some(Change::Promote { learner, .. }), _, _) => {
                 Some(Change::Promote { learner, removes: gone.filter(|gone| now.voters.contains(gone)) })
             }
@@ -234,7 +234,7 @@ impl World {
     }
 }
 
-/// Whether a member refused to start because of what it found on its disk, and will never start again.
+/// Whether a member refused to start because its disk is damaged, and so will never start again.
 fn is_damage(error: &OpenError) -> bool {
     use strongroom_coordinator::raft::log::LogError;
     matches!(

@@ -1,11 +1,11 @@
-//! Work that may end the process in which it is done.
+//! Runs work that may abort its process, without aborting the simulation.
 //!
-//! The engine of a member's database panics on some damaged files, and on few of them once more while it cleans up after
-//! that: then no process goes on. Owns the way in which the simulation does. Such work has a thread of its own, which stands
-//! still for good where the process would end, and leaves what it holds as a dead process leaves it.
+//! The state store's engine panics on some corrupt files, and on a few it panics again while unwinding, which aborts
+//! the process. Such work therefore runs on its own thread, which is parked forever at the point of the abort. Like a
+//! dead process, it cleans up nothing.
 //!
-//! It stands still within the panic hook, which nobody can replace from then on. The library's test harness wants to, at
-//! its end: a test that has seen [`stands_still`] ends its process itself.
+//! The thread is parked inside the panic hook, so the hook can't be replaced afterwards. The standard test harness
+//! replaces it on exit, so a test must exit the process itself if [`stands_still`] returns true.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -16,23 +16,23 @@ use std::thread;
 
 use strongroom_coordinator::store::{Panic, judge_panic};
 
-/// What became of the work, whatever it was; nothing if it ended the process.
+/// The type-erased result of the work, or `None` if it would have aborted the process.
 type Outcome = Option<Box<dyn Any + Send>>;
 
 thread_local! {
     static OUTCOME: RefCell<Option<SyncSender<Outcome>>> = const { RefCell::new(None) };
 }
 
-static STANDS_STILL: AtomicBool = AtomicBool::new(false);
+static HAS_ABORTED: AtomicBool = AtomicBool::new(false);
 
-/// Whether some work has ended a simulated process in this one.
+/// Whether a simulated process has aborted, leaving a thread parked in the panic hook.
 pub fn stands_still() -> bool {
-    STANDS_STILL.load(Ordering::Acquire)
+    HAS_ABORTED.load(Ordering::Acquire)
 }
 
-/// Does the work, unless that ends the process.
-pub(super) fn outlive<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    stand_still_at_the_end();
+/// Runs `work` on its own thread. Returns `None` if it would have aborted the process.
+pub(super) fn run_abortable<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    install_panic_hook();
     let (outcome, done) = sync_channel(1);
     let on_its_own = thread::spawn(move || {
         OUTCOME.set(Some(outcome.clone()));
@@ -43,8 +43,8 @@ pub(super) fn outlive<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     done.downcast().ok().map(|done| *done)
 }
 
-/// Has panics judged as the daemon has them judged.
-fn stand_still_at_the_end() {
+/// Installs a panic hook that classifies panics as the daemon does, and parks the thread on a fatal one.
+fn install_panic_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let before = std::panic::take_hook();
@@ -53,7 +53,7 @@ fn stand_still_at_the_end() {
             Panic::Borne => {}
             Panic::Unbearable => {
                 if let Some(outcome) = OUTCOME.take() {
-                    STANDS_STILL.store(true, Ordering::Release);
+                    HAS_ABORTED.store(true, Ordering::Release);
                     drop(outcome.send(None));
                     loop {
                         thread::park();

@@ -1,7 +1,7 @@
-//! Where the hosts lie, and what the operator tells the group of it.
+//! Assigns hosts to regions and registers them with the cluster.
 //!
-//! Owns the regions of a run: which host lies where, the requests that make regions and members known to the group, and
-//! those that set its rules. A run of one region tells the group nothing, as most small installations.
+//! The operator's requests here register regions and members, and set the commit rule and the preferred regions. A
+//! single-region run registers nothing, like most small deployments.
 
 use std::collections::BTreeSet;
 
@@ -21,20 +21,20 @@ use crate::invariants::Broken;
 
 /// The operator's session.
 const SESSION: ClientSession = ClientSession([0xee; 16]);
-/// How fast the fastest clock of a host is, and how long a tick is by a right one.
+/// The maximum speed of a host's clock, as a multiple of the correct rate.
 const PACE_MAX: u64 = 2;
 const TICK: u64 = 50 * MS;
-/// Ticks of a reign that may come at its first moment, and at its last.
-const TICKS_AT_ONCE: u64 = 2;
+/// Allowance for ticks that fall on the first and the last instant of a leader term.
+const BOUNDARY_TICKS: u64 = 2;
 
-/// The operator's own numbers.
+/// The sequence number of the operator's session.
 #[derive(Default)]
-pub(super) struct Places {
+pub(super) struct OperatorSession {
     sequence: u64,
 }
 
-/// The group does not know the region yet.
-pub(super) struct NotYet;
+/// The member's region is not registered yet.
+pub(super) struct RegionNotRegistered;
 
 impl World {
     /// The region of a host.
@@ -42,13 +42,13 @@ impl World {
         self.plan.regions.get(host).copied().unwrap_or_default()
     }
 
-    /// Whether the group is told of regions.
+    /// Whether the run has regions to register.
     pub(super) fn has_regions(&self) -> bool {
         self.plan.regions.iter().any(|region| *region > 0)
     }
 
-    /// Whether the others still lie in two regions when a host is gone for good, or the group does not care.
-    pub(super) fn is_spared_by(&self, gone: HostNumber) -> bool {
+    /// Whether the remaining hosts still span two regions without host `gone`, or the cluster has only one region.
+    pub(super) fn spans_regions_without(&self, gone: HostNumber) -> bool {
         let regions = |hosts: &mut dyn Iterator<Item = HostNumber>| -> BTreeSet<usize> {
             hosts.map(|host| self.region_of(host)).collect()
         };
@@ -56,45 +56,44 @@ impl World {
         regions(&mut all.clone()).len() < 2 || regions(&mut all.filter(|host| *host != gone)).len() > 1
     }
 
-    /// How long a reign lasts before it is handed over to a preferred region, by the fastest clock.
-    pub(super) fn reign_least(&self) -> u64 {
+    /// The minimum length of a leader term before a transfer to a preferred region, assuming the fastest clock.
+    pub(super) fn leader_term_min(&self) -> u64 {
         let reign_ticks = 2 * u64::from(self.plan.member.preference_ticks);
-        reign_ticks.saturating_sub(TICKS_AT_ONCE) * TICK / PACE_MAX
+        reign_ticks.saturating_sub(BOUNDARY_TICKS) * TICK / PACE_MAX
     }
 
-    /// Whether a member of the most preferred region leads, if one was preferred.
-    pub(super) fn is_well_led(&self) -> bool {
+    /// Whether the leader is in the most preferred region. True if no region is preferred.
+    pub(super) fn has_preferred_leader(&self) -> bool {
         let Some(preferred) = self.plan.preferred.first() else { return true };
         self.leader().is_some_and(|leader| self.region_of(leader) == *preferred)
     }
 
-    /// Tells the leader what it does not know of the places.
-    pub(super) fn tell_places(&mut self, leader: HostNumber) -> Result<(), Broken> {
+    /// Submits the region and member registrations and the region preference that the leader lacks.
+    pub(super) fn register_regions(&mut self, leader: HostNumber) -> Result<(), Broken> {
         if !self.has_regions() {
             return Ok(());
         }
         let Some(member) = self.hosts.get(leader).and_then(|host| host.member.as_ref()) else { return Ok(()) };
         for command in self.missing(member) {
-            self.operate_by(leader, command)?;
+            self.submit_as_operator(leader, command)?;
         }
         Ok(())
     }
 
-    /// Lets the group agree by any majority, or across regions again.
+    /// Sets the commit rule, using the leader's current rule version.
     pub(super) fn set_commit_rule(&mut self, leader: HostNumber, rule: CommitRule) -> Result<(), Broken> {
         let member = self.hosts.get(leader).and_then(|host| host.member.as_ref());
         let Some(known) = member.and_then(|member| rules(member.machine().rows()).ok()) else { return Ok(()) };
-        self.order_commit_rule(leader, known.commit.version, rule)
+        self.submit_commit_rule(leader, known.commit.version, rule)
     }
 
-    /// The same by somebody who saw this version of the rule, which may be another than the one in force.
-    pub(super) fn order_commit_rule(&mut self, leader: HostNumber, seen: u64, rule: CommitRule) -> Result<(), Broken> {
-        self.operate_by(leader, SetCommitRule { seen, rule }.into())
+    /// Submits a commit rule change that expects version `seen`, which may not be the current version.
+    pub(super) fn submit_commit_rule(&mut self, leader: HostNumber, seen: u64, rule: CommitRule) -> Result<(), Broken> {
+        self.submit_as_operator(leader, SetCommitRule { seen, rule }.into())
     }
 
-    /// Several orders about the commit rule reach a leader at once: some by those who saw the rule as it is, or as it is
-    /// going to be, some by those who did not.
-    pub(super) fn order_rules(&mut self, leader: HostNumber) -> Result<(), Broken> {
+    /// Submits up to three commit rule changes at once, each expecting the current version or a later one.
+    pub(super) fn submit_rule_changes(&mut self, leader: HostNumber) -> Result<(), Broken> {
         let member = self.hosts.get(leader).and_then(|host| host.member.as_ref());
         let Some(known) = member.and_then(|member| rules(member.machine().rows()).ok()) else { return Ok(()) };
         self.count("orders about the rule", leader);
@@ -102,17 +101,17 @@ impl World {
             let is_off = self.nemesis.in_a_thousand(600);
             let rule = if is_off { CommitRule::AnyMajority } else { CommitRule::AcrossRegions };
             let seen = known.commit.version + self.nemesis.between(0, 2);
-            self.order_commit_rule(leader, seen, rule)?;
+            self.submit_commit_rule(leader, seen, rule)?;
         }
         Ok(())
     }
 
-    /// What the registry is to note of a new member: nothing if there are no regions.
-    pub(super) fn registration(&self, leader: &Member, id: MemberId) -> Result<Option<Request>, NotYet> {
+    /// Returns the request that registers a new member, or `None` in a run without regions.
+    pub(super) fn registration(&self, leader: &Member, id: MemberId) -> Result<Option<Request>, RegionNotRegistered> {
         if !self.has_regions() {
             return Ok(None);
         }
-        self.registered(leader, id).map(Some).ok_or(NotYet)
+        self.registered(leader, id).map(Some).ok_or(RegionNotRegistered)
     }
 
     fn registered(&self, leader: &Member, id: MemberId) -> Option<Request> {
@@ -134,10 +133,10 @@ impl World {
         let names: Vec<Name> = regions.into_iter().filter_map(region_name).collect();
         let unknown: Vec<&Name> =
             names.iter().filter(|name| rows.get::<Regions>(name).is_ok_and(|row| row.is_none())).collect();
-        if let (false, Some(law)) = (unknown.is_empty(), law()) {
-            missing.push(law.clone().into());
+        if let (false, Some(default_jurisdiction)) = (unknown.is_empty(), default_jurisdiction()) {
+            missing.push(default_jurisdiction.clone().into());
             missing.extend(
-                unknown.into_iter().map(|name| PutRegion { name: name.clone(), jurisdiction: law.name.clone() }.into()),
+                unknown.into_iter().map(|name| PutRegion { name: name.clone(), jurisdiction: default_jurisdiction.name.clone() }.into()),
             );
             return missing;
         }
@@ -155,11 +154,11 @@ impl World {
         missing
     }
 
-    fn operate_by(&mut self, leader: HostNumber, command: Command) -> Result<(), Broken> {
-        let by_nature =
+    fn submit_as_operator(&mut self, leader: HostNumber, command: Command) -> Result<(), Broken> {
+        let is_idempotent =
             matches!(command, Command::OpenSession(_) | Command::SetCommitRule(_) | Command::PreferRegions(_));
-        self.places.sequence += 1;
-        let sequence = (!by_nature).then_some(Sequence(self.places.sequence));
+        self.operator_session.sequence += 1;
+        let sequence = (!is_idempotent).then_some(Sequence(self.operator_session.sequence));
         self.feed(leader, Event::Submit { ticket: OPERATOR, request: Self::request(sequence, command) })
     }
 
@@ -179,7 +178,7 @@ fn region_name(region: usize) -> Option<Name> {
     Name::new(&format!("region-{region}")).ok()
 }
 
-fn law() -> Option<PutJurisdiction> {
+fn default_jurisdiction() -> Option<PutJurisdiction> {
     Some(PutJurisdiction { name: JurisdictionName::new("DE").ok()?, codes: [CountryCode::new("DE").ok()?].into() })
 }
 

@@ -1,6 +1,6 @@
-//! What a run is like, drawn from its seed.
+//! The parameters of a cluster simulation, generated from a seed.
 //!
-//! Owns the swarm: each seed switches some kinds of faults on and others off, so that rare mixtures come up.
+//! This is swarm testing: each seed enables a random subset of the fault kinds, so that rare combinations occur.
 
 use strongroom_coordinator::member::MemberConfig;
 use strongroom_coordinator::raft::Timing;
@@ -9,94 +9,94 @@ use strongroom_platform::mutant::Mutant;
 use super::{MS, Nanos};
 use crate::dice::Dice;
 
-/// Events that one turn of the engine of a real process takes together.
+/// Maximum number of events that the real engine processes in one event loop iteration.
 const ENGINE_BATCH_MAX: u64 = 1_024;
-/// The longest time for which a paused process stands still.
-pub(super) const STANDSTILL_MAX: Nanos = 60_000 * MS;
+/// Maximum duration of a process pause.
+pub(super) const PROCESS_PAUSE_MAX: Nanos = 60_000 * MS;
 
-/// The settings of a run. A run is a function of them alone.
+/// The settings of a run, which determine it completely.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The seed of everything that is drawn.
+    /// The seed of all randomness in the run.
     pub seed: u64,
-    /// Hosts, each with one member.
+    /// The number of hosts, each with one member.
     pub hosts: usize,
-    /// The region of each host. If all lie in the first, nobody tells the group of regions.
+    /// The region of each host. If all hosts are in region 0, no regions are registered.
     pub regions: Vec<usize>,
     /// The regions that are preferred for the leader, the most preferred first.
     pub preferred: Vec<usize>,
-    /// Clients, each with one request under way.
+    /// The number of register clients, each with at most one request in flight.
     pub clients: usize,
-    /// Whether there are others beside them, who ask for all that an installation asks for.
+    /// Whether additional actors send the other kinds of commands that a real deployment uses.
     pub has_staff: bool,
-    /// Objects that they work on.
+    /// The number of registers.
     pub objects: u64,
-    /// The longest pause of a client between two requests.
+    /// The maximum pause between a client's requests.
     pub pause_max: Nanos,
-    /// The shortest time for which a paused process stands still; the longest is a minute, or the run if that is shorter.
+    /// The minimum duration of a process pause. The maximum is one minute, or the safety phase if that is shorter.
     pub standstill_min: Nanos,
-    /// How long faults are drawn.
+    /// The duration of the safety phase, in which faults are injected.
     pub safety: Nanos,
-    /// How long the group may take to come back.
+    /// The time allowed for the cluster to recover.
     pub healing: Nanos,
-    /// The mean time between two faults; none strike if it is zero.
+    /// The typical interval between faults. Zero disables them.
     pub fault_gap: Nanos,
-    /// Lost messages, in a thousand.
+    /// Lost messages per thousand.
     pub loss: u64,
-    /// Messages that come twice, in a thousand.
+    /// Duplicated messages per thousand.
     pub duplicates: u64,
     /// The longest ordinary delay of a message.
     pub delay_max: Nanos,
-    /// Messages that take much longer, in a thousand.
+    /// Messages with a much longer delay, per thousand.
     pub stragglers: u64,
-    /// Events that a turn of a member takes at most.
+    /// The maximum number of events per event loop iteration.
     pub batch_max: usize,
-    /// The longest time that a turn takes, where turns take more than one event.
+    /// The maximum duration of an event loop iteration, if `batch_max` is above one.
     pub turn_max: Nanos,
-    /// How long a process that died stays down at most.
+    /// The maximum downtime of a crashed process.
     pub down_max: Nanos,
-    /// Which kinds of faults may strike.
+    /// The enabled kinds of faults.
     pub faults: FaultKinds,
-    /// How the members work.
+    /// The members' configuration.
     pub member: MemberConfig,
 }
 
-/// Kinds of faults that may strike in a run.
+/// The kinds of faults enabled in a run.
 #[derive(Debug, Clone, Copy, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a switch of its own, drawn on its own")]
 pub struct FaultKinds {
     /// Processes die, and machines lose power.
     pub crashes: bool,
-    /// Processes stand still.
+    /// Processes are paused.
     pub pauses: bool,
-    /// Links go down, in all shapes.
+    /// The network is partitioned in various ways.
     pub partitions: bool,
-    /// Disks fill up, and syncs fail.
+    /// Disks fill up, and disk operations fail.
     pub disks: bool,
-    /// Acknowledged bytes rot, and sectors are written elsewhere or never.
+    /// Persisted data is corrupted by bit flips, misdirected writes and lost writes.
     pub rot: bool,
     /// Disks are lost, and members are replaced.
     pub losses: bool,
-    /// Clocks go wrong.
+    /// Wall clocks are skewed, and monotonic clocks run at the wrong rate.
     pub clocks: bool,
-    /// Disks confirm syncs and keep nothing.
+    /// Disks acknowledge fsync without persisting anything.
     pub lies: bool,
     /// Links go up and down.
     pub flaps: bool,
     /// Hosts are slow.
     pub slowness: bool,
-    /// Leaders are asked to hand over.
+    /// Leaders are asked to transfer leadership.
     pub transfers: bool,
-    /// Healthy members are taken out and replaced.
+    /// Healthy members are removed and replaced.
     pub removals: bool,
-    /// A second process is started on the folder of one that runs.
+    /// A second process is started on a running member's directory.
     pub twins: bool,
-    /// The rule of two regions is turned off and on, also by those who did not see what it is.
+    /// The two-region commit rule is disabled and enabled, sometimes by commands that expect the wrong version.
     pub rules: bool,
 }
 
 impl FaultKinds {
-    /// The kinds that may strike, each as often as it weighs.
+    /// Returns the enabled fault names, each repeated according to its weight.
     pub(super) fn weighted(self) -> Vec<&'static str> {
         let all: [(bool, &[&'static str]); 14] = [
             (self.crashes, &["crash", "crash", "power"]),
@@ -119,7 +119,7 @@ impl FaultKinds {
 }
 
 impl Plan {
-    /// The run of a seed.
+    /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
         let mut dice = Dice::new(seed, "plan");
         let hosts = if dice.in_a_thousand(300) { 5 } else { 3 };
@@ -151,7 +151,7 @@ impl Plan {
         let regions = Self::regions(&mut dice, hosts);
         let preferred = Self::preferred(&mut dice, &regions);
         let faults = FaultKinds { rules: regions.iter().any(|it| *it > 0) && dice.in_a_thousand(500), ..faults };
-        // A little at times, so that a leader that can't agree on anything takes no more.
+        // Sometimes use a small limit, so that a leader that can't commit stops accepting proposals.
         let uncommitted_bytes_max = if dice.in_a_thousand(250) { dice.between(1, 8) * 1024 } else { 64 * 1024 * 1024 };
         let member = MemberConfig { uncommitted_bytes_max, ..member };
         let healing = Self::healing(&preferred);
@@ -180,7 +180,7 @@ impl Plan {
         }
     }
 
-    /// A run in which nothing fails.
+    /// Generates a plan without faults.
     pub fn calm(seed: u64, safety: Nanos) -> Self {
         Self {
             hosts: 3,
@@ -198,20 +198,20 @@ impl Plan {
         }
     }
 
-    /// A run in which nothing fails and clients ask now and then, as an installation mostly is.
+    /// Generates a plan without faults and with light load, like a typical deployment.
     pub fn modest(seed: u64, safety: Nanos) -> Self {
-        // One event a turn: what is counted then is what members and clients say.
+        // One event per iteration, so that the event count reflects only member and client traffic.
         Self { pause_max: 4_000 * MS, member: MemberConfig::LAN, batch_max: 1, ..Self::calm(seed, safety) }
     }
 
-    /// A run of a seed that is long enough for processes to stand still for a whole minute, often, and to go on.
+    /// Generates a plan long enough for processes to be paused for a full minute several times and then resume.
     pub fn with_standstills(seed: u64) -> Self {
         let faults = FaultKinds { pauses: true, crashes: true, transfers: true, ..FaultKinds::default() };
         let (safety, fault_gap) = (300_000 * MS, 20_000 * MS);
-        Self { faults, standstill_min: STANDSTILL_MAX, safety, fault_gap, ..Self::from_seed(seed) }
+        Self { faults, standstill_min: PROCESS_PAUSE_MAX, safety, fault_gap, ..Self::from_seed(seed) }
     }
 
-    /// A run of a seed with the faults that a mutant is likely to fall over.
+    /// Generates a plan with the faults most likely to expose a mutant.
     pub fn against(mutant: Mutant, seed: u64) -> Self {
         let plan = Self::from_seed(seed);
         let calm = FaultKinds::default();
@@ -238,27 +238,27 @@ impl Plan {
             Mutant::WaiverBeforeMajority | Mutant::WaiverUnforeseen => {
                 (FaultKinds { partitions: true, rules: true, ..calm }, 300 * MS)
             }
-            // These are found without any fault; those that agents and depots keep are for `sites`.
+            // The other mutants are detected without faults, or by `sites` if they are in agents or depots.
             _ => (calm, 1_000 * MS),
         };
         let (mut member, mut loss) = (plan.member, plan.loss);
         if matches!(mutant, Mutant::SnapshotUnverified | Mutant::LogKeptAtInstall) {
-            // Members that were away for a moment need a snapshot, and every third one is spoilt.
+            // Members need a snapshot even after a short absence, and about a third of the transfers are corrupted.
             (member.log_entries_kept, member.flush_ticks_max, loss) = (5, 2, loss.max(300));
         }
         if mutant == Mutant::PromiseBeforeLog {
-            // Most of what a disk is asked for is the log, so that it often fails there.
+            // Make most disk operations log writes, so that disk faults often hit the log.
             (member.flush_rows_max, member.flush_entries_max, member.flush_ticks_max) = (10_000, 10_000, 10_000);
         }
         if mutant == Mutant::FloorPastFlush {
-            // The log keeps next to nothing, so that what it forgets too early is missed.
+            // Keep almost no log entries, so that premature compaction has an effect.
             (member.log_entries_kept, member.flush_ticks_max) = (1, 2);
         }
         let duplicates = if mutant == Mutant::RetriesRepeated { 200 } else { plan.duplicates };
-        // One object, and many who look at it, show a stale read soonest.
+        // Many clients on one register expose a stale read soonest.
         let (clients, objects) = if mutant == Mutant::ReadsUnasked { (6, 1) } else { (plan.clients, plan.objects) };
         let plan = match mutant {
-            // A majority of its own in the first region, and the leader there.
+            // The first region has a majority by itself, and the leader.
             Mutant::CommitInOneRegion => Self { hosts: 5, regions: vec![0, 0, 0, 1, 1], preferred: vec![0], ..plan },
             Mutant::WaiverBeforeMajority | Mutant::WaiverUnforeseen => {
                 Self { hosts: 3, regions: vec![0, 0, 1], preferred: vec![0], ..plan }
@@ -271,13 +271,13 @@ impl Plan {
         Self { clients, has_staff, objects, healing, fault_gap, loss, duplicates, faults, member, ..plan }
     }
 
-    /// How long a group may take to come back. A preferred region that came and went may have to wait for its turn to lead,
-    /// by a slow clock.
+    /// Returns the time allowed for recovery. A preferred region that failed repeatedly may have to wait out a backoff,
+    /// on a slow clock, before it leads.
     const fn healing(preferred: &[usize]) -> Nanos {
         if preferred.is_empty() { 60_000 * MS } else { 1_500_000 * MS }
     }
 
-    /// Half of all groups lie in one region, the others in up to three.
+    /// Assigns regions: half of all clusters have one region, and the others up to three.
     fn regions(dice: &mut Dice, hosts: usize) -> Vec<usize> {
         if dice.in_a_thousand(500) {
             return Vec::new();
@@ -286,7 +286,7 @@ impl Plan {
         (0..hosts).map(|_| usize::try_from(dice.below(count)).unwrap_or_default()).collect()
     }
 
-    /// Half of those prefer one of their regions, or several.
+    /// Chooses preferred regions: half of the multi-region clusters prefer one or more of their regions.
     fn preferred(dice: &mut Dice, regions: &[usize]) -> Vec<usize> {
         let mut preferred = regions.to_vec();
         preferred.sort_unstable();

@@ -1,8 +1,8 @@
-//! Groups in which some members don't reach each other, and one reaches enough of them.
+//! Liveness scenarios with partial partitions and lost regions.
 //!
-//! Owns the question whether such a group goes on serving: as long as one member that is up to date reaches a quorum,
-//! clients are served within [`PROGRESS_MAX`] of the cut (promise P10 of the test plan; the shapes are those of Howard and
-//! Abraham, "Raft does not Guarantee Liveness in the face of Network Faults", 2020).
+//! As long as one up-to-date member can reach a quorum, clients must be served within [`PROGRESS_MAX`] of the
+//! partition. The topologies are from Howard and Abraham, "Raft does not Guarantee Liveness in the face of Network
+//! Faults", 2020.
 
 use strongroom_coordinator::id::LogIndex;
 use strongroom_coordinator::member::Event;
@@ -12,18 +12,18 @@ use strongroom_coordinator::state::cluster::rules::CommitRule;
 use super::{HostNumber, MS, Nanos, Report, World};
 use crate::invariants::Broken;
 
-/// The longest time without service after a cut that leaves a quorum connected.
+/// The maximum unavailability after a partition that leaves a quorum connected.
 const PROGRESS_MAX: Nanos = 10_000 * MS;
-/// How long a group takes to be whole.
-const FOUNDED_AFTER: Nanos = 10_000 * MS;
-/// When requests that were on their way before a cut are answered.
+/// The time allowed for the cluster to bootstrap and add all members.
+const BOOTSTRAP_TIME: Nanos = 10_000 * MS;
+/// The time allowed for requests that were in flight before a partition to complete.
 const SETTLED_AFTER: Nanos = 2_000 * MS;
 
 impl World {
-    /// Founds the group, hands leadership to `leader`, cuts these links both ways, and demands service; then the run
-    /// goes on to its end as any other.
+    /// Bootstraps the cluster, transfers leadership to `leader`, cuts the given links in both directions, and requires
+    /// writes to succeed. The run then continues normally.
     pub fn run_cut(mut self, leader: HostNumber, cut: &[(HostNumber, HostNumber)]) -> Result<Report, Broken> {
-        self.begin_under(leader)?;
+        self.bootstrap_with_leader(leader)?;
         for (one, other) in cut {
             self.network.cut(*one, *other);
             self.network.cut(*other, *one);
@@ -34,71 +34,72 @@ impl World {
         self.run()
     }
 
-    /// Founds the group, loses a region for good, demands that nothing is agreed on without it, has the operator turn the
-    /// rule off, and demands service.
+    /// Bootstraps the cluster, partitions off the `lost` region, and requires that nothing is committed without it.
+    /// Then disables the two-region rule and requires writes to succeed.
     pub fn run_waived(mut self, leader: HostNumber, lost: &[HostNumber]) -> Result<(), Broken> {
-        self.begin_under(leader)?;
-        let rest = self.part_from(lost);
+        self.bootstrap_with_leader(leader)?;
+        let rest = self.partition_off(lost);
         self.run_until(self.now + SETTLED_AFTER)?;
         let before = self.clients.written();
         self.run_until(self.now + PROGRESS_MAX)?;
         if self.clients.written() > before {
             return Err(Broken::new("spread", "writes were answered without the other region".to_owned()));
         }
-        let leader = self.rest_leader(&rest).ok_or_else(|| Broken::new("progress", self.describe()))?;
-        self.go_on_waived(leader)
+        let leader = self.leader_among(&rest).ok_or_else(|| Broken::new("progress", self.describe()))?;
+        self.continue_without_rule(leader)
     }
 
-    /// Founds the group, and has this host lead it.
-    fn begin_under(&mut self, leader: HostNumber) -> Result<(), Broken> {
-        self.run_until(FOUNDED_AFTER)?;
+    /// Bootstraps the cluster and transfers leadership to `leader`.
+    fn bootstrap_with_leader(&mut self, leader: HostNumber) -> Result<(), Broken> {
+        self.run_until(BOOTSTRAP_TIME)?;
         self.hand_over(leader)?;
-        self.run_until(FOUNDED_AFTER + SETTLED_AFTER)
+        self.run_until(BOOTSTRAP_TIME + SETTLED_AFTER)
     }
 
-    /// Turns the rule off, and demands service without the lost region; then that is back, the rule holds again, and the
-    /// run goes on to its end.
-    fn go_on_waived(mut self, leader: HostNumber) -> Result<(), Broken> {
+    /// Disables the two-region rule and requires writes to succeed without the lost region. Then reconnects the region,
+    /// enables the rule again, and finishes the run.
+    fn continue_without_rule(mut self, leader: HostNumber) -> Result<(), Broken> {
         let waived_at = self.now;
         self.set_commit_rule(leader, CommitRule::AnyMajority)?;
         self.require_service(waived_at, waived_at + PROGRESS_MAX)?;
-        self.network.mend_all();
+        self.network.reconnect_all();
         self.run_until(self.now + SETTLED_AFTER)?;
         let leader = self.leader().ok_or_else(|| Broken::new("progress", self.describe()))?;
         self.set_commit_rule(leader, CommitRule::AcrossRegions)?;
         self.run().map(drop)
     }
 
-    /// The same, and more waits for the lost region than a leader takes on. Then somebody gives the order who did not see
-    /// the rule: nothing may come of that.
+    /// Like [`Self::run_waived`], but the leader has reached its limit of uncommitted bytes. A rule change that expects
+    /// the wrong version is submitted first, and must have no effect.
     pub fn run_waived_when_full(mut self, leader: HostNumber, lost: &[HostNumber]) -> Result<(), Broken> {
-        self.begin_under(leader)?;
-        let rest = self.part_from(lost);
+        self.bootstrap_with_leader(leader)?;
+        let rest = self.partition_off(lost);
         self.run_until(self.now + PROGRESS_MAX)?;
         let before = self.clients.written();
-        let leader = self.rest_leader(&rest).ok_or_else(|| Broken::new("progress", self.describe()))?;
+        let leader = self.leader_among(&rest).ok_or_else(|| Broken::new("progress", self.describe()))?;
         let end = self.last_of(leader);
-        self.order_commit_rule(leader, 7, CommitRule::AnyMajority)?;
+        self.submit_commit_rule(leader, 7, CommitRule::AnyMajority)?;
         self.run_until(self.now + PROGRESS_MAX)?;
-        // The order itself may have fitted.
+        // The rule change itself may have fitted within the limit.
         if self.last_of(leader) > end.map(LogIndex::next) {
             return Err(Broken::new("space", "a leader that can agree on nothing takes more and more".to_owned()));
         }
         if self.clients.written() > before {
             return Err(Broken::new("spread", "writes were answered after an order that is rejected".to_owned()));
         }
-        self.go_on_waived(leader)
+        self.continue_without_rule(leader)
     }
 
-    /// Founds the group, turns the rule off, loses a region, turns the rule on again, and has all processes of the rest
-    /// killed. What they wrote since lies in one region alone: nobody may be shown it before the other is back.
+    /// Bootstraps the cluster, disables the two-region rule, partitions off a region, enables the rule again, and kills
+    /// the remaining members. Their latest entries are stored in only one region, so no client may be served until the
+    /// other region is back.
     pub fn run_restarted(mut self, leader: HostNumber, lost: &[HostNumber]) -> Result<(), Broken> {
-        self.begin_under(leader)?;
+        self.bootstrap_with_leader(leader)?;
         self.set_commit_rule(leader, CommitRule::AnyMajority)?;
         self.run_until(self.now + SETTLED_AFTER)?;
-        let rest = self.part_from(lost);
+        let rest = self.partition_off(lost);
         self.run_until(self.now + SETTLED_AFTER)?;
-        let leader = self.rest_leader(&rest).ok_or_else(|| Broken::new("progress", self.describe()))?;
+        let leader = self.leader_among(&rest).ok_or_else(|| Broken::new("progress", self.describe()))?;
         self.set_commit_rule(leader, CommitRule::AcrossRegions)?;
         self.run_until(self.now + SETTLED_AFTER)?;
         for number in rest {
@@ -111,12 +112,12 @@ impl World {
             let seen = format!("what lies in one region was shown: {}", self.describe());
             return Err(Broken::new("spread", seen));
         }
-        self.network.mend_all();
+        self.network.reconnect_all();
         self.run().map(drop)
     }
 
-    /// Cuts these hosts off from the rest, which is given back.
-    fn part_from(&mut self, lost: &[HostNumber]) -> Vec<HostNumber> {
+    /// Partitions the `lost` hosts from the rest, and returns the remaining hosts.
+    fn partition_off(&mut self, lost: &[HostNumber]) -> Vec<HostNumber> {
         let rest: Vec<HostNumber> = (0..self.hosts.len()).filter(|host| !lost.contains(host)).collect();
         for (one, other) in lost.iter().flat_map(|one| rest.iter().map(|other| (*one, *other))) {
             self.network.cut(one, other);
@@ -129,8 +130,8 @@ impl World {
         Some(self.hosts.get(host)?.member.as_ref()?.standing().last)
     }
 
-    /// The leader of those that reach each other.
-    fn rest_leader(&self, rest: &[HostNumber]) -> Option<HostNumber> {
+    /// Returns the leader among the `rest` hosts.
+    fn leader_among(&self, rest: &[HostNumber]) -> Option<HostNumber> {
         let leads = |host: &&HostNumber| {
             let member = self.hosts.get(**host).and_then(|host| host.member.as_ref());
             member.is_some_and(|member| member.standing().role == Role::Leader)

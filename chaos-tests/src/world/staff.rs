@@ -1,12 +1,12 @@
-//! Those who ask for what an installation asks for besides registers: tokens, operators, contracts, runs, uploads, heads.
+//! Actors that send the commands of a real deployment: tokens, operators, backup policies, runs, uploads and heads.
 //!
-//! Owns who there is, and what they know of each other's work; each asks for one thing after the other, as clients do, and
-//! never takes silence for failure. What must hold over all of it are invariants of their own.
+//! The actors share some state about each other's progress. Like the register clients, each sends one request at a time
+//! and never treats a timeout as a failure. Their responses are checked by dedicated invariants.
 //!
 //! ```text
-//!   steward ── sites, source, operators, tokens, denials ──►  guests, two for each token: one gets in
+//!   administrator ── sites, source, operators, tokens, denials ──► two joiners per token: only one is admitted
 //!                                │
-//!                                └──► writers, two for one source: a new upload fences off the other's
+//!                                └──► two writers for one source: a new upload fences the other's
 //! ```
 
 mod guest;
@@ -18,23 +18,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_coordinator::state::{Command, Outcome};
 use strongroom_core::id::{HeadHash, PackId};
 
-use crate::invariants::{Broken, Deeds};
-use guest::Guest;
-use steward::Steward;
+use crate::invariants::{Broken, ActorChecks};
+use guest::Joiner;
+use steward::Administrator;
 use writer::Writer;
 
-/// What all of them know.
+/// State shared by all actors.
 #[derive(Default)]
-pub(super) struct Book {
-    /// Whether there are agents, depots and a source.
+pub(super) struct SharedState {
+    /// Whether the agent, the depots and the source are registered.
     is_installed: bool,
-    /// Tokens that were minted for guests.
+    /// The number of tokens created for the joiners.
     tokens: u64,
-    /// The source's newest head, as far as somebody was told of it.
+    /// The source's newest acknowledged head.
     chain: Chain,
 }
 
-/// A head, and the packs that it needs.
+/// A head and the packs that it needs.
 #[derive(Clone, Default)]
 struct Chain {
     sequence: u64,
@@ -42,62 +42,62 @@ struct Chain {
     packs: BTreeSet<PackId>,
 }
 
-/// One of them.
+/// A simulated client with a scripted workload.
 trait Actor {
-    /// What it asks for next; nothing at the moment.
-    fn next(&mut self, book: &Book, deeds: &Deeds, now_ms: u64) -> Option<Command>;
+    /// Returns the next command, or `None` if the actor is idle.
+    fn next(&mut self, shared: &SharedState, checks: &ActorChecks, now_ms: u64) -> Option<Command>;
 
-    /// What came of what it asked for.
-    fn told(&mut self, book: &mut Book, deeds: &mut Deeds, command: &Command, outcome: &Outcome) -> Result<(), Broken>;
+    /// Handles the outcome of the actor's command.
+    fn on_outcome(&mut self, shared: &mut SharedState, checks: &mut ActorChecks, command: &Command, outcome: &Outcome) -> Result<(), Broken>;
 }
 
-/// All of them.
-pub(super) struct Staff {
-    actors: Vec<Box<dyn Actor>>,
-    book: Book,
+/// All actors of a run.
+pub(super) struct Actors {
+    all: Vec<Box<dyn Actor>>,
+    shared: SharedState,
     done: BTreeMap<&'static str, u64>,
 }
 
-impl Staff {
+impl Actors {
     pub(super) fn new(is_there: bool) -> Self {
-        let mut actors: Vec<Box<dyn Actor>> = Vec::new();
+        let mut all: Vec<Box<dyn Actor>> = Vec::new();
         if is_there {
-            actors.push(Box::new(Steward::default()));
-            actors.extend([1, 2].map(|number| Box::new(Guest::new(number)) as Box<dyn Actor>));
-            actors.extend([1, 2].map(|number| Box::new(Writer::new(number)) as Box<dyn Actor>));
+            all.push(Box::new(Administrator::default()));
+            all.extend([1, 2].map(|number| Box::new(Joiner::new(number)) as Box<dyn Actor>));
+            all.extend([1, 2].map(|number| Box::new(Writer::new(number)) as Box<dyn Actor>));
         }
-        Self { actors, book: Book::default(), done: BTreeMap::new() }
+        Self { all, shared: SharedState::default(), done: BTreeMap::new() }
     }
 
     pub(super) fn len(&self) -> usize {
-        self.actors.len()
+        self.all.len()
     }
 
-    /// What took effect, by its action.
+    /// The successful commands, counted by action.
     pub(super) fn done(&self) -> BTreeMap<&'static str, u64> {
         self.done.clone()
     }
 
-    pub(super) fn next(&mut self, number: usize, deeds: &Deeds, now_ms: u64) -> Option<Command> {
-        self.actors.get_mut(number)?.next(&self.book, deeds, now_ms)
+    pub(super) fn next(&mut self, number: usize, checks: &ActorChecks, now_ms: u64) -> Option<Command> {
+        self.all.get_mut(number)?.next(&self.shared, checks, now_ms)
     }
 
-    pub(super) fn told(
+    pub(super) fn on_outcome(
         &mut self,
         number: usize,
-        deeds: &mut Deeds,
+        checks: &mut ActorChecks,
         command: &Command,
         outcome: &Outcome,
     ) -> Result<(), Broken> {
         if matches!(outcome, Outcome::Done(_)) {
             *self.done.entry(command.action()).or_default() += 1;
         }
-        let Some(actor) = self.actors.get_mut(number) else { return Ok(()) };
-        actor.told(&mut self.book, deeds, command, outcome)
+        let Some(actor) = self.all.get_mut(number) else { return Ok(()) };
+        actor.on_outcome(&mut self.shared, checks, command, outcome)
     }
 }
 
-/// An outcome that a sound group never gives to what was asked for.
+/// Reports an outcome that a correct cluster never returns for this command.
 fn unexpected(command: &Command, outcome: &Outcome) -> Broken {
     Broken::new("staff", format!("{outcome:?} came of {command:?}"))
 }

@@ -1,12 +1,12 @@
-//! A member is replaced, and a process is struck at a chosen operation of its disk meanwhile.
+//! Injects a fault at a chosen disk operation while a member is being replaced.
 //!
 //! ```text
-//!   undisturbed: ───── founded ─── leaves ─ newcomer ─ learner ─ its state ─ vote ───► each operation of each disk
-//!   struck:      ───── the same, up to one of them ──X─────────────────────────────► whole again, nothing lost
+//!   baseline:   ── bootstrap ─ removal ─ new member ─ learner ─ snapshot ─ voter ──► log of all disk operations
+//!   with fault: ── the same, up to one operation ──X───────────────────────────────► recovered, nothing lost
 //! ```
 //!
-//! Owns the sweep: a run of one seed is the same up to the fault, so every place at which a leader, a follower or a
-//! newcomer can die while the members change is tried, and none has to be named.
+//! Runs with the same seed are identical up to the fault. A sweep therefore covers every point at which a leader, a
+//! follower or the new member can crash during the membership change, without named failpoints.
 
 use std::collections::BTreeMap;
 
@@ -15,31 +15,31 @@ use strongroom_platform::disk::{DiskOp, Fault};
 use super::{HostNumber, MS, Nanos, Report, World};
 use crate::invariants::Broken;
 
-/// When the member is taken out: the group is whole by then.
+/// The time at which the member is removed. The cluster is fully formed by then.
 const REPLACED_AT: Nanos = 6_000 * MS;
-/// How long an undisturbed replacement may take.
+/// The time allowed for a replacement without faults.
 const REPLACED_WITHIN: Nanos = 20_000 * MS;
 
-/// An operation that changes a disk while the members change.
+/// A modifying disk operation during a membership change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Step {
-    /// Whose disk it is.
+    /// The host that owns the disk.
     pub host: HostNumber,
-    /// Which start of the host's process asks for it.
+    /// The incarnation of the host's process that performs the operation.
     pub life: u64,
-    /// Its number in that life.
+    /// The index of the operation within that incarnation.
     pub at: usize,
-    /// Its kind.
+    /// The kind of operation.
     pub op: DiskOp,
-    /// Whether that host leads when the change begins.
+    /// Whether the host is the leader when the change begins.
     pub is_leader: bool,
 }
 
 impl World {
-    /// Replaces a member, and tells what that takes.
+    /// Replaces a member, and returns the modifying disk operations performed meanwhile.
     pub fn steps_of_replacement(mut self, replaced: HostNumber) -> Result<Vec<Step>, Broken> {
         for host in &mut self.hosts {
-            host.journals = Some(BTreeMap::new());
+            host.operation_logs = Some(BTreeMap::new());
         }
         self.run_until(REPLACED_AT)?;
         let leader = self.leader();
@@ -63,10 +63,10 @@ impl World {
         Ok(later.iter().flat_map(of_life).collect())
     }
 
-    /// Replaces a member, with a fault at one of the steps; then the run goes on to its end as any other.
+    /// Replaces a member with a fault injected at `step`. The run then continues normally.
     pub fn run_struck(mut self, replaced: HostNumber, step: Step, fault: Fault) -> Result<Report, Broken> {
         if let Some(host) = self.hosts.get_mut(step.host) {
-            host.strikes.insert(step.life, (step.at, fault));
+            host.planned_faults.insert(step.life, (step.at, fault));
         }
         self.run_until(REPLACED_AT)?;
         self.begin_replacement(replaced);
@@ -85,7 +85,7 @@ impl World {
         }
     }
 
-    /// Whether all members vote, the newcomer among them, and no change is under way.
+    /// Whether all members, including the new one, are voters and no membership change is in progress.
     fn has_replaced(&self) -> bool {
         let Some(now) = self.newest_configuration().filter(|now| !now.is_joint() && now.learners.is_empty()) else {
             return false;
@@ -93,10 +93,10 @@ impl World {
         self.hosts.iter().all(|host| !host.is_retiring && host.id.is_some_and(|id| now.voters.contains(&id)))
     }
 
-    /// What each life of each host has asked of its disk.
+    /// Returns the disk operations of each incarnation of each host.
     fn operations(&self) -> BTreeMap<(HostNumber, u64), Vec<DiskOp>> {
         let hosts = self.hosts.iter().enumerate();
-        let lives = hosts.flat_map(|(number, host)| host.journals.iter().flatten().map(move |it| (number, it)));
+        let lives = hosts.flat_map(|(number, host)| host.operation_logs.iter().flatten().map(move |it| (number, it)));
         lives.map(|(number, (life, disk))| ((number, *life), disk.log().iter().map(|it| it.op).collect())).collect()
     }
 }

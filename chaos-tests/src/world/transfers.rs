@@ -1,7 +1,7 @@
-//! States on their way from one member to another.
+//! Simulates Raft snapshot transfers between members.
 //!
-//! Owns what becomes of them: lost with their link, or spoilt by a machine in between, or by a sender whose rows are not
-//! those that it announced. What arrives goes through the code that receives it in a real member, on the disk of its life.
+//! A transfer may be lost, corrupted in transit, or contain rows other than those that the sender announced. A snapshot
+//! that arrives goes through the real receiving code, on the disk of the receiver's current incarnation.
 
 use prost::Message as _;
 use strongroom_coordinator::id::MemberId;
@@ -11,12 +11,12 @@ use strongroom_platform::disk::Disk as _;
 use strongroom_proto::peers::v1::Envelope;
 
 use super::host::Host;
-use super::{HostNumber, MS, What, World};
+use super::{HostNumber, MS, SimEvent, World};
 use crate::invariants::Broken;
 
-/// Bytes of a state in one message.
+/// Snapshot bytes per message.
 const PART_BYTES: usize = 16 * 1024;
-/// Bytes before the rows of a state.
+/// Size of the header that precedes a snapshot's rows.
 const START_BYTES: usize = 17;
 
 impl World {
@@ -26,18 +26,18 @@ impl World {
         let is_lost = self.network.loses(from, to.unwrap_or(usize::MAX));
         let delay = self.network.transfer_delay();
         if let (Some(host), Some(bytes), false) = (to, bytes, is_lost) {
-            let bytes = self.spoilt(bytes);
+            let bytes = self.corrupted(bytes);
             let envelope = job.envelope.encode_to_vec();
-            self.plan_in(delay, What::DeliverSnapshot { from, host, envelope, bytes });
+            self.schedule_in(delay, SimEvent::DeliverSnapshot { from, host, envelope, bytes });
         } else {
             let event = Box::new(Event::SnapshotSent { to: job.to, is_done: false });
-            self.plan_in(delay, What::Work { host: from, life, event });
+            self.schedule_in(delay, SimEvent::Work { host: from, life, event });
         }
     }
 
-    /// Some transfers are spoilt: a bit turns over, or a row is another one than it was.
-    fn spoilt(&mut self, mut bytes: Vec<u8>) -> Vec<u8> {
-        let Some(place) = self.network.spoils() else { return bytes };
+    /// Corrupts some transfers, by flipping a bit or by altering rows.
+    fn corrupted(&mut self, mut bytes: Vec<u8>) -> Vec<u8> {
+        let Some(place) = self.network.corrupts_transfer() else { return bytes };
         if place.is_multiple_of(2) {
             let len = bytes.len().max(1);
             if let Some(byte) = bytes.get_mut(usize::try_from(place).unwrap_or_default() % len) {
@@ -45,7 +45,7 @@ impl World {
             }
             return bytes;
         }
-        with_another_row(&bytes, place).unwrap_or(bytes)
+        with_altered_rows(&bytes, place).unwrap_or(bytes)
     }
 
     pub(super) fn deliver_snapshot(
@@ -69,29 +69,29 @@ impl World {
         let life = self.hosts.get(from).map_or(0, |host| host.life);
         if let Some(to) = to {
             let event = Box::new(Event::SnapshotSent { to, is_done });
-            self.plan_in(MS, What::Work { host: from, life, event });
+            self.schedule_in(MS, SimEvent::Work { host: from, life, event });
         }
         Ok(())
     }
 }
 
-/// What a host's process makes of the bytes.
+/// Receives and stages a snapshot on a host.
 fn received(host: &mut Host, envelope: Envelope, bytes: &[u8]) -> Option<Result<Staged, StageError>> {
-    host.receipts += 1;
+    host.snapshots_received += 1;
     let lock = host.member.as_ref()?.folder().take()?;
-    let incoming = Incoming::begin(host.volume.as_ref()?, lock, envelope, host.receipts);
+    let incoming = Incoming::begin(host.volume.as_ref()?, lock, envelope, host.snapshots_received);
     Some(incoming.and_then(|mut incoming| {
         bytes.chunks(PART_BYTES).try_for_each(|part| incoming.take(part))?;
         incoming.stage()
     }))
 }
 
-/// The same state, but for one row; its form is sound.
-fn with_another_row(bytes: &[u8], place: u64) -> Option<Vec<u8>> {
+/// Returns a well-formed copy of the snapshot with one row altered in each page.
+fn with_altered_rows(bytes: &[u8], place: u64) -> Option<Vec<u8>> {
     let (start, packed) = bytes.split_at_checked(START_BYTES)?;
-    let mut spoilt = start.to_vec();
-    let rewrite = |spoilt: &mut Vec<u8>| -> Result<(), PortableError> {
-        let (mut from, mut to) = (RowsReader::new(packed)?, RowsWriter::new(spoilt)?);
+    let mut corrupted = start.to_vec();
+    let rewrite = |corrupted: &mut Vec<u8>| -> Result<(), PortableError> {
+        let (mut from, mut to) = (RowsReader::new(packed)?, RowsWriter::new(corrupted)?);
         while !from.is_over() {
             let mut page = from.page()?;
             let rows = page.len().max(1);
@@ -104,5 +104,5 @@ fn with_another_row(bytes: &[u8], place: u64) -> Option<Vec<u8>> {
         }
         to.finish()
     };
-    rewrite(&mut spoilt).ok().map(|()| spoilt)
+    rewrite(&mut corrupted).ok().map(|()| corrupted)
 }

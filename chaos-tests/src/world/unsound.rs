@@ -1,24 +1,23 @@
-//! A member that goes astray: it applies entries as no other does, as a defect or a broken machine would have it.
+//! A scenario in which one member diverges: it applies entries differently, as after a bug or a hardware fault.
 //!
-//! Owns the question whether such a member is found, and it alone: most of the others have another digest at the same
-//! place of the log, so it ends and is quarantined, and the group goes on. What it makes of
-//! its entries is no finding until then.
+//! That member, and no other, must be detected. Its digest differs from the majority's at the same log index, so it
+//! exits and is quarantined while the cluster continues. Until then, its divergent state is not a violation.
 
 use super::{HostNumber, MS, Nanos, Report, World};
 use crate::invariants::Broken;
 
-/// How long a group takes to be whole.
-const FOUNDED_AFTER: Nanos = 10_000 * MS;
-/// How long it may take to find a member that went astray, and to replace it.
+/// The time allowed for the cluster to bootstrap and add all members.
+const BOOTSTRAP_TIME: Nanos = 10_000 * MS;
+/// The time allowed to detect and replace the divergent member.
 const REPLACED_AFTER: Nanos = 20_000 * MS;
 
 impl World {
-    /// Founds the group, leads one member astray, and demands that it is quarantined and replaced; then the run goes on to
-    /// its end as any other.
+    /// Bootstraps the cluster, makes one member diverge, and requires it to be quarantined and replaced. The run then
+    /// continues normally.
     pub fn run_astray(mut self, number: HostNumber) -> Result<Report, Broken> {
-        self.run_until(FOUNDED_AFTER)?;
+        self.run_until(BOOTSTRAP_TIME)?;
         let before = self.hosts.get(number).and_then(|host| host.id);
-        self.invariants.lead_astray(Some(number));
+        self.invariants.set_divergent(Some(number));
         self.run_until(self.now + REPLACED_AFTER)?;
         let now = self.hosts.get(number).and_then(|host| host.id);
         if now == before {

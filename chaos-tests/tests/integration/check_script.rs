@@ -1,4 +1,5 @@
-//! How `scripts/check.sh` installs, resumes and rotates. A copy of it runs with stubs, so nothing is built or installed.
+//! Tests how `scripts/check.sh` installs, resumes and rotates. A copy runs with stubs, so nothing is built or
+//! installed.
 #![expect(clippy::unwrap_used, reason = "a helper fails its test by panicking")]
 
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -71,7 +72,7 @@ fn run(stubs: &[(&str, &str)], arguments: &str) -> (Option<i32>, String) {
 
 const NPM: (&str, &str) = ("bin/npm", "true");
 
-/// A Cargo whose shard 3 fails while the home directory has a file `broken`.
+/// A Cargo stub whose shard 3 fails while the home directory contains a file named `broken`.
 const SHARDS: (&str, &str) = (
     "bin/cargo",
     r#"[[ $* =~ hash:([0-9/]+) ]] && echo "started ${BASH_REMATCH[1]}"; [[ $* != *hash:3/* || ! -e ~/broken ]]"#,
@@ -95,7 +96,7 @@ fn a_full_run_repeats_only_what_has_not_passed_for_this_tree() {
 }
 
 #[test]
-fn the_rotation_starts_with_what_has_not_passed_and_keeps_to_its_time() {
+fn the_rotation_starts_with_unpassed_shards_and_respects_its_time_limit() {
     let checkout = Checkout::new(&[&DEBIAN[..], &[SHARDS, NPM]].concat());
     assert_eq!(checkout.shards("--rotate=0"), (Some(0), Vec::new()));
     std::fs::write(checkout.root.join("../broken"), "").unwrap();
@@ -121,7 +122,7 @@ fn a_failed_installation_fails_the_run() {
 }
 
 #[test]
-fn what_the_host_cannot_install_is_listed_with_the_way_to_get_it() {
+fn missing_tools_are_listed_with_installation_instructions() {
     let (code, output) = run(&DEBIAN, "--full kills");
     assert_eq!(code, Some(0), "{output}");
     for text in ["Vault (optional; needs micromamba", "--channel conda-forge vault=", "chinook.sqlite.zst"] {

@@ -1,20 +1,20 @@
-//! The simulation must find every mutant, or it proves nothing when it finds none.
+//! Mutation tests: the simulation must detect every mutant, or its passing proves nothing.
 //!
-//! Each mutant breaks one rule of the product (`strongroom_platform::mutant`). Runs that are sharpened against it are
-//! tried from seed to seed until an invariant breaks, a member panics, or a group does not heal. The same runs keep
-//! every promise when the mutant is off, or they would find fault with anything.
+//! Each mutant breaks one rule of the product (`strongroom_platform::mutant`). Plans tuned to it run with successive
+//! seeds until an invariant is violated, a member panics, or the cluster fails to recover. The same plans must pass
+//! with the mutant disabled, which rules out false positives.
 
 use strongroom_chaos_tests::invariants::Broken;
 use strongroom_chaos_tests::sites;
 use strongroom_chaos_tests::world::{Plan, World};
 use strongroom_platform::mutant::{Guard, Mutant};
 
-/// Seeds after which a mutant counts as a survivor.
+/// Number of seeds after which a mutant counts as having survived.
 const SEEDS_MAX: u64 = 1_500;
-/// Seeds of each mutant's runs that are tried without it.
-const SOUND_SEEDS: u64 = 5;
+/// Number of seeds that are run with the mutant disabled, as a control.
+const CONTROL_SEEDS: u64 = 5;
 
-/// Whether agents and depots keep the rule, and not the group.
+/// Whether the mutant affects agents and depots rather than the coordinator.
 const fn is_for_sites(mutant: Mutant) -> bool {
     use Mutant::{
         CommitUnsigned, DeliveredToOne, FileUnsynced, PackNameUnsynced, PackUnsynced, PacksTakenForStrays,
@@ -32,7 +32,7 @@ const fn is_for_sites(mutant: Mutant) -> bool {
     )
 }
 
-/// What a run that is sharpened against a mutant breaks, if it breaks anything. A panic is a finding too.
+/// Runs the plan tuned to a mutant, and returns the violation, if any. A panic counts as a violation.
 fn broken(mutant: Mutant, seed: u64) -> Option<Broken> {
     let run = std::panic::catch_unwind(|| {
         if matches!(mutant, Mutant::ReadFenceIgnored | Mutant::UploadFenceIgnored | Mutant::HoldsIgnored) {
@@ -46,9 +46,9 @@ fn broken(mutant: Mutant, seed: u64) -> Option<Broken> {
     run.unwrap_or_else(|_| Err(Broken::new("panic", "something panicked".to_owned()))).err()
 }
 
-/// Tries a mutant, and says what killed it.
+/// Runs the seeds for a mutant, and describes the violation that killed it, if any.
 fn killed(mutant: Mutant) -> Option<String> {
-    for seed in 0..SOUND_SEEDS {
+    for seed in 0..CONTROL_SEEDS {
         assert_eq!(broken(mutant, seed), None, "seed {seed} without {mutant:?}");
     }
     let _active = Guard::of(mutant);
@@ -76,37 +76,37 @@ macro_rules! killed {
 }
 
 killed! {
-    slow_promises_before_the_log_has_them_are_found => PromiseBeforeLog,
+    slow_acknowledging_before_persisting_the_log_is_found => PromiseBeforeLog,
     slow_a_log_that_is_not_synced_is_found => LogUnsynced,
     slow_a_term_and_vote_that_are_not_written_are_found => HardStateForgotten,
     slow_frames_that_are_not_verified_are_found => FramesUnverified,
-    slow_damage_that_is_taken_for_a_torn_write_is_found => DamageTakenForTorn,
-    slow_reads_that_ask_nobody_are_found => ReadsUnasked,
+    slow_corruption_treated_as_a_torn_write_is_found => DamageTakenForTorn,
+    slow_reads_without_leadership_confirmation_are_found => ReadsUnasked,
     slow_retries_that_take_effect_again_are_found => RetriesRepeated,
-    slow_a_floor_past_the_flush_is_found => FloorPastFlush,
+    slow_compaction_past_the_flushed_index_is_found => FloorPastFlush,
     slow_a_flush_past_the_known_commit_is_found => CommitUnsettled,
     slow_a_configuration_before_its_commit_is_durable_is_found => ConfigurationUnsettled,
     slow_a_snapshot_that_is_not_verified_is_found => SnapshotUnverified,
-    slow_a_log_that_is_kept_behind_a_snapshot_is_found => LogKeptAtInstall,
-    slow_a_lost_proposal_that_is_called_refused_is_found => LossTakenForRefusal,
+    slow_a_log_kept_after_snapshot_installation_is_found => LogKeptAtInstall,
+    slow_a_lost_proposal_reported_as_rejected_is_found => LossTakenForRefusal,
     slow_an_id_that_is_used_again_is_found => IdReused,
     slow_an_apply_that_reads_a_clock_is_found => ApplyReadsClock,
     slow_a_joint_configuration_that_is_never_left_is_found => JointForgotten,
-    slow_a_quarantine_that_is_not_noted_is_found => QuarantineUnnoted,
-    slow_agreement_in_one_region_is_found => CommitInOneRegion,
-    slow_an_order_that_holds_before_a_majority_has_it_is_found => WaiverBeforeMajority,
-    slow_an_order_that_holds_whatever_comes_of_it_is_found => WaiverUnforeseen,
-    slow_a_leader_without_patience_is_found => PreferenceImpatient,
-    slow_a_file_that_is_named_unsynced_is_found => FileUnsynced,
-    slow_a_pack_that_is_named_unsynced_is_found => PackUnsynced,
-    slow_a_name_of_a_pack_that_is_not_synced_is_found => PackNameUnsynced,
-    slow_a_receipt_that_the_group_never_gets_is_found => ReceiptKeptBack,
-    slow_a_commit_that_nobody_has_signed_for_is_found => CommitUnsigned,
-    slow_a_snapshot_that_one_depot_has_and_the_agent_forgets_is_found => DeliveredToOne,
-    slow_packs_that_are_taken_for_strays_are_found => PacksTakenForStrays,
+    slow_an_unrecorded_quarantine_is_found => QuarantineUnnoted,
+    slow_a_commit_within_one_region_is_found => CommitInOneRegion,
+    slow_a_rule_change_effective_before_a_majority_has_it_is_found => WaiverBeforeMajority,
+    slow_an_invalid_rule_change_that_takes_effect_is_found => WaiverUnforeseen,
+    slow_a_premature_leadership_transfer_is_found => PreferenceImpatient,
+    slow_a_file_renamed_before_fsync_is_found => FileUnsynced,
+    slow_a_pack_renamed_before_fsync_is_found => PackUnsynced,
+    slow_an_unsynced_pack_directory_is_found => PackNameUnsynced,
+    slow_an_unregistered_receipt_is_found => ReceiptKeptBack,
+    slow_a_commit_without_receipts_is_found => CommitUnsigned,
+    slow_a_snapshot_dropped_from_the_spool_after_one_copy_is_found => DeliveredToOne,
+    slow_needed_packs_deleted_as_leftovers_are_found => PacksTakenForStrays,
     slow_a_token_that_is_spent_again_is_found => TokenSpentAgain,
     slow_a_fenced_writer_that_commits_is_found => FenceIgnored,
-    slow_one_copy_that_is_called_enough_is_found => OneCopyEnough,
+    slow_protection_with_only_one_copy_is_found => OneCopyEnough,
     slow_a_deletion_during_a_read_is_found => ReadFenceIgnored,
     slow_a_deletion_during_an_upload_is_found => UploadFenceIgnored,
     slow_an_ignored_hold_is_found => HoldsIgnored,

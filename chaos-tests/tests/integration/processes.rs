@@ -1,7 +1,7 @@
-//! Members as processes on one machine, under load: killed, stopped, cut off, added, removed, with wrong clocks. Every
-//! history checks.
+//! Runs members as local processes under load while they are killed, paused, partitioned, added, removed or given wrong
+//! clocks. Every history must be linearizable.
 //!
-//! A failure names its seed; `STRONGROOM_PROCESS_SEED` runs the same plan again.
+//! A failure prints its seed; set `STRONGROOM_PROCESS_SEED` to run the same plan again.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "the helpers of tests are tests too")]
 #![expect(clippy::print_stdout, reason = "a run says what its clients saw")]
 
@@ -14,11 +14,11 @@ use strongroom_chaos_tests::processes::plan::{Hits, PlanError, Theme, carry_out}
 
 mod uploads;
 
-/// Writes that a run must have seen acknowledged: a group that stands still proves nothing.
+/// Minimum number of acknowledged writes per run, because a cluster that makes no progress proves nothing.
 const WRITTEN_MIN: u64 = 100;
 
-/// Founds a group and plays something on it.
-fn on_a_group<T>(
+/// Bootstraps a cluster and runs a scenario on it.
+fn run_on_cluster<T>(
     default_seed: u64,
     play: impl AsyncFnOnce(&mut Cluster, u64) -> Result<T, PlanError>,
     tally: impl FnOnce(&T) -> Tally,
@@ -44,10 +44,10 @@ fn on_a_group<T>(
     }
 }
 
-/// Plays a theme, in which each of these kinds must have struck, and each of those the leader.
+/// Runs a theme. Each fault in `kinds` must be injected, and each in `at_the_leader` must hit the leader.
 fn play(theme: Theme, default_seed: u64, kinds: &[&str], at_the_leader: &[&str]) {
     let played =
-        on_a_group(default_seed, async |cluster, seed| carry_out(cluster, theme, seed).await, |played| played.tally);
+        run_on_cluster(default_seed, async |cluster, seed| carry_out(cluster, theme, seed).await, |played| played.tally);
     println!("struck: {:?}", played.struck);
     let struck: BTreeMap<&str, Hits> = played.struck;
     let hits = |kind: &&str| struck.get(kind).copied().unwrap_or_default();
@@ -67,23 +67,23 @@ fn slow_members_that_are_killed_and_stopped_lose_nothing_that_was_acknowledged()
 }
 
 #[test]
-fn slow_members_that_are_cut_off_one_way_or_both_agree_on_one_history() {
+fn slow_histories_stay_linearizable_under_one_way_and_full_partitions() {
     let kinds = ["isolate", "bridge", "unreachable"];
     play(Theme::Links, 2, &kinds, &kinds);
 }
 
 #[test]
-fn slow_a_group_grows_to_five_and_loses_leader_and_disk_under_load() {
+fn slow_a_cluster_grows_to_five_and_loses_its_leader_and_a_disk_under_load() {
     play(Theme::Members, 3, &["add", "remove", "replace"], &["remove"]);
 }
 
 #[test]
-fn slow_everything_at_once_and_a_leader_that_stands_still_for_a_minute() {
+fn slow_a_cluster_survives_all_faults_and_a_leader_paused_for_a_minute() {
     let at_the_leader = ["standstill", "kill", "pause", "isolate", "mute", "deaf", "bridge", "unreachable", "remove"];
     play(Theme::All, 4, &["add", "replace"], &at_the_leader);
 }
 
 #[test]
-fn slow_clocks_that_are_off_by_years_hurt_nobody() {
-    on_a_group(5, async |cluster, seed| clocks::play(cluster, seed).await, |tally| *tally);
+fn slow_a_cluster_tolerates_clocks_that_are_off_by_years() {
+    run_on_cluster(5, async |cluster, seed| clocks::play(cluster, seed).await, |tally| *tally);
 }

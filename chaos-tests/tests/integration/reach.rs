@@ -1,15 +1,15 @@
-//! A group goes on serving as long as one member that is up to date reaches a quorum.
+//! A cluster stays available as long as one up-to-date member can reach a quorum.
 
 use strongroom_chaos_tests::world::{MS, Plan, World};
 use strongroom_coordinator::member::MemberConfig;
 
-/// The seeds for each shape and each leader: one in the gate, and the first six of `STRONGROOM_SEEDS`.
+/// The seeds for each topology and leader: one by default, or the first six of `STRONGROOM_SEEDS`.
 fn seeds() -> impl Iterator<Item = u64> {
     crate::simulation::seeds().take(if std::env::var_os("STRONGROOM_SEEDS").is_some() { 6 } else { 1 })
 }
 
-/// Tries a shape of broken links, given as pairs of hosts that don't reach each other.
-fn assert_served(hosts: usize, cut: &[(usize, usize)]) {
+/// Asserts that writes succeed under a partition, given as pairs of hosts that can't reach each other.
+fn assert_available(hosts: usize, cut: &[(usize, usize)]) {
     for leader in 0..hosts {
         for seed in seeds() {
             let plan = Plan { hosts, ..Plan::calm(seed, 40_000 * MS) };
@@ -20,43 +20,43 @@ fn assert_served(hosts: usize, cut: &[(usize, usize)]) {
 }
 
 #[test]
-fn slow_two_of_three_that_reach_each_other_through_the_third_alone_are_served() {
-    assert_served(3, &[(0, 2)]);
-    assert_served(3, &[(1, 2)]);
+fn slow_three_members_with_one_cut_link_stay_available() {
+    assert_available(3, &[(0, 2)]);
+    assert_available(3, &[(1, 2)]);
 }
 
 #[test]
-fn slow_two_halves_that_one_member_bridges_are_served() {
-    assert_served(5, &[(0, 3), (0, 4), (1, 3), (1, 4)]);
+fn slow_two_halves_bridged_by_one_member_stay_available() {
+    assert_available(5, &[(0, 3), (0, 4), (1, 3), (1, 4)]);
 }
 
 #[test]
-fn slow_a_chain_is_served() {
-    assert_served(5, &[(0, 2), (0, 3), (0, 4), (1, 3), (1, 4), (2, 4)]);
+fn slow_a_chain_topology_stays_available() {
+    assert_available(5, &[(0, 2), (0, 3), (0, 4), (1, 3), (1, 4), (2, 4)]);
 }
 
 #[test]
-fn slow_a_star_is_served() {
+fn slow_a_star_topology_stays_available() {
     let spokes = [0, 1, 3, 4];
     let apart: Vec<(usize, usize)> =
         spokes.iter().flat_map(|one| spokes.iter().map(|other| (*one, *other))).filter(|(a, b)| a < b).collect();
-    assert_served(5, &apart);
+    assert_available(5, &apart);
 }
 
 #[test]
-fn slow_a_majority_is_served_without_the_rest() {
-    assert_served(5, &[(0, 1), (0, 2), (0, 3), (4, 1), (4, 2), (4, 3)]);
+fn slow_a_majority_partition_stays_available() {
+    assert_available(5, &[(0, 1), (0, 2), (0, 3), (4, 1), (4, 2), (4, 3)]);
 }
 
 #[test]
-fn a_group_without_a_quorum_is_not_served() {
+fn a_cluster_without_a_quorum_is_unavailable() {
     let plan = Plan::calm(1, 40_000 * MS);
     let broken = World::new(plan).run_cut(0, &[(0, 1), (0, 2), (1, 2)]).unwrap_err();
     assert_eq!(broken.invariant, "progress");
 }
 
 #[test]
-fn slow_a_group_that_lost_a_region_waits_until_it_is_told_otherwise() {
+fn slow_losing_one_of_two_regions_blocks_writes_until_the_rule_is_disabled() {
     for leader in 0..5 {
         for seed in seeds() {
             let plan = Plan { hosts: 5, regions: vec![0, 0, 0, 1, 1], ..Plan::calm(seed, 60_000 * MS) };
@@ -67,7 +67,7 @@ fn slow_a_group_that_lost_a_region_waits_until_it_is_told_otherwise() {
 }
 
 #[test]
-fn slow_a_group_in_three_regions_is_served_without_one_of_them() {
+fn slow_a_three_region_cluster_stays_available_without_one_region() {
     for leader in 0..3 {
         for seed in seeds() {
             let plan = Plan { regions: vec![0, 1, 2], ..Plan::calm(seed, 40_000 * MS) };
@@ -78,7 +78,7 @@ fn slow_a_group_in_three_regions_is_served_without_one_of_them() {
 }
 
 #[test]
-fn slow_a_group_that_lost_a_region_is_told_otherwise_however_much_waits_and_by_no_order_that_is_rejected() {
+fn slow_a_leader_with_a_full_backlog_accepts_only_a_valid_rule_change() {
     for leader in 0..5 {
         for seed in seeds() {
             let calm = Plan::calm(seed, 80_000 * MS);
@@ -91,11 +91,11 @@ fn slow_a_group_that_lost_a_region_is_told_otherwise_however_much_waits_and_by_n
 }
 
 #[test]
-fn slow_a_region_that_was_started_anew_shows_nothing_that_lies_there_alone() {
+fn slow_a_restarted_region_does_not_expose_entries_stored_only_there() {
     for leader in 0..2 {
         for seed in seeds() {
             let calm = Plan::calm(seed, 60_000 * MS);
-            // Nothing is flushed, so that a new leader does not know the rule before it has agreed on something.
+            // Disable flushing, so that a new leader does not know the commit rule until it has committed an entry.
             let (ticks, much) = (u32::MAX, u64::MAX);
             let member =
                 MemberConfig { flush_ticks_max: ticks, flush_rows_max: 10_000, flush_entries_max: much, ..calm.member };

@@ -1,6 +1,6 @@
-//! Whole groups from one seed.
+//! Seeded simulations of a coordinator cluster.
 //!
-//! `STRONGROOM_SEEDS=FROM..TO` runs those seeds instead; a failure prints the one that failed.
+//! `STRONGROOM_SEEDS=FROM..TO` overrides the default seeds. A failure prints its seed.
 
 mod regions;
 mod sites;
@@ -10,11 +10,12 @@ use std::env;
 use strongroom_chaos_tests::invariants::Broken;
 use strongroom_chaos_tests::world::{MS, Plan, World, stands_still};
 
-/// The seeds that each run of the tests tries.
+/// The default seeds.
 const SEEDS: std::ops::Range<u64> = 0..10;
-/// A range of so many seeds must contain every kind of fault and command. `scripts/check.sh --full seeds` runs such ranges.
+/// A range of this many seeds must cover every kind of fault and command. `scripts/check.sh --full seeds` runs such
+/// ranges.
 const COVERING_SEEDS: usize = 300;
-/// Kinds of commands that take effect in each range of seeds, beside writes of registers.
+/// Number of command kinds, besides register writes, that must succeed in a range of `COVERING_SEEDS` seeds.
 const ACTIONS: usize = 18;
 
 pub(crate) fn seeds() -> std::ops::Range<u64> {
@@ -24,7 +25,7 @@ pub(crate) fn seeds() -> std::ops::Range<u64> {
     range.unwrap_or(SEEDS)
 }
 
-/// For a person who looks at a few seeds: `RUST_LOG` says how closely.
+/// Enables logging, filtered by `RUST_LOG`, when seeds are selected explicitly.
 fn log_if_asked() {
     if env::var_os("STRONGROOM_SEEDS").is_some() {
         let filter = tracing_subscriber::EnvFilter::from_default_env();
@@ -33,14 +34,14 @@ fn log_if_asked() {
 }
 
 #[test]
-fn a_calm_group_serves_its_clients() {
+fn a_fault_free_cluster_serves_its_clients() {
     let report = World::new(Plan::calm(1, 20_000 * MS)).run().unwrap_or_else(|broken| panic!("{broken}"));
     println!("{report:?}");
     assert!(report.answered > 100, "{report:?}");
 }
 
 #[test]
-fn slow_a_calm_group_costs_little_for_each_second_of_its_life() {
+fn slow_a_fault_free_cluster_needs_few_events_per_virtual_second() {
     let report = World::new(Plan::modest(1, 300_000 * MS)).run().unwrap_or_else(|broken| panic!("{broken}"));
     println!("{} virtual ms, {} events, {} answers", report.elapsed / MS, report.events, report.answered);
     let clients_alone = Plan { has_staff: false, ..Plan::modest(1, 300_000 * MS) };
@@ -48,7 +49,7 @@ fn slow_a_calm_group_costs_little_for_each_second_of_its_life() {
     println!("{} events without those who ask for more than registers", alone.events);
     assert!(4 * report.events <= 5 * alone.events, "{} events, and {} alone", report.events, alone.events);
     assert!(report.answered > 300, "{report:?}");
-    // Ticks, heartbeats and their answers, and the entries of a few requests: what takes time in a run is events.
+    // Run time depends on the number of events: ticks, heartbeats, their responses, and a few requests' entries.
     assert!(report.events < 200 * report.elapsed / (1_000 * MS), "{report:?}");
 }
 
@@ -60,7 +61,7 @@ fn a_seed_always_gives_the_same_run() {
     }
 }
 
-/// A process that hears this name prints the run of the seed that it gives, and no more.
+/// If this environment variable is set, the replay test only runs that seed and prints its trace.
 const REPLAYED: &str = "STRONGROOM_REPLAYED_SEED";
 
 #[test]
@@ -90,7 +91,7 @@ fn slow_a_seed_gives_the_same_run_in_every_process() {
 }
 
 #[test]
-fn slow_a_process_that_stands_still_for_a_minute_harms_nothing() {
+fn slow_a_process_paused_for_a_minute_violates_no_invariant() {
     let (mut leaders, mut others) = (0, 0);
     for seed in 0..12 {
         let run = World::new(Plan::with_standstills(seed)).run();
@@ -103,24 +104,24 @@ fn slow_a_process_that_stands_still_for_a_minute_harms_nothing() {
 }
 
 #[test]
-fn slow_turns_that_take_many_events_are_among_the_runs() {
+fn slow_the_seeds_cover_small_and_large_event_batches() {
     let largest = |seed| World::new(Plan::from_seed(seed)).run().map_or(0, |report| report.batch_largest);
     let batches: Vec<usize> = (0..40).map(largest).collect();
     assert!(batches.contains(&1), "{batches:?}");
     assert!(batches.iter().any(|batch| (2..=8).contains(batch)), "{batches:?}");
-    // More than the middle size allows. Few events wait at once, since a turn's appends to a member travel as one message.
+    // Above the medium batch limit. Few events queue up, because an iteration's appends to a member are one message.
     assert!(batches.iter().any(|batch| *batch > 8), "{batches:?}");
 }
 
 #[test]
-fn every_seed_keeps_every_promise() {
+fn every_seed_satisfies_every_invariant() {
     log_if_asked();
     let mut faults = std::collections::BTreeMap::new();
     let mut done = std::collections::BTreeMap::new();
     let (mut answered, mut batch_largest) = (0, 0);
     let mut failed = Vec::new();
     for seed in seeds() {
-        // A panic is a finding like any other: the seed must be named.
+        // Treat a panic like any other violation, so that its seed is reported.
         let run = std::panic::catch_unwind(|| World::new(Plan::from_seed(seed)).run());
         let run = run.unwrap_or_else(|_| Err(Broken::new("panic", "a member panicked".to_owned())));
         match run {

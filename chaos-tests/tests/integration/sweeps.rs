@@ -1,8 +1,8 @@
-//! Sweeps: the same small installation, spoilt at every place in turn.
+//! Fault sweeps: each injects a fault at every possible point of the same small installation, one point at a time.
 //!
-//! Owns the claim that no fault of a medium, a disk or a process yields a wrong restore: what can be read is what was
-//! backed up, and everything that was acknowledged can be read, unless its own bytes were damaged. Each sweep prints how
-//! many points it tried and what became of them; `docs/design/testing.md` lists the sweeps.
+//! No media, disk or process fault may cause a wrong restore: whatever can be read equals what was backed up, and
+//! everything acknowledged can be read unless its own bytes were corrupted. Each sweep prints the number of points and
+//! their outcomes; `docs/design/testing.md` lists the sweeps.
 
 #![expect(
     clippy::unwrap_used,

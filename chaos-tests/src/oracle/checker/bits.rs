@@ -1,22 +1,22 @@
-//! A set of operations, as bits.
+//! A bit set of operations, with a compact key for memoisation.
 //!
-//! Owns the set and its short name. A search takes operations nearly in the order of their invocations, so all words
-//! before some place are full and all words behind another are empty; a [`BitsKey`] keeps only what lies between. So
-//! the memo of a long history costs no more for each entry than that of a short one.
+//! The search takes operations almost in invocation order, so the set has a prefix of full words and a suffix of empty
+//! words. A [`BitsKey`] stores only the words in between, so a memo entry costs no more for a long history than for a
+//! short one.
 
 const WORD_BITS: usize = 64;
 
-/// A set that grows and shrinks.
+/// A mutable bit set.
 #[derive(Debug, Default)]
 pub(super) struct Bits {
     words: Vec<u64>,
-    /// All words before this one are full, and this one is not.
+    /// The number of leading words that are full.
     full: usize,
-    /// All words from this one on are empty, and the one before is not.
+    /// One past the index of the last non-empty word.
     end: usize,
 }
 
-/// What a set held at one time: equal sets have equal keys.
+/// An immutable, compact copy of a set. Equal sets have equal keys.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct BitsKey {
     full: usize,
@@ -24,7 +24,7 @@ pub(super) struct BitsKey {
 }
 
 impl Bits {
-    /// An empty set of numbers below `len`.
+    /// Creates an empty set for numbers below `len`.
     pub(super) fn new(len: usize) -> Self {
         Self { words: vec![0; len.div_ceil(WORD_BITS)], full: 0, end: 0 }
     }
@@ -98,13 +98,13 @@ mod tests {
     }
 
     fn numbers() -> impl Strategy<Value = BTreeSet<usize>> {
-        // Sets with full words in front are what searches make.
+        // Searches produce sets that start with full words.
         (0..LEN, prop::collection::btree_set(0..LEN, 0..12)).prop_map(|(full, more)| (0..full).chain(more).collect())
     }
 
     proptest! {
         #[test]
-        fn a_key_depends_on_the_set_alone(kept in numbers(), gone in numbers()) {
+        fn a_key_depends_only_on_the_set_contents(kept in numbers(), gone in numbers()) {
             let mut detour = bits(&gone.union(&kept).copied().collect());
             gone.difference(&kept).for_each(|number| detour.remove(*number));
             prop_assert_eq!(detour.key(), bits(&kept).key());
@@ -112,7 +112,7 @@ mod tests {
         }
 
         #[test]
-        fn different_sets_have_different_keys_and_know_their_subsets(one in numbers(), other in numbers()) {
+        fn keys_preserve_set_equality_and_subsets(one in numbers(), other in numbers()) {
             let (one_key, other_key) = (bits(&one).key(), bits(&other).key());
             prop_assert_eq!(one_key == other_key, one == other);
             prop_assert_eq!(one_key.is_subset(&other_key), one.is_subset(&other));

@@ -1,17 +1,17 @@
-//! An operation as a search sees it.
+//! The search's view of an operation.
 //!
-//! Owns nothing: it borrows the operation, and may leave its answer out. That is how a history is cut short: what was
-//! answered after the cut is in flight at the cut.
+//! It borrows the operation and may omit the response. This allows a history to be truncated: an operation that
+//! completed after the truncation point counts as still in flight.
 
 use crate::oracle::history::{Operation, Outcome};
 
-/// An operation, and its answer if that is to be explained.
+/// An operation, with its response if the search must explain that response.
 pub(super) struct Call<'a, I, O> {
     pub(super) operation: &'a Operation<I, O>,
     pub(super) answer: Option<Answer<'a, O>>,
 }
 
-/// An answer, and its place in the order of events.
+/// A response and its position in the event order.
 pub(super) struct Answer<'a, O> {
     pub(super) order: usize,
     pub(super) output: &'a O,
@@ -26,7 +26,7 @@ impl<'a, I, O> Call<'a, I, O> {
         Self { operation, answer }
     }
 
-    /// The place of its invocation in the order of events.
+    /// The position of the invocation in the event order.
     pub(super) fn invoked(&self) -> usize {
         self.operation.invoked.order
     }
@@ -39,14 +39,14 @@ impl<'a, I, O> Call<'a, I, O> {
         self.answer.map(|answer| answer.output)
     }
 
-    /// The same operation, as it stood when no event past `last` had happened.
+    /// Returns the operation as of event `last`, or `None` if it had not been invoked by then.
     pub(super) fn as_of(self, last: usize) -> Option<Self> {
         let answer = self.answer.filter(|answer| answer.order <= last);
         (self.invoked() <= last).then_some(Self { answer, ..self })
     }
 }
 
-// Derived, these would ask the same of inputs and outputs, which are only borrowed.
+// Deriving `Clone` and `Copy` would require them of the inputs and outputs, which are only borrowed.
 impl<I, O> Clone for Call<'_, I, O> {
     fn clone(&self) -> Self {
         *self

@@ -1,37 +1,37 @@
-//! Calls and answers that a search has not taken yet, in order.
+//! The ordered list of calls and responses that the search has not yet linearized.
 //!
-//! Owns a doubly linked list over the events of the answered operations. Taking an operation lifts its call and its
-//! answer out; going back puts them in again, last out first in, at no more than the cost of four links (Lowe 2017).
-//! The operations that may come next are those whose calls stand before the first answer.
+//! This is a doubly linked list over the events of the completed operations. Taking an operation unlinks its call and
+//! its response; backtracking relinks them in LIFO order, at the cost of four links (Lowe 2017). The candidates for the
+//! next operation are the calls before the first response.
 
-/// An event of the list.
+/// The index of an event in the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EntryAt(usize);
 
-/// What an event is.
+/// An event: a call or a response.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Entry {
     /// Operation `call` was invoked.
     Call { call: usize },
-    /// The first answer in the list, at this place in the order of events: what was invoked later has to wait.
+    /// A response at position `order` in the event order. Operations invoked after the first response must wait.
     Answer { order: usize },
 }
 
-/// The list. Event 0 is its border: the one before the first and after the last.
+/// The circular list. Event 0 is the sentinel, which precedes the first event and follows the last.
 #[derive(Debug)]
 pub(super) struct Entries {
     events: Vec<Entry>,
-    /// Where the other event of an operation is.
+    /// For each event, the index of the other event of the same operation.
     partners: Vec<usize>,
     previous: Vec<usize>,
     next: Vec<usize>,
 }
 
-const BORDER: usize = 0;
+const SENTINEL: usize = 0;
 
 #[expect(clippy::indexing_slicing, reason = "every place was handed out by this list, which never gets shorter")]
 impl Entries {
-    /// The list of operations with these places of invocation and answer.
+    /// Builds the list from each operation's invocation and response positions.
     pub(super) fn new(spans: &[(usize, usize)]) -> Self {
         let calls = spans.iter().enumerate().map(|(call, (invoked, _))| (*invoked, call, Entry::Call { call }));
         let answers =
@@ -41,12 +41,12 @@ impl Entries {
         let len = events.len() + 1;
         let mut list = Self {
             events: Vec::with_capacity(len),
-            partners: vec![BORDER; len],
+            partners: vec![SENTINEL; len],
             previous: (0..len).map(|at| (at + len - 1) % len).collect(),
             next: (0..len).map(|at| (at + 1) % len).collect(),
         };
         list.events.push(Entry::Answer { order: usize::MAX });
-        let mut calls_at = vec![BORDER; spans.len()];
+        let mut calls_at = vec![SENTINEL; spans.len()];
         for (_, call, entry) in events {
             let at = list.events.len();
             match entry {
@@ -61,13 +61,13 @@ impl Entries {
         list
     }
 
-    /// Whether every operation was taken.
+    /// Whether every operation has been taken.
     pub(super) fn is_empty(&self) -> bool {
-        self.next[BORDER] == BORDER
+        self.next[SENTINEL] == SENTINEL
     }
 
     pub(super) fn first(&self) -> EntryAt {
-        EntryAt(self.next[BORDER])
+        EntryAt(self.next[SENTINEL])
     }
 
     pub(super) fn after(&self, at: EntryAt) -> EntryAt {
@@ -78,13 +78,13 @@ impl Entries {
         self.events[at.0]
     }
 
-    /// Takes the operation that is called at `call`.
+    /// Unlinks the operation whose call event is `call`.
     pub(super) fn lift(&mut self, call: EntryAt) {
         self.unlink(call.0);
         self.unlink(self.partners[call.0]);
     }
 
-    /// Puts back the operation that was taken last.
+    /// Relinks the most recently unlinked operation.
     pub(super) fn put_back(&mut self, call: EntryAt) {
         self.link(self.partners[call.0]);
         self.link(call.0);
@@ -110,7 +110,7 @@ mod tests {
     fn walk(list: &Entries) -> Vec<String> {
         let mut at = list.first();
         let mut seen = Vec::new();
-        while at != EntryAt(BORDER) {
+        while at != EntryAt(SENTINEL) {
             seen.push(match list.get(at) {
                 Entry::Call { call } => format!("call {call}"),
                 Entry::Answer { order } => format!("answer {order}"),
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_lifted_comes_back_to_its_place() {
+    fn relinking_restores_the_original_order() {
         let mut list = Entries::new(&[(0, 5), (1, 3), (4, 9)]);
         let whole = walk(&list);
         assert_eq!(whole, ["call 0", "call 1", "answer 3", "call 2", "answer 5", "answer 9"]);

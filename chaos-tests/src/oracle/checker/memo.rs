@@ -1,8 +1,8 @@
-//! What a search has tried already.
+//! Memoises the nodes that a search has visited.
 //!
-//! Owns the table of visited places: which answered operations were taken, what state that led to, and which lost ones
-//! it took to get there. A place where the same was reached with fewer lost operations offers every continuation that
-//! this one offers, so it stands for this one too. Memory grows by one entry a step, so the budget of steps bounds it.
+//! A node consists of the completed operations taken, the resulting state, and the lost operations taken. A node that
+//! differs only by having taken a subset of those lost operations allows every continuation of this one, and so
+//! subsumes it. The table grows by at most one entry per step, so the step budget bounds its memory.
 
 use std::collections::HashMap;
 use std::collections::hash_map::DefaultHasher;
@@ -10,12 +10,12 @@ use std::hash::{BuildHasherDefault, Hash};
 
 use super::bits::BitsKey;
 
-/// The places that were visited. The hasher has a fixed key, and nothing depends on the order within the table.
+/// The visited nodes. The hasher has a fixed key, and nothing depends on the table's iteration order.
 pub(super) struct Memo<T> {
     visited: HashMap<(BitsKey, T), Vec<BitsKey>, BuildHasherDefault<DefaultHasher>>,
 }
 
-/// Whether a place is worth a visit, and what it took to know.
+/// Whether a node is new, and the number of comparisons needed to find out.
 pub(super) struct Visit {
     pub(super) is_new: bool,
     pub(super) comparisons: u64,
@@ -26,7 +26,7 @@ impl<T: Eq + Hash> Memo<T> {
         Self { visited: HashMap::default() }
     }
 
-    /// Notes a place, unless one that offers as much was visited before.
+    /// Records a node, unless a visited node subsumes it.
     pub(super) fn visit(&mut self, taken: BitsKey, state: T, lost_taken: BitsKey) -> Visit {
         let known = self.visited.entry((taken, state)).or_default();
         let comparisons = known.len() as u64;
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_with_fewer_lost_operations_stands_for_one_with_more() {
+    fn a_node_with_fewer_lost_operations_subsumes_one_with_more() {
         let mut memo = Memo::new();
         assert!(memo.visit(set(&[0]), 'a', set(&[1, 2])).is_new);
         assert!(!memo.visit(set(&[0]), 'a', set(&[1, 2, 3])).is_new);
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn another_state_is_another_place() {
+    fn a_different_state_is_a_different_node() {
         let mut memo = Memo::new();
         assert!(memo.visit(set(&[0]), 'a', set(&[])).is_new);
         assert!(memo.visit(set(&[0]), 'b', set(&[])).is_new);

@@ -1,15 +1,15 @@
-//! The search for an order under one key.
+//! The backtracking search for a linearization of one key's operations.
 //!
-//! Owns the path of operations taken so far and the way back. It takes answered operations first, in the order of their
-//! invocations, and a lost one only where no answered one leads on: most lost operations explain nothing, and the
-//! search never looks at those. Three shortcuts keep lost operations from multiplying the work: one that would change
-//! nothing is never taken; of those with equal inputs the earliest goes first; and a place that was reached with fewer
-//! of them stands for one reached with more (see [`Memo`]). None of them hides an order if there is one.
+//! The search tries completed operations first, in invocation order, and a lost operation only when no completed one
+//! makes progress. Most lost operations explain nothing, so they are never examined. Three pruning rules limit the cost
+//! of lost operations: one that would not change the state is never taken; among those with equal inputs, the earliest
+//! is taken first; and a node reached with fewer of them subsumes one reached with more (see [`Memo`]). None of these
+//! rules can hide a valid order.
 //!
 //! ```text
-//!   candidate ──► leads on, and is new ──► take it: lift from the list, start with the first candidate again
-//!       ▲      └► else ──► next candidate: answered ones up to the first answer, then lost ones, then none ─┐
-//!       └──────────── put back what was taken last, and go on behind it ◄───────────────────────────────────┘
+//! candidate ──► valid and not visited ──► take it: unlink it from the list, restart at the first candidate
+//!     ▲      └► else ──► next candidate: completed ones up to the first response, then lost ones, then none ─┐
+//!     └──────────── backtrack: relink the last operation taken, and continue after it ◄──────────────────────┘
 //! ```
 
 use std::mem;
@@ -20,24 +20,24 @@ use super::entries::{Entries, Entry, EntryAt};
 use super::memo::Memo;
 use crate::oracle::spec::Spec;
 
-/// How a search ended, and after how many steps.
+/// The outcome of a search and the number of steps it took.
 pub(super) struct Searched {
     pub(super) found: Found,
     pub(super) steps: u64,
 }
 
-/// How a search ended.
+/// The outcome of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Found {
-    /// An order explains all answers.
+    /// Some order explains all responses.
     Order,
-    /// None does.
+    /// No order explains the responses.
     NoOrder,
-    /// Nobody knows.
+    /// The step budget was exhausted.
     OutOfSteps,
 }
 
-/// Looks for an order of `calls`, which are all about `key` and stand in the order of their invocations.
+/// Searches for a linearization of `calls`, which must all be on `key` and in invocation order.
 pub(super) fn search<S: Spec>(
     spec: &S,
     key: &S::Key,
@@ -62,35 +62,35 @@ struct Search<'a, S: Spec> {
     steps: u64,
 }
 
-/// A lost operation, and the one before with the same input.
+/// A lost operation, with the index of the previous lost operation that has the same input.
 struct Lost<'a, I> {
     input: &'a I,
     invoked: usize,
-    twin: Option<usize>,
+    previous_equal: Option<usize>,
 }
 
-/// A step of the path, and the state before it.
+/// One step of the search path and the state before it.
 struct Taken<T> {
     candidate: Candidate,
     before: T,
 }
 
-/// What might come next.
+/// A candidate for the next operation.
 #[derive(Clone, Copy)]
 enum Candidate {
-    /// The answered operation called here; at an answer, the lost ones are next.
+    /// The completed operation whose call is at this entry. At a response entry, the lost operations are tried next.
     Answered(EntryAt),
     /// The lost operation `lost` with the `choice`-th state it can lead to, if it was invoked before `first_answer`.
     Lost { lost: usize, choice: usize, first_answer: usize },
 }
 
-/// What came of a candidate.
+/// The result of trying a candidate.
 enum Tried<T> {
-    /// It leads to this state.
+    /// The candidate is valid and leads to this state.
     Leads(T),
-    /// It does not; this one is next.
+    /// The candidate is invalid; try this one next.
     Next(Candidate),
-    /// There are no more candidates here.
+    /// The current node has no more candidates.
     Exhausted,
 }
 
@@ -107,8 +107,8 @@ impl<'a, S: Spec> Search<'a, S> {
                 }
                 None if spec.is_read(input, None) || spec.is_unobserved(input, &all) => {}
                 None => {
-                    let twin = lost.iter().rposition(|earlier| earlier.input == input);
-                    lost.push(Lost { input, invoked: call.invoked(), twin });
+                    let previous_equal = lost.iter().rposition(|earlier| earlier.input == input);
+                    lost.push(Lost { input, invoked: call.invoked(), previous_equal });
                 }
             }
         }
@@ -143,11 +143,11 @@ impl<'a, S: Spec> Search<'a, S> {
                     if self.take(candidate, state) {
                         Candidate::Answered(self.entries.first())
                     } else {
-                        self.behind(candidate)
+                        self.next_candidate(candidate)
                     }
                 }
                 Tried::Next(next) => next,
-                Tried::Exhausted => match self.retreat() {
+                Tried::Exhausted => match self.backtrack() {
                     Some(next) => next,
                     None => return Found::NoOrder,
                 },
@@ -156,7 +156,7 @@ impl<'a, S: Spec> Search<'a, S> {
         Found::Order
     }
 
-    /// Looks at one candidate.
+    /// Tries one candidate.
     fn attempt(&self, candidate: Candidate) -> Tried<S::State> {
         match candidate {
             Candidate::Answered(at) => match self.entries.get(at) {
@@ -164,7 +164,7 @@ impl<'a, S: Spec> Search<'a, S> {
                 Entry::Call { call } => {
                     let known = self.answered.get(call);
                     let state = known.and_then(|(input, output)| self.spec.step(&self.state, input, output));
-                    state.map_or_else(|| Tried::Next(self.behind(candidate)), Tried::Leads)
+                    state.map_or_else(|| Tried::Next(self.next_candidate(candidate)), Tried::Leads)
                 }
             },
             Candidate::Lost { lost, choice, first_answer } => match self.lost.get(lost) {
@@ -181,7 +181,7 @@ impl<'a, S: Spec> Search<'a, S> {
         choice: usize,
         first_answer: usize,
     ) -> Tried<S::State> {
-        let is_waiting = entry.twin.is_some_and(|twin| !self.lost_taken.contains(twin));
+        let is_waiting = entry.previous_equal.is_some_and(|previous_equal| !self.lost_taken.contains(previous_equal));
         let other = Tried::Next(Candidate::Lost { lost: lost + 1, choice: 0, first_answer });
         if is_waiting || self.lost_taken.contains(lost) {
             return other;
@@ -195,7 +195,7 @@ impl<'a, S: Spec> Search<'a, S> {
         }
     }
 
-    /// Goes one step on, unless what is there was tried before.
+    /// Advances the search by `candidate`, unless the resulting node was already visited.
     fn take(&mut self, candidate: Candidate, state: S::State) -> bool {
         self.mark(candidate, true);
         let visit = self.memo.visit(self.taken.key(), state.clone(), self.lost_taken.key());
@@ -211,18 +211,18 @@ impl<'a, S: Spec> Search<'a, S> {
         true
     }
 
-    /// Goes one step back, to the candidate behind the one that was taken.
-    fn retreat(&mut self) -> Option<Candidate> {
+    /// Backtracks one step and returns the candidate after the one that was undone.
+    fn backtrack(&mut self) -> Option<Candidate> {
         let Taken { candidate, before } = self.path.pop()?;
         self.state = before;
         if let Candidate::Answered(at) = candidate {
             self.entries.put_back(at);
         }
         self.mark(candidate, false);
-        Some(self.behind(candidate))
+        Some(self.next_candidate(candidate))
     }
 
-    fn behind(&self, candidate: Candidate) -> Candidate {
+    fn next_candidate(&self, candidate: Candidate) -> Candidate {
         match candidate {
             Candidate::Answered(at) => Candidate::Answered(self.entries.after(at)),
             Candidate::Lost { lost, choice, first_answer } => {

@@ -1,4 +1,4 @@
-//! The checker against histories that are known to be wrong or right, against a naive one, and at full length.
+//! Tests the checker on known valid and invalid histories, against a naive checker, and on long histories.
 
 mod naive;
 mod picture;
@@ -15,14 +15,14 @@ use crate::oracle::spec::{
 };
 use crate::oracle::{ClientId, OperationId, Recorder, RunTime};
 
-/// A history that is told event by event, one microsecond each.
-struct Tale<S: Spec> {
+/// Builds a history event by event, one microsecond apart.
+struct HistoryBuilder<S: Spec> {
     spec: S,
     recorder: Recorder<S::Input, S::Output>,
     clock: RunTime,
 }
 
-impl<S: Spec> Tale<S> {
+impl<S: Spec> HistoryBuilder<S> {
     fn of(spec: S) -> Self {
         Self { spec, recorder: Recorder::new(), clock: RunTime(0) }
     }
@@ -32,24 +32,24 @@ impl<S: Spec> Tale<S> {
         self.clock
     }
 
-    fn asks(&mut self, client: u32, input: S::Input) -> OperationId {
+    fn start(&mut self, client: u32, input: S::Input) -> OperationId {
         let at = self.tick();
         self.recorder.invoke(ClientId(client), at, input).unwrap()
     }
 
-    fn is_told(&mut self, operation: OperationId, output: S::Output) {
+    fn complete(&mut self, operation: OperationId, output: S::Output) {
         let at = self.tick();
         self.recorder.answered(operation, at, output).unwrap();
     }
 
-    fn gives_up(&mut self, operation: OperationId) {
+    fn time_out(&mut self, operation: OperationId) {
         let at = self.tick();
         self.recorder.lost(operation, at).unwrap();
     }
 
-    fn asks_and_is_told(&mut self, client: u32, input: S::Input, output: S::Output) {
-        let operation = self.asks(client, input);
-        self.is_told(operation, output);
+    fn perform(&mut self, client: u32, input: S::Input, output: S::Output) {
+        let operation = self.start(client, input);
+        self.complete(operation, output);
     }
 
     fn verdict(self) -> Verdict<S::Key> {
@@ -57,14 +57,14 @@ impl<S: Spec> Tale<S> {
     }
 
     #[track_caller]
-    fn must_be_right(self) {
+    fn assert_linearizable(self) {
         let verdict = self.verdict();
         assert!(verdict.is_linearizable(), "{verdict}");
     }
 
-    /// Fails unless the history is wrong, and shrinks to this many operations.
+    /// Asserts that the history is a violation and shrinks to `left` operations.
     #[track_caller]
-    fn must_be_wrong(self, left: usize) {
+    fn assert_violation(self, left: usize) {
         let verdict = self.verdict();
         let Verdict::Violation { operations, .. } = &verdict else { panic!("{verdict}") };
         assert_eq!(*operations, left, "{verdict}");

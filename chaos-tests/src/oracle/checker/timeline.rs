@@ -1,7 +1,7 @@
-//! Draws operations over time.
+//! Renders the operations of a violation as a timeline.
 //!
-//! Owns the text that a person reads when a history is wrong: one line an operation, one column an event, plain ASCII,
-//! bounded in both directions whatever the history holds.
+//! The output is plain ASCII with one line per operation and one column per event. Its width and height are bounded for
+//! any history.
 //!
 //! ```text
 //!   client 1  |-|             write 1 (0 to 3 us)
@@ -17,13 +17,13 @@ use super::call::Call;
 use crate::oracle::history::Outcome;
 use crate::oracle::spec::Spec;
 
-/// Lines at most: what a person compares at a glance, and bars of 120 columns at most.
+/// Maximum number of operations shown. This keeps the timeline readable and its bars within 120 columns.
 const LINES_MAX: usize = 30;
 
-/// Characters of one operation's words at most.
-const WORDS_CHARS_MAX: usize = 100;
+/// Maximum length of an operation's description, in characters.
+const DESCRIPTION_CHARS_MAX: usize = 100;
 
-/// Draws the operations, which stand in the order of their invocations; of too many, the last ones.
+/// Renders the operations, which must be in invocation order. If there are too many, only the last ones are shown.
 pub(super) fn draw<S: Spec>(spec: &S, calls: &[Call<'_, S::Input, S::Output>]) -> String {
     let hidden = calls.len().saturating_sub(LINES_MAX);
     let shown = calls.get(hidden..).unwrap_or_default();
@@ -37,12 +37,12 @@ pub(super) fn draw<S: Spec>(spec: &S, calls: &[Call<'_, S::Input, S::Output>]) -
         let _ = writeln!(text, "  {hidden} earlier operations are not shown");
     }
     for call in shown {
-        let words = words(spec, call);
+        let description = description(spec, call);
         let order = call.answer.map(|answer| answer.order);
         let mark = if order.is_some() && order == last_answer { " <- no order explains this answer" } else { "" };
         let bar = bar(&columns, call, width);
         let client = call.operation.client.0;
-        let _ = writeln!(text, "  client {client:>clients$}  {bar:<width$}  {words}{mark}");
+        let _ = writeln!(text, "  client {client:>clients$}  {bar:<width$}  {description}{mark}");
     }
     text
 }
@@ -64,20 +64,20 @@ fn bar<I, O>(columns: &BTreeMap<usize, usize>, call: &Call<'_, I, O>, width: usi
     format!("{:start$}|{:-<dashes$}{mark}", "", "")
 }
 
-fn words<S: Spec>(spec: &S, call: &Call<'_, S::Input, S::Output>) -> String {
+fn description<S: Spec>(spec: &S, call: &Call<'_, S::Input, S::Output>) -> String {
     let described = spec.describe(call.input(), call.output());
-    let mut words: String = described
+    let mut description: String = described
         .chars()
-        .take(WORDS_CHARS_MAX)
+        .take(DESCRIPTION_CHARS_MAX)
         .map(|letter| if letter == ' ' || letter.is_ascii_graphic() { letter } else { '?' })
         .collect();
-    if described.chars().nth(WORDS_CHARS_MAX).is_some() {
-        words.push_str("...");
+    if described.chars().nth(DESCRIPTION_CHARS_MAX).is_some() {
+        description.push_str("...");
     }
     let from = call.operation.invoked.at.0;
     let _ = match (&call.operation.outcome, call.answer) {
-        (Outcome::Answered { when, .. }, Some(_)) => write!(words, " ({from} to {} us)", when.at.0),
-        _ => write!(words, " ({from} us, no answer)"),
+        (Outcome::Answered { when, .. }, Some(_)) => write!(description, " ({from} to {} us)", when.at.0),
+        _ => write!(description, " ({from} us, no answer)"),
     };
-    words
+    description
 }

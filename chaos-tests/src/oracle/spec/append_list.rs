@@ -1,48 +1,49 @@
-//! A list that values are appended to, and that is read whole.
+//! An append-only list that is read in full.
 //!
-//! A read shows which appends took effect, in which order and how often, so this object finds more than the others.
+//! A read shows which appends took effect, in which order and how often, so this object detects more bugs than the
+//! others.
 //!
-//! The longest list that was read tells the future: a list only grows, so each place in it holds at all times what that
-//! read saw there. So an append that would put another value there is refused at once, a state is no more than a length,
-//! and a search never tries the orders of appends that a later read rules out.
+//! The longest list that was read serves as lookahead: a list only grows, so each position always holds the value that
+//! this read saw there. An append that would put a different value there is rejected immediately. The state is
+//! therefore only a length, and the search never tries append orders that a later read rules out.
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use super::{Keyed, ObjectKey, Spec, Value};
 
-/// Lists that are empty at first.
+/// The specification of lists that are initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AppendList;
 
-/// What a list can be asked.
+/// An operation on a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListAction {
-    /// What does it hold?
+    /// Reads all values.
     Read,
-    /// Take this value at the end.
+    /// Appends a value.
     Append(Value),
 }
 
-/// What a list can answer.
+/// The response to a list operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ListAnswer {
-    /// To a read: all values, from the first.
+    /// A read returned these values, in order.
     Holds(Vec<Value>),
-    /// To an append: done.
+    /// An append succeeded.
     Appended,
 }
 
-/// A list, as far as the answers of its history tell it apart from others.
+/// The state of a list, reduced to what the history's responses can distinguish.
 #[derive(Clone, Debug)]
 pub struct ListState {
     len: usize,
-    /// The longest list that was read in this history. What comes behind it was never seen.
+    /// The longest list read in this history. Values beyond it were never observed.
     longest: Arc<[Value]>,
 }
 
 impl ListState {
-    /// The list with one more value, if that can be.
+    /// Returns the state after appending `value`, or `None` if that contradicts the longest list.
     fn append(&self, value: Value) -> Option<Self> {
         let is_possible = self.longest.get(self.len).is_none_or(|seen| *seen == value);
         is_possible.then(|| Self { len: self.len + 1, longest: Arc::clone(&self.longest) })

@@ -1,17 +1,17 @@
-//! A name that belongs to whoever claims it first, for good.
+//! A name that permanently belongs to its first claimant.
 //!
-//! Stands for everything that is created if it is absent: ids, leases' epochs, snapshots under a name. Catches two who
-//! are both told that they won, and an owner who changes.
+//! Models every create-if-absent operation: ids, lease epochs and named snapshots. Detects two claims that both
+//! succeed, and a change of owner.
 
 use std::fmt;
 
 use super::{Keyed, ObjectKey, Spec, or_nothing};
 
-/// Names that belong to nobody at first.
+/// The specification of names that initially have no owner.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Claim;
 
-/// Who claims a name. A workload that claims twice for one claimant can't tell the two claims apart.
+/// Identifies a claimant. Two claims for the same claimant can't be distinguished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Claimant(pub u64);
 
@@ -21,23 +21,23 @@ impl fmt::Display for Claimant {
     }
 }
 
-/// What can be asked of a name.
+/// An operation on a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClaimAction {
-    /// Whose is it?
+    /// Reads the owner.
     ReadOwner,
-    /// Let it be this one's, if it is nobody's.
+    /// Assigns the name to this claimant if it has no owner.
     Claim(Claimant),
 }
 
-/// What can be answered.
+/// The response to an operation on a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClaimAnswer {
-    /// To a read: the owner, if there is one.
+    /// A read returned the owner, if any.
     Owner(Option<Claimant>),
-    /// To a claim: the name was nobody's, and is the claimant's.
+    /// A claim succeeded: the name had no owner and belongs to the claimant.
     Won,
-    /// To a claim: the name is this one's already, be it the claimant itself.
+    /// A claim failed: the name already has this owner, which may be the claimant itself.
     Taken(Claimant),
 }
 

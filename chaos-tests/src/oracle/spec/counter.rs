@@ -1,28 +1,28 @@
-//! A sum that is added to.
+//! A counter that supports reads and additions.
 //!
-//! Catches additions that were lost or took effect twice.
+//! Detects additions that were lost or applied twice.
 
 use super::{Keyed, ObjectKey, Spec};
 
-/// Counters that stand at zero at first.
+/// The specification of counters that start at zero.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
-/// What a counter can be asked.
+/// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CounterAction {
-    /// What is the sum?
+    /// Reads the sum.
     Read,
-    /// Add this.
+    /// Adds this amount.
     Add(u64),
 }
 
-/// What a counter can answer.
+/// The response to a counter operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CounterAnswer {
-    /// To a read: the sum.
+    /// A read returned this sum.
     Sum(u64),
-    /// To an addition: done.
+    /// An addition succeeded.
     Added,
 }
 
@@ -40,7 +40,7 @@ impl Spec for Counter {
         0
     }
 
-    /// An addition past the largest number has no answer: the workload asks for more than a counter can hold.
+    /// An addition that overflows has no valid response, because the workload exceeds the counter's range.
     fn step(&self, state: &u64, input: &Self::Input, output: &Self::Output) -> Option<u64> {
         match (input.action, output) {
             (CounterAction::Read, CounterAnswer::Sum(seen)) => (seen == state).then_some(*state),

@@ -1,41 +1,41 @@
-//! A place that holds one value: read, write, compare and set.
+//! A single-value register with read, write and compare-and-set.
 //!
-//! Catches stale reads, lost updates, values from nowhere, and a comparison that succeeded twice.
+//! Detects stale reads, lost updates, values that were never written, and a compare-and-set that succeeded twice.
 
 use super::{Keyed, ObjectKey, Spec, Value, or_nothing};
 
-/// Registers that hold nothing at first.
+/// The specification of registers that are initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
 
-/// What a register can be asked.
+/// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegisterAction {
-    /// What does it hold?
+    /// Reads the value.
     Read,
-    /// Hold this.
+    /// Writes this value.
     Write(Value),
-    /// Hold `new` if it holds `expected`.
+    /// Writes `new` if the register holds `expected`.
     CompareAndSet {
-        /// What it must hold.
+        /// The value that the register must hold.
         expected: Option<Value>,
-        /// What it holds afterwards.
+        /// The value to write.
         new: Value,
     },
 }
 
-/// What a register can answer.
+/// The response to a register operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegisterAnswer {
-    /// To a read: what it holds.
+    /// A read returned this value.
     Holds(Option<Value>),
-    /// To a write: done.
+    /// A write succeeded.
     Written,
-    /// To a write: it was refused, and never takes effect.
+    /// A write was rejected and will never take effect.
     Refused,
-    /// To a comparison: it held what was expected, and holds the new value.
+    /// A compare-and-set succeeded.
     Set,
-    /// To a comparison: it held something else, and still does.
+    /// A compare-and-set found a different value and changed nothing.
     Differs,
 }
 
@@ -80,7 +80,7 @@ impl Spec for Register {
 
     fn is_unobserved(&self, input: &Self::Input, all: &[(&Self::Input, Option<&Self::Output>)]) -> bool {
         let RegisterAction::Write(value) = input.action else { return false };
-        // A comparison may depend on any value, even on one that it does not name.
+        // A compare-and-set may depend on any value, even one that it does not name.
         all.iter().all(|(other, output)| {
             !matches!(other.action, RegisterAction::CompareAndSet { .. })
                 && *output != Some(&RegisterAnswer::Holds(Some(value)))

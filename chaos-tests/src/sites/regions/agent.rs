@@ -1,4 +1,4 @@
-//! An agent that takes snapshots whenever it believes that it has the source, even after it was fenced.
+//! A simulated agent that takes snapshots as long as it believes that it owns the source, even after being fenced.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::cluster::{Cluster, rpc};
-use super::judge::Ledger;
+use super::judge::Checker;
 use super::network::Region;
 use super::{Installation, lock};
 use crate::dice::Dice;
@@ -39,9 +39,9 @@ use crate::sites::agent::LIMITS;
 use crate::sites::depot::DepotHost;
 use crate::sites::domain::{Author, Domain, Failure};
 use crate::sites::links::Links;
-use crate::sites::unfit;
+use crate::sites::simulator_error;
 
-/// Attempts at a request, a second apart.
+/// Maximum number of attempts per request.
 const ATTEMPTS: u32 = 20;
 
 pub(super) struct Agent {
@@ -54,30 +54,30 @@ pub(super) struct Agent {
 
 struct State {
     dice: Dice,
-    tenure: Option<Tenure>,
+    ownership: Option<Ownership>,
     tasks: Option<JoinSet<()>>,
 }
 
-/// The time in which an agent has the source.
+/// A period during which an agent owns the source.
 #[derive(Clone, Copy)]
-pub(super) struct Tenure {
-    /// How many moves came before.
+pub(super) struct Ownership {
+    /// The number of earlier moves of the source.
     pub(super) moves: u8,
-    /// The newest snapshot when it began.
+    /// The newest snapshot at the start of the period.
     pub(super) base: Option<(u64, HeadHash)>,
 }
 
-/// The key that signs heads after so many moves.
+/// Returns the key that signs heads after `moves` moves.
 pub(super) fn signing_key(moves: u8) -> Result<SigningKey, Broken> {
-    SigningKey::from_seed(Profile::Blake3, &[7 + moves; 32]).map_err(|error| unfit(&error))
+    SigningKey::from_seed(Profile::Blake3, &[7 + moves; 32]).map_err(|error| simulator_error(&error))
 }
 
 fn keyring(domain: &Domain, moves: u8) -> Result<Vec<u8>, Broken> {
-    let mut keyring = Keyring::from_json(&domain.keyring).map_err(|error| unfit(&error))?;
+    let mut keyring = Keyring::from_json(&domain.keyring).map_err(|error| simulator_error(&error))?;
     for number in 1..=moves {
-        keyring.add_signer(SOURCE, signing_key(number)?.verifying_key()).map_err(|error| unfit(&error))?;
+        keyring.add_signer(SOURCE, signing_key(number)?.verifying_key()).map_err(|error| simulator_error(&error))?;
     }
-    keyring.to_json().map_err(|error| unfit(&error))
+    keyring.to_json().map_err(|error| simulator_error(&error))
 }
 
 impl Agent {
@@ -85,9 +85,9 @@ impl Agent {
         let (id, mut dice) = (AgentId(id(3, region as u64)), Dice::new(seed, region.name()));
         let piece_takes = Duration::from_millis(dice.between(1, 400));
         let links = Arc::new(Links::new(region.identity("agent", id.0)?, piece_takes, depots.to_vec()));
-        let tenure = (region == Region::Berlin).then_some(Tenure { moves: 0, base: None });
+        let ownership = (region == Region::Berlin).then_some(Ownership { moves: 0, base: None });
         let disk = SimDisk::from_seed(dice.below(u64::MAX));
-        Ok(Self { region, id, links, disk, state: Mutex::new(State { dice, tenure, tasks: None }) })
+        Ok(Self { region, id, links, disk, state: Mutex::new(State { dice, ownership, tasks: None }) })
     }
 
     pub(super) fn is_up(&self) -> bool {
@@ -99,20 +99,20 @@ impl Agent {
         self.disk.crash_with(unsynced);
     }
 
-    /// Empties its spool and gives it a new key, as the adoption of a source does.
-    pub(super) fn adopt(&self, tenure: Tenure, installation: &Installation) -> Result<(), Broken> {
+    /// Empties the agent's spool and gives the agent a new key, as adopting a source does.
+    pub(super) fn adopt(&self, ownership: Ownership, installation: &Installation) -> Result<(), Broken> {
         self.stop(Unsynced::Kept);
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
-        let sequence = tenure.base.map_or(0, |(sequence, _)| sequence);
-        discard(&disk, SOURCE).and_then(|()| set_delivered(&disk, SOURCE, sequence)).map_err(|error| unfit(&error))?;
-        lock(&self.state).tenure = Some(tenure);
+        let sequence = ownership.base.map_or(0, |(sequence, _)| sequence);
+        discard(&disk, SOURCE).and_then(|()| set_delivered(&disk, SOURCE, sequence)).map_err(|error| simulator_error(&error))?;
+        lock(&self.state).ownership = Some(ownership);
         self.start(installation)
     }
 
     pub(super) fn start(&self, installation: &Installation) -> Result<(), Broken> {
-        let Installation { plan, domain, network, cluster, ledger, depots, .. } = installation;
-        let State { dice, tenure, tasks } = &mut *lock(&self.state);
-        let Some((tasks, tenure)) = tasks.is_none().then(|| tasks.insert(JoinSet::new())).zip(*tenure) else {
+        let Installation { plan, domain, network, cluster, checker, depots, .. } = installation;
+        let State { dice, ownership, tasks } = &mut *lock(&self.state);
+        let Some((tasks, ownership)) = tasks.is_none().then(|| tasks.insert(JoinSet::new())).zip(*ownership) else {
             return Ok(());
         };
         let spool = Spool::open(Arc::new(self.disk.clone()), LIMITS).and_then(|spool| spool.of(SOURCE));
@@ -122,17 +122,17 @@ impl Agent {
             region: self.region,
             identity: identity.clone(),
             cluster: Arc::clone(cluster),
-            ledger: Arc::clone(ledger),
+            checker: Arc::clone(checker),
             depots: depots.iter().map(|host| host.destination()).collect(),
             dice: Dice::new(dice.below(u64::MAX), "client"),
             session: None,
         };
         let clock = network.clock(self.region);
         let reach = (Arc::clone(&self.links) as _, Arc::clone(&clock));
-        let courier = Courier::new(spool.clone(), keyring(domain, tenure.moves)?, client(), reach);
-        tasks.spawn(note_stored(courier.standing(), Arc::clone(ledger)));
+        let courier = Courier::new(spool.clone(), keyring(domain, ownership.moves)?, client(), reach);
+        tasks.spawn(note_stored(courier.standing(), Arc::clone(checker)));
         tasks.spawn(courier.keep());
-        let (signing, base) = (signing_key(tenure.moves)?, tenure.base.map(|(_, head)| head));
+        let (signing, base) = (signing_key(ownership.moves)?, ownership.base.map(|(_, head)| head));
         let (domain, has_retention) = (Arc::clone(domain), plan.has_retention);
         let backups = Backups { client: client(), spool, domain, clock, signing, base, has_retention };
         tasks.spawn(backups.keep_taking(plan.snapshot_gap_s));
@@ -141,10 +141,10 @@ impl Agent {
 }
 
 /// Records the snapshots for which `backup` would report success.
-async fn note_stored(mut standing: watch::Receiver<Standing>, ledger: Arc<Ledger>) {
+async fn note_stored(mut standing: watch::Receiver<Standing>, checker: Arc<Checker>) {
     let mut known = standing.borrow().kept;
     while let Ok(kept) = standing.wait_for(|it| it.kept > known).await.map(|it| it.kept) {
-        ledger.stored(kept);
+        checker.stored(kept);
         known = kept;
     }
 }
@@ -165,17 +165,17 @@ impl Backups {
             pause(Duration::from_millis(self.client.dice.between(1, gap_s * 1_000))).await;
             let route = self.client.route(self.spool.delivered()).await;
             if route.as_ref().is_err_and(|error| error.is_refusal("not-yours")) && self.spool.manifests().len() > 2 {
-                self.client.ledger.count("fenced agent with unsent snapshots");
+                self.client.checker.count("fenced agent with unsent snapshots");
                 continue;
             }
             if route.is_ok_and(|route| route.lacks_base()) && !self.spool.has_full_snapshot() {
                 self.spool.set_needs_full_snapshot(true);
-                self.client.ledger.count("full snapshot for a substitute");
+                self.client.checker.count("full snapshot for a substitute");
             }
             let run = self.has_retention.then(|| self.start_run()).flatten();
             self.spool.set_run(Some(RunUnderWay { run: None }));
             let taken =
-                self.take().await.map_err(|error| self.client.ledger.fail("snapshots are taken", error.to_string()));
+                self.take().await.map_err(|error| self.client.checker.fail("snapshots are taken", error.to_string()));
             self.spool.set_run(None);
             if let Some((run, sequence)) = run.zip(taken.ok()) {
                 self.finish_run(run, sequence).await;
@@ -183,7 +183,7 @@ impl Backups {
         }
     }
 
-    /// Starts a run as the scheduler would, and sometimes a new chain. Without a leader, the snapshot is taken without one.
+    /// Starts a run as the scheduler would, sometimes with a new chain. Without a leader, the snapshot has no run.
     fn start_run(&mut self) -> Option<RunId> {
         if self.client.dice.in_a_thousand(400) {
             self.spool.set_needs_full_snapshot(true);
@@ -214,7 +214,7 @@ impl Backups {
         Some(())
     }
 
-    /// Returns the snapshot's sequence number.
+    /// Takes a snapshot and returns its sequence number.
     async fn take(&mut self) -> Result<u64, Failure> {
         let mut packs = Vec::new();
         for _ in 0..self.client.dice.between(0, 2) {
@@ -233,7 +233,7 @@ struct Client {
     region: Region,
     identity: PeerIdentity,
     cluster: Arc<Cluster>,
-    ledger: Arc<Ledger>,
+    checker: Arc<Checker>,
     depots: Vec<Destination>,
     dice: Dice,
     session: Option<Session>,
@@ -251,7 +251,7 @@ async fn retried<T>(ask: impl Fn() -> Result<T, Unanswered>) -> Result<T, GroupE
 }
 
 impl Client {
-    /// Proposes a command in the cluster's own name. Returns `None` unless it is known to have taken effect.
+    /// Proposes a command as the system actor. Returns `None` unless it is known to have taken effect.
     fn submit(&self, command: Command) -> Option<()> {
         let (actor, decision, stamp) = (Actor::System, Decision::default(), Stamp::default());
         let request = Request { session: None, acknowledged_below: Sequence(0), actor, decision, stamp, command };
@@ -318,7 +318,7 @@ impl Office for Client {
             rpc!(client, Agents::commit_snapshot, agents, asked.clone(), change_reply::Done)
         });
         let is_protected = committed.await?.is_protected;
-        self.ledger.committed(head);
+        self.checker.committed(head);
         Ok(is_protected)
     }
 
@@ -333,7 +333,7 @@ impl Office for Client {
 
     async fn report(&mut self, incident: Incident) {
         if let Suspect::Depot(depot) = incident.suspect {
-            self.ledger.accuse(depot, &incident);
+            self.checker.accuse(depot, &incident);
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Three coordinator members, each with its log, its state, its failure detector and its services for agents and depots.
+//! Three coordinator members, each with its log, state, failure detector, and services for agents and depots.
 //!
-//! A request runs until no member has work left. If it has no answer then, the caller gives up, and it may still be
-//! committed later.
+//! A request runs until no member has work left. If there is no response by then, the caller gives up, although the
+//! request may still be committed later.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -30,15 +30,15 @@ use super::lock;
 use super::network::{Network, Region};
 use crate::dice::Dice;
 use crate::invariants::Broken;
-use crate::sites::diary::Diary;
-use crate::sites::unfit;
+use crate::sites::diary::EventLog;
+use crate::sites::simulator_error;
 
-/// Longer than a real tick, so that minutes are cheap. An election takes 5 to 10 seconds.
+/// Longer than a real tick, so that simulating minutes is cheap. An election takes 5 to 10 seconds.
 const TICK: Duration = Duration::from_millis(500);
 const CONFIG: MemberConfig =
     MemberConfig { segment_bytes: 256 << 10, flush_ticks_max: 200, count_ticks: 200, ..MemberConfig::LAN };
 
-/// What a member serves.
+/// A member's engine and services.
 pub(super) struct Services {
     pub(super) engine: Engine,
     pub(super) agents: AgentService,
@@ -47,7 +47,7 @@ pub(super) struct Services {
 
 pub(super) struct Cluster {
     network: Arc<Network>,
-    diary: Arc<Diary>,
+    log: Arc<EventLog>,
     state: Mutex<State>,
 }
 
@@ -66,7 +66,7 @@ struct Process {
     services: Arc<Services>,
 }
 
-/// The messages that a member has sent, each with the path of the state copy that belongs to it.
+/// The messages that a member has sent, each with the path of its Raft snapshot file, if it has one.
 #[derive(Default)]
 struct Sent(Mutex<Vec<(Envelope, Option<String>)>>);
 
@@ -85,7 +85,7 @@ impl Process {
         self.services.engine.event(event).ok();
     }
 
-    /// Receives a copy of the state.
+    /// Receives and stages a Raft snapshot.
     fn stage(&self, envelope: Envelope, bytes: &[u8], number: u64) -> Option<()> {
         let mut incoming =
             Incoming::begin(&self.disk, self.stepped.member().folder().take()?, envelope, number).ok()?;
@@ -95,14 +95,14 @@ impl Process {
     }
 }
 
-/// A request as the listener hands it to a service.
+/// Builds a request with the peer's identity attached, as the listener does.
 pub(super) fn request<T>(from: &PeerIdentity, message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request.extensions_mut().insert(from.clone());
     request
 }
 
-/// Calls a service's method, and takes the given variant of the reply's result, or its failure.
+/// Calls a service method, and returns the given variant of the reply's result or its failure.
 macro_rules! rpc {
     ($caller:expr, $method:path, $service:ident, $message:expr, $reply:ident::$variant:ident) => {
         $caller.cluster.call($caller.region, async |services| {
@@ -117,18 +117,18 @@ macro_rules! rpc {
 pub(super) use rpc;
 
 impl Cluster {
-    pub(super) fn new(seed: u64, network: &Arc<Network>, diary: &Arc<Diary>) -> Self {
+    pub(super) fn new(seed: u64, network: &Arc<Network>, log: &Arc<EventLog>) -> Self {
         let mut dice = Dice::new(seed, "cluster");
         let disks = Region::OF_MEMBERS.map(|region| (region, SimDisk::from_seed(dice.below(u64::MAX)))).into();
         let state = State { dice, loss: 0, group: None, disks, running: BTreeMap::new() };
-        Self { network: Arc::clone(network), diary: Arc::clone(diary), state: Mutex::new(state) }
+        Self { network: Arc::clone(network), log: Arc::clone(log), state: Mutex::new(state) }
     }
 
     pub(super) fn set_loss(&self, per_thousand: u64) {
         lock(&self.state).loss = per_thousand;
     }
 
-    /// Starts a region's member, if it has one that does not run. The first one creates the cluster.
+    /// Starts a region's member, if it has one that is not running. The first member bootstraps the cluster.
     pub(super) fn start(&self, region: Region) -> Result<(), Broken> {
         let mut state = lock(&self.state);
         let Some(disk) = state.disks.get(&region).filter(|_| !state.running.contains_key(&region)) else {
@@ -136,9 +136,9 @@ impl Cluster {
         };
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
         let entropy = SimEntropy::from_seed(state.dice.below(u64::MAX));
-        if !Member::exists(disk.as_ref()).map_err(|error| unfit(&error))? {
+        if !Member::exists(disk.as_ref()).map_err(|error| simulator_error(&error))? {
             let founding = state.group.map_or(Founding::Group, Founding::Joining);
-            Member::create(&disk, founding, &CONFIG, &entropy).map_err(|error| unfit(&error))?;
+            Member::create(&disk, founding, &CONFIG, &entropy).map_err(|error| simulator_error(&error))?;
         }
         let member = Member::open(&disk, CONFIG, &entropy);
         let member = member.map_err(|error| Broken::new("members start", format!("{region:?}: {error}")))?;
@@ -166,7 +166,7 @@ impl Cluster {
         Some(lock(&self.state).running.get(&region)?.stepped.member().identity().member)
     }
 
-    /// Looks at the member that has applied most, whatever the partitions.
+    /// Inspects the running member with the highest applied index, regardless of partitions.
     pub(super) fn inspect<T>(&self, look: impl FnOnce(&Member) -> T) -> Option<T> {
         let state = lock(&self.state);
         let members = state.running.values().map(|process| process.stepped.member());
@@ -192,7 +192,7 @@ impl Cluster {
             for (region, process) in running.iter_mut() {
                 match process.stepped.step() {
                     Ok(has_stepped) => is_idle &= !has_stepped,
-                    Err(error) => self.diary.find(Broken::new("members run", format!("{region:?}: {error:?}"))),
+                    Err(error) => self.log.record_violation(Broken::new("members run", format!("{region:?}: {error:?}"))),
                 }
                 messages.extend(lock(&process.sent.0).drain(..).map(|envelope| (*region, envelope)));
             }
@@ -227,7 +227,7 @@ impl Cluster {
         }
     }
 
-    /// Sends a request to each member that a region reaches and that believes it leads, until one decides it.
+    /// Sends a request to each reachable member that believes it is the leader, until one accepts or rejects it.
     #[expect(clippy::needless_pass_by_value, reason = "callers pass closures that they write in place")]
     pub(super) fn call<T>(
         &self,

@@ -1,4 +1,4 @@
-//! Corrupts or deletes a stored file, and checks that the cluster's claims stay true and that protection returns.
+//! Corrupts or deletes a stored file, then checks that the cluster's status stays accurate and protection is restored.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use super::network::Region;
 use super::{HEALING, Installation};
 use crate::installation::SOURCE;
 use crate::invariants::Broken;
-use crate::sites::unfit;
+use crate::sites::simulator_error;
 
-/// The event for a depot's report of new damage.
+/// The event counted when a depot reports new damage.
 pub(super) const REPORTED: &str = "reported damage";
 /// Within this time every depot has run a routine or requested check.
 const CHECK_TIME: Duration = Duration::from_secs(75);
 
-/// The snapshots of which a depot has every byte.
+/// Returns the snapshots that are complete and intact in a depot.
 fn restorable(depot: &Depot) -> Vec<u64> {
     let mut found: Vec<u64> = Vec::new();
     for sequence in depot.sequences(SOURCE).unwrap_or_default() {
@@ -46,19 +46,19 @@ impl Installation {
         if self.dice.in_a_thousand(500) {
             regions = self.dice.one_of(&regions).copied().into_iter().collect();
         }
-        let (reports, kind) = (self.ledger.events().get(REPORTED).copied(), self.dice.below(3));
+        let (reports, kind) = (self.checker.events().get(REPORTED).copied(), self.dice.below(3));
         let mut is_corrupt = false;
         for region in regions {
             is_corrupt |= self.damage_file(region, sequence, kind)?;
         }
-        // No listing shows corruption: a reader has to meet it.
+        // A file listing does not reveal corruption, so request a check that reads the data.
         while is_corrupt && self.submit(Region::Berlin, RequestCheck { source: SOURCE, depot: None }.into()).is_none() {
             pause(Duration::from_secs(1)).await;
         }
         pause(CHECK_TIME).await;
         self.require_true_claims(&protected)?;
-        // Replication may restore a manifest before any check has missed it.
-        if is_corrupt && self.ledger.events().get(REPORTED).copied() == reports {
+        // A deletion need not be reported: replication may restore a manifest before any check finds it missing.
+        if is_corrupt && self.checker.events().get(REPORTED).copied() == reports {
             return Err(Broken::new("damage is announced", format!("snapshot {sequence}")));
         }
         let restarted = self.region();
@@ -67,22 +67,22 @@ impl Installation {
         self.wait_for_repair(&protected).await
     }
 
-    /// Returns whether the file is corrupt instead of missing.
+    /// Corrupts or deletes one file of a snapshot. Returns true if the file was corrupted.
     fn damage_file(&self, region: Region, sequence: u64, kind: u64) -> Result<bool, Broken> {
         let Some((_, host)) = self.depots().find(|(its, _)| *its == region) else { return Ok(false) };
-        self.ledger.note_damaged(host.id);
-        let manifest = host.depot().read_manifest(SOURCE, sequence).map_err(|error| unfit(&error))?;
+        self.checker.note_damaged(host.id);
+        let manifest = host.depot().read_manifest(SOURCE, sequence).map_err(|error| simulator_error(&error))?;
         let file = match (kind, manifest.claimed_head().packs_added.first()) {
             (0, Some(PackRef { pack, bytes, .. })) => {
-                self.ledger.count("corrupt pack");
+                self.checker.count("corrupt pack");
                 let path = format!("packs/{:02x}/{pack}.pack", pack.0[0]);
-                return host.disk().flip_bit(&path, bytes * 4).map(|()| true).map_err(|error| unfit(&error));
+                return host.disk().flip_bit(&path, bytes * 4).map(|()| true).map_err(|error| simulator_error(&error));
             }
             (1, Some(added)) => StoredFile::Pack(added.pack),
             _ => StoredFile::Manifest(SOURCE, sequence),
         };
-        self.ledger.count("deleted file");
-        host.depot().backend().delete(file).map(|_| false).map_err(|error| unfit(&error))
+        self.checker.count("deleted file");
+        host.depot().backend().delete(file).map(|_| false).map_err(|error| simulator_error(&error))
     }
 
     fn impact(&self) -> Impact {
@@ -93,9 +93,9 @@ impl Installation {
             .unwrap_or_default()
     }
 
-    /// A protected snapshot has its copies on the disks, and one that has lost them all is listed as damaged.
+    /// Checks that every protected snapshot has its copies on disk, and that a snapshot with none is listed as damaged.
     fn require_true_claims(&self, once_protected: &[u64]) -> Result<(), Broken> {
-        self.diary.found()?;
+        self.log.check_violation()?;
         let stored: Vec<u64> = self.depots().flat_map(|(_, host)| restorable(&host.depot())).collect();
         let damaged = self.impact().unrestorable;
         for (sequence, (_, is_protected)) in self.catalogue()? {
@@ -113,17 +113,17 @@ impl Installation {
         Ok(())
     }
 
-    /// Waits until a new snapshot is protected, and every snapshot with an intact copy has all of them again.
+    /// Waits until a new snapshot is protected and every snapshot with an intact copy is fully replicated again.
     async fn wait_for_repair(&mut self, once_protected: &[u64]) -> Result<(), Broken> {
-        let (began, newest) = (self.diary.elapsed(), self.ledger.newest());
+        let (began, newest) = (self.log.elapsed(), self.checker.newest());
         while self.impact().degraded > 0 || !self.catalogue()?.range(newest + 1..).any(|(_, it)| it.1) {
-            if self.diary.elapsed() > began + HEALING {
+            if self.log.elapsed() > began + HEALING {
                 return Err(Broken::new("protection returns after damage", format!("{:?}", self.impact())));
             }
             self.continue_move();
             pause(Duration::from_secs(20)).await;
         }
-        self.ledger.count(if self.impact().unrestorable.is_empty() { "repaired damage" } else { "lasting damage" });
+        self.checker.count(if self.impact().unrestorable.is_empty() { "repaired damage" } else { "lasting damage" });
         self.require_true_claims(once_protected)
     }
 }

@@ -1,4 +1,4 @@
-//! Connects a depot's process to the cluster's service and to the depots that it reaches.
+//! Connects a depot's process to the coordinator's depot service and to the reachable peer depots.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,22 +30,22 @@ use strongroom_retention::order::Report;
 use super::Installation;
 use super::cluster::{Cluster, request, rpc};
 use super::damage::REPORTED;
-use super::judge::Ledger;
+use super::judge::Checker;
 use super::network::{Network, Region};
 use crate::installation::id;
 use crate::invariants::Broken;
-use crate::sites::depot::Beside;
+use crate::sites::depot::PeerDisks;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 
-/// What a depot's process reaches.
-struct Surroundings {
+/// A depot process's access to the coordinator and its peers.
+struct DepotEnvironment {
     region: Region,
     identity: PeerIdentity,
     cluster: Arc<Cluster>,
     network: Arc<Network>,
-    ledger: Arc<Ledger>,
-    peers: Beside,
+    checker: Arc<Checker>,
+    peers: PeerDisks,
     regions: Vec<(DepotId, Region)>,
     has_retention: bool,
 }
@@ -55,16 +55,16 @@ impl Installation {
         self.start_depot_with(region, None)
     }
 
-    /// The same with a fault at one of its disk operations.
+    /// Starts a region's depot, optionally with a fault at one of its disk operations.
     pub(super) fn start_depot_with(&self, region: Region, fault: Option<(usize, Fault)>) -> Result<(), Broken> {
         let Some((_, host)) = self.depots().find(|(its, host)| *its == region && !host.is_up()) else { return Ok(()) };
-        let around = Arc::new(Surroundings {
+        let around = Arc::new(DepotEnvironment {
             region,
             identity: region.identity("depot", host.id.0)?,
             cluster: Arc::clone(&self.cluster),
             network: Arc::clone(&self.network),
-            ledger: Arc::clone(&self.ledger),
-            peers: Beside(self.depots.iter().map(Arc::downgrade).collect()),
+            checker: Arc::clone(&self.checker),
+            peers: PeerDisks(self.depots.iter().map(Arc::downgrade).collect()),
             regions: self.depots().map(|(region, host)| (host.id, region)).collect(),
             has_retention: self.plan.has_retention,
         });
@@ -85,12 +85,12 @@ fn refusal(unanswered: &Unanswered) -> Refusal {
     Refusal::new(unanswered.code(), unanswered.to_string())
 }
 
-/// Repeats a request whose messages were lost. Replication can't wait on the simulation's only thread, so it does not pause.
+/// Retries a failed request twice, without backoff, because replication can't sleep on the simulation's only thread.
 fn retried<T>(ask: impl Fn() -> Result<T, Unanswered>) -> Result<T, Refusal> {
     ask().or_else(|_| ask()).or_else(|_| ask()).map_err(|error| refusal(&error))
 }
 
-impl Surroundings {
+impl DepotEnvironment {
     async fn send_heartbeats(&self, server: &Server) {
         let (mut beat, mut has_listed) = (HeartbeatRequest::default(), false);
         loop {
@@ -99,7 +99,7 @@ impl Surroundings {
                 for (charge, confirmed) in stored {
                     if server.find_confirmed(charge, confirmed).await.is_err() {
                         beat.set_verification(Verification::Failed);
-                        beat.failure_id = id(10, self.ledger.count("failed verification")).to_vec();
+                        beat.failure_id = id(10, self.checker.count("failed verification")).to_vec();
                     }
                 }
             }
@@ -111,7 +111,7 @@ impl Surroundings {
             match (needs_verification, beat.verification()) {
                 (Ok(true), Verification::Unspecified) | (_, Verification::Running) => {
                     beat.set_verification(self.verify(server).await);
-                    beat.failure_id = id(9, self.ledger.count("verification")).to_vec();
+                    beat.failure_id = id(9, self.checker.count("verification")).to_vec();
                 }
                 (Ok(false), _) => beat.set_verification(Verification::Unspecified),
                 _ => {}
@@ -124,7 +124,7 @@ impl Surroundings {
         let Ok(stored) = self.list(true) else { return Verification::Running };
         for (charge, confirmed) in stored {
             if server.verify_stored(charge, confirmed).await.is_err() {
-                self.ledger.count("failed verification");
+                self.checker.count("failed verification");
                 return Verification::Failed;
             }
         }
@@ -139,7 +139,7 @@ impl Surroundings {
     }
 }
 
-impl Neighbours for Surroundings {
+impl Neighbours for DepotEnvironment {
     fn holders(&self, charge: &Charge) -> Vec<(DepotId, Depot)> {
         let is_reached =
             |depot| self.regions.iter().any(|(id, region)| *id == depot && self.network.connects(self.region, *region));
@@ -148,7 +148,7 @@ impl Neighbours for Surroundings {
 }
 
 #[async_trait]
-impl Group for Surroundings {
+impl Group for DepotEnvironment {
     async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
         let asked = JudgeUploadRequest {
             source: opening.source.0.to_vec(),
@@ -187,7 +187,7 @@ impl Group for Surroundings {
 
     async fn report(&self, incident: Incident) {
         if let Suspect::Depot(depot) = incident.suspect {
-            self.ledger.accuse(depot, &incident);
+            self.checker.accuse(depot, &incident);
         }
     }
 
@@ -217,7 +217,7 @@ impl Group for Surroundings {
     async fn report_damage(&self, source: SourceId, report: DamageReport) -> Result<(), Refusal> {
         let asked = source_report(source, &report);
         retried(|| rpc!(self, Depots::report_damage, depots, asked.clone(), change_reply::Done))?;
-        self.ledger.count(if report.damaged.is_empty() { "finished check or repair" } else { REPORTED });
+        self.checker.count(if report.damaged.is_empty() { "finished check or repair" } else { REPORTED });
         Ok(())
     }
 
@@ -232,7 +232,7 @@ impl Group for Surroundings {
     async fn release_copies(&self, source: SourceId, first: u64, last: u64) -> Result<(), Refusal> {
         let asked = ReleaseCopiesRequest { source: source.0.to_vec(), first, last };
         retried(|| rpc!(self, Depots::release_copies, depots, asked.clone(), change_reply::Done))?;
-        self.ledger.count("released copies");
+        self.checker.count("released copies");
         Ok(())
     }
 

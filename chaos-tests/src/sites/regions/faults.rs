@@ -1,4 +1,4 @@
-//! Outages, drawn from the seed.
+//! Injects outages chosen from the seed.
 
 use std::time::Duration;
 
@@ -14,24 +14,24 @@ use crate::invariants::Broken;
 const SKEWS_S: [i64; 6] = [420, -420, 10_800, -10_800, 2_592_000, -2_592_000];
 /// Ten years.
 const LARGE_SKEWS_S: [i64; 2] = [315_576_000, -315_576_000];
-/// Within this time, a cluster that has lost one region protects a new snapshot.
+/// The time within which a cluster that has lost one region must protect a new snapshot.
 const FAILOVER_TIME: Duration = Duration::from_mins(10);
 
 impl Installation {
-    /// One or two faults, during which the source may be moved, and their end.
+    /// Injects one or two faults, may move the source while they last, and then ends them.
     pub(super) async fn outage(&mut self) -> Result<(), Broken> {
         if self.dice.in_a_thousand(400) {
             let errors = if self.plan.has_retention { &LARGE_SKEWS_S[..] } else { &SKEWS_S };
             let (region, skew_s) = (self.region(), self.dice.one_of(errors).copied().unwrap_or_default());
             self.network.set_clock(region, skew_s, self.dice.one_of(&[50, 100, 200]).copied().unwrap_or(100));
-            self.ledger.count("wrong clock");
+            self.checker.count("wrong clock");
         }
         let (region, is_single) = (self.region(), self.dice.in_a_thousand(600));
-        let is_lost = self.strike(region);
+        let is_lost = self.inject(region);
         if !is_single {
             self.wait_between(0, 60).await?;
             let second = self.region();
-            self.strike(second);
+            self.inject(second);
         }
         self.wait_between(0, 90).await?;
         if self.dice.in_a_thousand(400) {
@@ -40,7 +40,7 @@ impl Installation {
         }
         self.continue_move();
         self.check()?;
-        if is_single && is_lost && !self.plan.has_retention && !self.ledger.has_lost_a_disk() {
+        if is_single && is_lost && !self.plan.has_retention && !self.checker.has_lost_a_disk() {
             self.require_failover(region).await?;
         }
         self.wait_between(0, 90).await?;
@@ -56,26 +56,26 @@ impl Installation {
         self.dice.one_of(&Region::ALL).copied().unwrap_or(Region::Berlin)
     }
 
-    /// Returns whether the region's depot has stopped.
-    fn strike(&mut self, region: Region) -> bool {
+    /// Injects a random fault into a region. Returns whether the region's depot has stopped.
+    fn inject(&mut self, region: Region) -> bool {
         let kind = self.dice.below(10);
         match kind {
             0..=3 => {
-                self.ledger.count("lost region");
+                self.checker.count("lost region");
                 self.stop(region, Unsynced::BySeed);
             }
             4 => {
-                self.ledger.count("lost depot");
+                self.checker.count("lost depot");
                 self.stop_depot(region, Unsynced::BySeed);
             }
             5..=7 => {
-                self.ledger.count("isolated region");
+                self.checker.count("isolated region");
                 for other in Region::ALL {
                     self.network.cut(region, other);
                 }
             }
             _ => {
-                self.ledger.count("cut link");
+                self.checker.count("cut link");
                 let other = self.region();
                 self.network.cut(region, other);
             }
@@ -92,23 +92,24 @@ impl Installation {
         }
     }
 
-    /// If the source's agent runs, a new snapshot must get all its copies without the lost region and without a command.
+    /// If the source's agent is running, requires a new snapshot to get all its copies outside the lost region, with no
+    /// operator action.
     async fn require_failover(&self, lost: Region) -> Result<(), Broken> {
         let assignment = self.cluster.inspect(|member| Assignment::read(member.machine().rows())).flatten();
         let assignment = assignment.filter(|it| it.moves.current.is_none_or(|it| it.is_adopted));
         if !assignment.is_some_and(|it| self.agents.iter().any(|agent| agent.id == it.agent && agent.is_up())) {
             return Ok(());
         }
-        let (began, before) = (self.diary.elapsed(), self.ledger.newest());
+        let (began, before) = (self.log.elapsed(), self.checker.newest());
         let is_protected =
             |sequence| self.holders(sequence).filter(|it| *it != lost).count() >= self.plan.copies.into();
-        while !(before + 1..=self.ledger.newest()).any(is_protected) {
-            if self.diary.elapsed() > began + FAILOVER_TIME {
+        while !(before + 1..=self.checker.newest()).any(is_protected) {
+            if self.log.elapsed() > began + FAILOVER_TIME {
                 return Err(Broken::new("storage fails over", format!("no snapshot after {before} without {lost:?}")));
             }
             pause(Duration::from_secs(10)).await;
         }
-        self.ledger.count("protected during an outage");
+        self.checker.count("protected during an outage");
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! The invariants. They are checked against the depots' disks, and not against what the cluster believes.
+//! The invariants. They are checked against the depots' disks rather than the cluster's own records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -19,41 +19,41 @@ use super::retention::KEEP_LAST;
 use super::{Installation, lock};
 use crate::installation::SOURCE;
 use crate::invariants::Broken;
-use crate::sites::diary::Diary;
-use crate::sites::unfit;
+use crate::sites::diary::EventLog;
+use crate::sites::simulator_error;
 
-/// More than any run has.
+/// An upper bound on the number of snapshots in a run.
 const SNAPSHOTS_MAX: usize = 1_000;
 
-/// What was acknowledged, and what happened.
-pub(super) struct Ledger {
-    diary: Arc<Diary>,
+/// The checker's record of acknowledged operations and events.
+pub(super) struct Checker {
+    log: Arc<EventLog>,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    /// The heads whose commit an agent was told of.
+    /// The heads whose commit was acknowledged to an agent.
     committed: BTreeMap<u64, HeadHash>,
     /// The snapshots that were reported as stored or protected, and must stay restorable.
     stored: BTreeSet<u64>,
     emptied: Option<DepotId>,
     /// The depots in which a file was corrupted or deleted.
     damaged: BTreeSet<DepotId>,
-    /// The snapshots whose deletion was ordered. All others must stay restorable, those in the trash too.
+    /// The snapshots whose deletion was ordered. All others must stay restorable, including those in the trash.
     collected: Sequences,
     is_healing: bool,
     events: BTreeMap<&'static str, u64>,
 }
 
-impl Ledger {
-    pub(super) fn new(diary: &Arc<Diary>) -> Self {
-        Self { diary: Arc::clone(diary), state: Mutex::default() }
+impl Checker {
+    pub(super) fn new(log: &Arc<EventLog>) -> Self {
+        Self { log: Arc::clone(log), state: Mutex::default() }
     }
 
     /// Counts an event, and returns how often it has occurred.
     pub(super) fn count(&self, event: &'static str) -> u64 {
-        self.diary.note(event, &[]);
+        self.log.note(event, &[]);
         *lock(&self.state).events.entry(event).and_modify(|count| *count += 1).or_insert(1)
     }
 
@@ -62,7 +62,7 @@ impl Ledger {
     }
 
     pub(super) fn fail(&self, invariant: &'static str, seen: String) {
-        self.diary.find(Broken::new(invariant, seen));
+        self.log.record_violation(Broken::new(invariant, seen));
     }
 
     pub(super) fn committed(&self, signed_head: &[u8]) {
@@ -71,7 +71,7 @@ impl Ledger {
             return self.fail("no history forks", "a head without a known signer was committed".to_owned());
         };
         let (sequence, head) = (signed.head().sequence, signed.head().hash());
-        self.diary.note("commit", &sequence.to_le_bytes());
+        self.log.note("commit", &sequence.to_le_bytes());
         if lock(&self.state).committed.insert(sequence, head).is_some_and(|other| other != head) {
             self.fail("no history forks", format!("two snapshots were committed as number {sequence}"));
         }
@@ -106,12 +106,12 @@ impl Ledger {
         lock(&self.state).is_healing
     }
 
-    /// Records what was collected, and checks that the policy allowed it.
+    /// Records the collected snapshots, and checks that the policy allowed their collection.
     pub(super) fn note_tombstones(&self, tombstones: &Tombstones) {
         let new = tombstones.collected.without(&lock(&self.state).collected);
         for sequence in new.numbers() {
             self.count("collected snapshot");
-            // The ledger may not have heard of the newest commit yet.
+            // The newest commit may not have been recorded here yet.
             if sequence + u64::from(KEEP_LAST) > self.newest() + 1 {
                 self.fail("retained snapshots stay", format!("snapshot {sequence} is among the last ones"));
             }
@@ -146,7 +146,7 @@ impl Installation {
         self.depots().filter(move |(_, host)| holds(&host.depot(), sequence)).map(|(region, _)| region)
     }
 
-    /// The catalogue's heads, and whether it calls each snapshot protected.
+    /// Returns the catalogue's heads, and whether it lists each snapshot as protected.
     pub(super) fn catalogue(&self) -> Result<BTreeMap<u64, (HeadHash, bool)>, Broken> {
         let read = self.cluster.inspect(|member| {
             let rows = member.machine().rows();
@@ -156,31 +156,31 @@ impl Installation {
                 .collect()
         });
         read.unwrap_or_else(|| Ok(BTreeMap::new()))
-            .map_err(|error: strongroom_coordinator::state::Unreadable| unfit(&error))
+            .map_err(|error: strongroom_coordinator::state::Unreadable| simulator_error(&error))
     }
 
     /// Empties a depot's disk, once in a run. Only snapshots that were not protected by a second copy may be lost with it.
     pub(super) fn lose_disk(&self, region: Region) -> Result<(), Broken> {
-        let Some((_, host)) = self.depots().find(|(its, _)| *its == region && !self.ledger.has_lost_a_disk()) else {
+        let Some((_, host)) = self.depots().find(|(its, _)| *its == region && !self.checker.has_lost_a_disk()) else {
             return Ok(());
         };
         let catalogue = self.catalogue()?;
         host.lose_disk();
-        self.ledger.count("lost disk");
+        self.checker.count("lost disk");
         let is_redundant = |sequence: &u64| self.plan.copies > 1 && catalogue.get(sequence).is_some_and(|it| it.1);
-        let mut state = lock(&self.ledger.state);
+        let mut state = lock(&self.checker.state);
         state.emptied = Some(host.id);
         state.stored.retain(|sequence| is_redundant(sequence) || self.holders(*sequence).next().is_some());
         Ok(())
     }
 
-    /// The invariants that hold at every moment.
+    /// Checks the invariants that must hold at all times.
     pub(super) fn check(&self) -> Result<(), Broken> {
-        self.diary.found()?;
+        self.log.check_violation()?;
         let catalogue = self.catalogue()?;
         self.check_pruning(&catalogue.keys().copied().collect())?;
-        self.ledger.note_tombstones(&self.tombstones().unwrap_or_default());
-        let mut state = lock(&self.ledger.state);
+        self.checker.note_tombstones(&self.tombstones().unwrap_or_default());
+        let mut state = lock(&self.checker.state);
         let mut heads = state.committed.clone();
         for (sequence, (head, is_protected)) in &catalogue {
             if heads.insert(*sequence, *head).is_some_and(|acknowledged| acknowledged != *head) {
@@ -189,15 +189,15 @@ impl Installation {
             state.stored.extend((*is_protected && self.plan.copies > 1).then_some(*sequence));
         }
         for (region, host) in self.depots() {
-            let (depot, unfit) = (host.depot(), |error| unfit(&error));
-            let sequences = depot.sequences(SOURCE).map_err(unfit)?;
+            let (depot, simulator_error) = (host.depot(), |error| simulator_error(&error));
+            let sequences = depot.sequences(SOURCE).map_err(simulator_error)?;
             if region == Region::Ohio
                 && !(sequences.is_empty() && depot.backend().list_packs().is_ok_and(|it| it.items.is_empty()))
             {
                 return Err(Broken::new("copies stay within the policy", "Ohio holds data".to_owned()));
             }
             for sequence in sequences {
-                let manifest = depot.read_manifest(SOURCE, sequence).map_err(unfit)?;
+                let manifest = depot.read_manifest(SOURCE, sequence).map_err(simulator_error)?;
                 let head = manifest.claimed_head();
                 let follows = heads.get(&(sequence - 1)).is_none_or(|previous| head.previous == Some(*previous));
                 if *heads.entry(sequence).or_insert_with(|| head.hash()) != head.hash() || !follows {
@@ -213,7 +213,7 @@ impl Installation {
     /// Whether a snapshot newer than `after` is stored, and every acknowledged one up to it has all its copies.
     pub(super) fn is_protected(&self, after: u64) -> Result<(), String> {
         let catalogue = self.catalogue().map_err(|broken| broken.to_string())?;
-        let state = lock(&self.ledger.state);
+        let state = lock(&self.checker.state);
         let next = state.stored.range(after + 1..).next().ok_or_else(|| format!("no snapshot follows {after}"))?;
         for sequence in state.stored.range(..=next).filter(|it| !state.collected.contains(**it)) {
             let holders: Vec<Region> = self.holders(*sequence).collect();
@@ -224,10 +224,10 @@ impl Installation {
         Ok(())
     }
 
-    /// Reads every byte of every depot.
+    /// Scrubs every depot.
     pub(super) fn verify_depots(&self) -> Result<(), Broken> {
         for (region, host) in self.depots() {
-            let findings = scrub(&host.depot(), &[], &mut |_, _| ()).map_err(|error| unfit(&error))?.findings;
+            let findings = scrub(&host.depot(), &[], &mut |_, _| ()).map_err(|error| simulator_error(&error))?.findings;
             if !findings.is_empty() {
                 return Err(Broken::new("depots are sound", format!("{region:?}: {findings:?}")));
             }

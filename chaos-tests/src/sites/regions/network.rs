@@ -10,8 +10,8 @@ use strongroom_platform::tls::PeerIdentity;
 
 use super::lock;
 use crate::invariants::Broken;
-use crate::sites::diary::Diary;
-use crate::sites::{links, unfit};
+use crate::sites::diary::EventLog;
+use crate::sites::{links, simulator_error};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Region {
@@ -43,24 +43,24 @@ impl Region {
         }
     }
 
-    /// The identity of a host in it.
+    /// Returns the identity of a host in this region.
     pub(super) fn identity(self, role: &str, id: [u8; 16]) -> Result<PeerIdentity, Broken> {
-        links::peer(self.name(), role, id).map_err(|error| unfit(&error))
+        links::peer(self.name(), role, id).map_err(|error| simulator_error(&error))
     }
 }
 
-/// What connects the regions.
+/// The partitions between regions, and each region's clock.
 pub(super) struct Network {
     cut: Mutex<BTreeSet<(Region, Region)>>,
     clocks: BTreeMap<Region, Arc<RegionClock>>,
-    diary: Arc<Diary>,
+    log: Arc<EventLog>,
 }
 
 impl Network {
-    pub(super) fn new(diary: &Arc<Diary>) -> Self {
+    pub(super) fn new(log: &Arc<EventLog>) -> Self {
         let setting = Setting { since: Duration::ZERO, reading: Duration::ZERO, pace_percent: 100, skew_s: 0 };
-        let clock = |region| (region, Arc::new(RegionClock { diary: Arc::clone(diary), setting: Mutex::new(setting) }));
-        Self { cut: Mutex::default(), clocks: Region::ALL.map(clock).into(), diary: Arc::clone(diary) }
+        let clock = |region| (region, Arc::new(RegionClock { log: Arc::clone(log), setting: Mutex::new(setting) }));
+        Self { cut: Mutex::default(), clocks: Region::ALL.map(clock).into(), log: Arc::clone(log) }
     }
 
     pub(super) fn connects(&self, one: Region, other: Region) -> bool {
@@ -76,14 +76,14 @@ impl Network {
     }
 
     pub(super) fn clock(&self, region: Region) -> Arc<dyn Clock> {
-        self.clocks.get(&region).map_or_else(|| Arc::clone(&self.diary) as _, |clock| Arc::clone(clock) as _)
+        self.clocks.get(&region).map_or_else(|| Arc::clone(&self.log) as _, |clock| Arc::clone(clock) as _)
     }
 
-    /// Makes a region's wall clock jump, and its monotonic clock run at another pace.
+    /// Offsets a region's wall clock and changes the rate of its monotonic clock.
     pub(super) fn set_clock(&self, region: Region, skew_s: i64, pace_percent: u32) {
         if let Some(clock) = self.clocks.get(&region) {
             let reading = clock.reading();
-            *lock(&clock.setting) = Setting { since: self.diary.elapsed(), reading, pace_percent, skew_s };
+            *lock(&clock.setting) = Setting { since: self.log.elapsed(), reading, pace_percent, skew_s };
         }
     }
 
@@ -95,13 +95,13 @@ impl Network {
 }
 
 struct RegionClock {
-    diary: Arc<Diary>,
+    log: Arc<EventLog>,
     setting: Mutex<Setting>,
 }
 
 #[derive(Clone, Copy)]
 struct Setting {
-    /// When it was set, and what the monotonic clock read then.
+    /// The virtual time at which the clock was set. `reading` is its monotonic value at that time.
     since: Duration,
     reading: Duration,
     pace_percent: u32,
@@ -111,13 +111,13 @@ struct Setting {
 impl RegionClock {
     fn reading(&self) -> Duration {
         let setting = *lock(&self.setting);
-        setting.reading + self.diary.elapsed().saturating_sub(setting.since) * setting.pace_percent / 100
+        setting.reading + self.log.elapsed().saturating_sub(setting.since) * setting.pace_percent / 100
     }
 }
 
 impl Clock for RegionClock {
     fn wall(&self) -> WallTime {
-        WallTime(self.diary.wall().0 + lock(&self.setting).skew_s * 1_000_000)
+        WallTime(self.log.wall().0 + lock(&self.setting).skew_s * 1_000_000)
     }
 
     fn monotonic(&self) -> MonotonicTime {

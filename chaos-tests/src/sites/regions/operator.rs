@@ -1,4 +1,4 @@
-//! What an operator does: set the cluster up, and move the source to the other agent.
+//! The simulated operator, which sets up the cluster and moves the source between agents.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use strongroom_failover::placement::Settings;
 use strongroom_platform::clock::pause;
 
 use super::Installation;
-use super::agent::{Agent, Tenure, signing_key};
+use super::agent::{Agent, Ownership, signing_key};
 use super::network::Region;
 use super::retention::{KEEP_LAST, activation};
 use crate::installation::{self as named, SOURCE, mint, name, spend};
@@ -33,7 +33,7 @@ use crate::invariants::Broken;
 
 const SESSION: ClientSession = ClientSession([7; 16]);
 
-/// Who has the source, its moves, and its newest snapshot.
+/// The source's current agent, its moves and its newest snapshot.
 pub(super) struct Assignment {
     pub(super) agent: AgentId,
     pub(super) moves: MoveRow,
@@ -143,7 +143,7 @@ impl Installation {
         Some(commands)
     }
 
-    /// Returns `None` if a command was rejected, or its outcome is unknown.
+    /// Submits a command. Returns `None` if it was rejected or its outcome is unknown.
     pub(super) fn submit(&mut self, from: Region, command: Command) -> Option<()> {
         self.requests += 1;
         let sequence = Sequence(self.requests);
@@ -160,13 +160,13 @@ impl Installation {
         Some(())
     }
 
-    /// The assignment, as the leader reports it to an agent's host.
+    /// Reads the source's assignment from the leader, through an agent's host.
     fn assignment(&self, agent: &Agent) -> Option<Assignment> {
         let read = async |it: &super::cluster::Services| it.engine.read(Assignment::read).await.ok()?.ok()?.map(Ok);
         agent.is_up().then(|| self.cluster.call(agent.region, read).ok()).flatten()
     }
 
-    /// Fences the source's agent from the other one's host, if that reaches a leader.
+    /// Fences the source's agent from the other agent's host, if that host can reach a leader.
     pub(super) fn begin_move(&mut self) {
         let found = self.agents.iter().find_map(|agent| {
             let from = self.assignment(agent)?.agent;
@@ -178,7 +178,7 @@ impl Installation {
         }
     }
 
-    /// Adopts or cancels a fenced source, if its new agent's host reaches a leader.
+    /// Completes or cancels the move of a fenced source, if the new agent's host can reach a leader.
     pub(super) fn continue_move(&mut self) -> Option<()> {
         let is_cancelled = self.dice.in_a_thousand(150);
         let (agent, assignment) = self.agents.iter().find_map(|agent| {
@@ -190,12 +190,12 @@ impl Installation {
             ("cancelled move", MoveStep::Cancel)
         } else {
             let moves = u8::try_from(assignment.moves.former_signers.len() + 1).ok()?;
-            agent.adopt(Tenure { moves, base: assignment.newest }, self).map_err(|it| self.diary.find(it)).ok()?;
+            agent.adopt(Ownership { moves, base: assignment.newest }, self).map_err(|it| self.log.record_violation(it)).ok()?;
             let signer = PublicKey::new(signing_key(moves).ok()?.verifying_key().as_bytes()).ok()?;
             (if moves > 1 { "move back" } else { "move" }, MoveStep::Adopt { signer, host_group: HostGroup([1; 16]) })
         };
         self.submit(region, MoveSource { source: SOURCE, to, step }.into())?;
-        self.ledger.count(event);
+        self.checker.count(event);
         Some(())
     }
 }

@@ -1,5 +1,6 @@
-//! Retention in a run: the leader's passes, an operator who holds and undoes, slow restores, and depots that are killed at
-//! any disk operation. It keeps its own record of what must stay restorable.
+//! Simulates retention: the leader's retention passes, an operator who places holds and undoes deletions, slow
+//! restores, and depots that are killed at any disk operation. It tracks independently which snapshots must stay
+//! restorable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
@@ -24,20 +25,20 @@ use super::network::Region;
 use crate::installation::SOURCE;
 use crate::invariants::Broken;
 
-/// The snapshots that the policy keeps.
+/// The number of most recent snapshots that the policy keeps.
 pub(super) const KEEP_LAST: u32 = 2;
 const TRASH_MS: u64 = 40_000;
 /// The longest time between two actions of the operator.
 const STEP: Duration = Duration::from_secs(10);
 
-/// What the operator has done that is still in effect.
+/// The operator's actions that are still in effect.
 #[derive(Default)]
 pub(super) struct Operations {
     /// The snapshots under an acknowledged hold, by the hold's id.
     held: BTreeMap<u32, u64>,
     restores: Vec<Restore>,
-    /// The depots that are killed at one of their next disk operations.
-    doomed: BTreeSet<Region>,
+    /// The depots that will be killed at an upcoming disk operation.
+    armed_depots: BTreeSet<Region>,
     next_hold: u32,
 }
 
@@ -46,7 +47,7 @@ struct Restore {
     region: Region,
     sequence: u64,
     ends: Duration,
-    /// The depot's process. The restore fails with it.
+    /// The depot's server. The restore is aborted if that process stops.
     server: Weak<Server>,
     _reading: ReadGuard,
 }
@@ -66,19 +67,19 @@ pub(super) fn activation() -> [Command; 3] {
 }
 
 impl Installation {
-    /// The tombstones of the member that has applied most; `None` if no member runs.
+    /// Returns the tombstones of the member with the highest applied index, or `None` if no member is running.
     pub(super) fn tombstones(&self) -> Option<Tombstones> {
         self.cluster.inspect(|member| retention::tombstones(member.machine().rows(), SOURCE).ok()).flatten()
     }
 
-    /// Lets time pass. In a run with retention, the operator and the leader are at work meanwhile.
+    /// Sleeps for `duration`. In a run with retention, the operator and the leader keep working meanwhile.
     pub(super) async fn wait(&mut self, duration: Duration) -> Result<(), Broken> {
         if !self.plan.has_retention {
             pause(duration).await;
             return Ok(());
         }
-        let end = self.diary.elapsed() + duration;
-        while let Some(left) = end.checked_sub(self.diary.elapsed()).filter(|left| !left.is_zero()) {
+        let end = self.log.elapsed() + duration;
+        while let Some(left) = end.checked_sub(self.log.elapsed()).filter(|left| !left.is_zero()) {
             pause(left.min(STEP)).await;
             self.check_operations()?;
             self.operate()?;
@@ -90,8 +91,8 @@ impl Installation {
         let from = self.region();
         drop(self.cluster.call(from, async |it| Some(apply_all(&it.engine).await)));
         let Some(tombstones) = self.tombstones() else { return Ok(()) };
-        self.ledger.note_tombstones(&tombstones);
-        let retained = Sequences::range(1, self.ledger.newest()).without(&tombstones.forgotten);
+        self.checker.note_tombstones(&tombstones);
+        let retained = Sequences::range(1, self.checker.newest()).without(&tombstones.forgotten);
         let Some(oldest) = retained.numbers().find(|it| !self.operations.held.values().any(|held| held == it)) else {
             return Ok(());
         };
@@ -102,11 +103,11 @@ impl Installation {
                 let newest =
                     tombstones.forgotten.without(&tombstones.collected).last().map(|it| Sequences::range(it, it));
                 if newest.and_then(|it| self.submit(from, change(Change::Undo(it)))).is_some() {
-                    self.ledger.count("undo");
+                    self.checker.count("undo");
                 }
             }
             3 | 4 => self.begin_restore(from, oldest),
-            5 | 6 if !self.ledger.is_healing() => self.doom(from)?,
+            5 | 6 if !self.checker.is_healing() => self.arm_depot_kill(from)?,
             7..=12 => self.resume(from),
             _ => {}
         }
@@ -118,7 +119,7 @@ impl Installation {
         self.operations.next_hold += 1;
         let id = self.operations.next_hold;
         if self.submit(from, change(Change::AddHold { id, scope: Scope::Snapshot(sequence), reason })).is_some() {
-            self.ledger.count("hold");
+            self.checker.count("hold");
             self.operations.held.insert(id, sequence);
         }
     }
@@ -135,12 +136,12 @@ impl Installation {
             retention::state(rows, SOURCE, retention::now(rows, stamp.accrued_ms, stamp.wall, false).ok()?).ok()??.pause
         });
         if pause.flatten().and_then(|_| self.submit(from, change(Change::Resume))).is_some() {
-            self.ledger.count("resumed deletion");
+            self.checker.count("resumed deletion");
         }
     }
 
     fn begin_restore(&mut self, region: Region, sequence: u64) {
-        let ends = self.diary.elapsed() + self.seconds(30, 400);
+        let ends = self.log.elapsed() + self.seconds(30, 400);
         let host = self.depots().find(|(its, host)| *its == region && holds(&host.depot(), sequence));
         if let Some(server) = host.and_then(|(_, host)| host.server()) {
             let (reading, server) = (server.begin_read(SOURCE), std::sync::Arc::downgrade(&server));
@@ -148,25 +149,25 @@ impl Installation {
         }
     }
 
-    /// Restarts a running depot so that it dies at a disk operation, or revives one that was started so.
-    fn doom(&mut self, region: Region) -> Result<(), Broken> {
+    /// Restarts a running depot with a fault that kills it at a random disk operation.
+    fn arm_depot_kill(&mut self, region: Region) -> Result<(), Broken> {
         if !self.depots().any(|(its, host)| its == region && host.is_up()) {
             return Ok(());
         }
         self.stop_depot(region, Unsynced::BySeed);
-        self.operations.doomed.insert(region);
-        self.ledger.count("killed depot");
+        self.operations.armed_depots.insert(region);
+        self.checker.count("killed depot");
         let at = usize::try_from(self.dice.between(10, 150)).unwrap_or_default();
         self.start_depot_with(region, Some((at, Fault::Kill)))
     }
 
     fn check_operations(&mut self) -> Result<(), Broken> {
-        for region in std::mem::take(&mut self.operations.doomed) {
+        for region in std::mem::take(&mut self.operations.armed_depots) {
             self.stop_depot(region, Unsynced::BySeed);
             self.start_depot(region)?;
         }
         let tombstones = self.tombstones().unwrap_or_default();
-        // A member that lags may know of a deletion, but not yet of the hold that took it back. None is ever collected.
+        // A lagging member may see a held snapshot as forgotten, but a held snapshot is never collected.
         if let Some(held) = self.operations.held.values().find(|held| tombstones.collected.contains(**held)) {
             return Err(Broken::new("a hold beats every rule", format!("snapshot {held} was collected")));
         }
@@ -184,10 +185,10 @@ impl Installation {
                     format!("{region:?} deleted snapshot {sequence} during a read"),
                 ));
             }
-            if self.diary.elapsed() < ends {
+            if self.log.elapsed() < ends {
                 self.operations.restores.push(restore);
             } else {
-                self.ledger.count(if tombstones.collected.contains(sequence) {
+                self.checker.count(if tombstones.collected.contains(sequence) {
                     "restore that outlasted the trash"
                 } else {
                     "restore"
@@ -206,12 +207,12 @@ impl Installation {
             return Err(Broken::new("only collected history is pruned", seen));
         }
         if absent.ranges().iter().any(|(first, _)| *first > 2) {
-            self.ledger.count("gap after a retained snapshot");
+            self.checker.count("gap after a retained snapshot");
         }
         Ok(())
     }
 
-    /// Whether the depots have deleted the packs and manifests of the snapshots that were collected by the given time.
+    /// Checks that the depots have deleted the packs and prunable manifests of the `collected` snapshots.
     pub(super) fn has_freed(&self, collected: &Sequences) -> Result<(), String> {
         let prunable = Tombstones { collected: collected.clone(), ..Tombstones::default() }.prunable();
         for (region, host) in self.depots() {

@@ -1,4 +1,4 @@
-//! The steward: sets the installation up, and then looks after people and tokens.
+//! The administrator actor, which registers the hosts and the source, and then manages operators and tokens.
 
 use std::collections::BTreeSet;
 
@@ -12,56 +12,56 @@ use strongroom_coordinator::state::{Answer, Command, Outcome, Refusal};
 use strongroom_core::id::{CertificateSerial, TokenId};
 use strongroom_core::time::WallTime;
 
-use super::guest::guest;
-use super::{Actor, Book, unexpected};
+use super::guest::joiner_identity;
+use super::{Actor, SharedState, unexpected};
 use crate::installation::{self, DEPOTS, REGIONS, SOURCE, contract, id, mint, name, subject};
-use crate::invariants::{Broken, Deeds};
+use crate::invariants::{Broken, ActorChecks};
 
-/// Nobody signs anything here.
+/// A placeholder key. This simulation signs nothing.
 const ANY_KEY: [u8; 32] = [1; 32];
 /// Copies of each pack.
 const COPIES: u8 = 2;
-/// Commands that set the installation up.
-const INSTALLING: u64 = 13;
-/// The place of somebody who stays among them.
+/// Number of set-up commands.
+const SETUP_COMMANDS: u64 = 13;
+/// The set-up step that adds the permanent operator.
 const FIRST_OPERATOR: u64 = 5;
-/// Commands of one round after that.
+/// Number of commands in each round after the set-up.
 const ROUND: u64 = 8;
 
-/// How far it is.
+/// The administrator, with the number of commands that it has completed.
 #[derive(Default)]
-pub(super) struct Steward {
+pub(super) struct Administrator {
     done: u64,
 }
 
-impl Actor for Steward {
-    fn next(&mut self, _book: &Book, deeds: &Deeds, now_ms: u64) -> Option<Command> {
-        match self.done.checked_sub(INSTALLING) {
+impl Actor for Administrator {
+    fn next(&mut self, _book: &SharedState, checks: &ActorChecks, now_ms: u64) -> Option<Command> {
+        match self.done.checked_sub(SETUP_COMMANDS) {
             None => install(self.done, now_ms),
-            Some(done) => look_after(done / ROUND, done % ROUND, deeds, now_ms),
+            Some(done) => routine_command(done / ROUND, done % ROUND, checks, now_ms),
         }
     }
 
-    fn told(&mut self, book: &mut Book, deeds: &mut Deeds, command: &Command, outcome: &Outcome) -> Result<(), Broken> {
+    fn on_outcome(&mut self, shared: &mut SharedState, checks: &mut ActorChecks, command: &Command, outcome: &Outcome) -> Result<(), Broken> {
         match (command, outcome) {
-            // Who was denied gets no certificate.
+            // A denied identity gets no certificate.
             (Command::IssueCertificate(_), Outcome::Rejected(Refusal::Denied))
             | (Command::FenceUpload(_), Outcome::Rejected(Refusal::Fenced(_))) => {}
             (Command::IssueCertificate(_), _) => return Err(unexpected(command, outcome)),
-            (Command::FenceUpload(_), Outcome::Done(Answer::Epoch(epoch))) => deeds.fences.opened(*epoch),
+            (Command::FenceUpload(_), Outcome::Done(Answer::Epoch(epoch))) => checks.fences.opened(*epoch),
             (_, Outcome::Done(_)) => {}
             _ => return Err(unexpected(command, outcome)),
         }
         self.done += 1;
-        book.is_installed = self.done >= INSTALLING;
-        if book.is_installed && matches!(command, Command::MintToken(_)) {
-            book.tokens += 1;
+        shared.is_installed = self.done >= SETUP_COMMANDS;
+        if shared.is_installed && matches!(command, Command::MintToken(_)) {
+            shared.tokens += 1;
         }
         Ok(())
     }
 }
 
-/// The installation, and somebody who stays, before anybody joins.
+/// Returns one set-up command. The permanent operator is added before any host enrols.
 fn install(step: u64, now_ms: u64) -> Option<Command> {
     if step == FIRST_OPERATOR {
         return Some(operator(0, BTreeSet::from([OperatorRole::Operator]))?.into());
@@ -79,10 +79,11 @@ fn operator(number: u64, roles: BTreeSet<OperatorRole>) -> Option<AddOperator> {
     })
 }
 
-/// Somebody comes, rises and goes; two guests may come and one of an earlier round is denied; terms change.
-fn look_after(round: u64, step: u64, deeds: &Deeds, now_ms: u64) -> Option<Command> {
+/// Returns one command of a round, which creates a token; adds, promotes and removes an operator; changes the backup
+/// policy; denies a joiner of the previous round and requests a certificate for it; and fences the upload.
+fn routine_command(round: u64, step: u64, checks: &ActorChecks, now_ms: u64) -> Option<Command> {
     let AddOperator { name, subject, roles } = operator(round + 1, BTreeSet::from([OperatorRole::Auditor]))?;
-    let denied = guest(1, round)?.subject;
+    let denied = joiner_identity(1, round)?.subject;
     Some(match step {
         0 => mint(token(round + 1), JoinRole::Agent, REGIONS[0], now_ms)?.into(),
         1 => AddOperator { name, subject, roles }.into(),
@@ -94,11 +95,11 @@ fn look_after(round: u64, step: u64, deeds: &Deeds, now_ms: u64) -> Option<Comma
             let serial = CertificateSerial(id(8, round));
             IssueCertificate { serial, subject: denied, not_after: WallTime(0), ground: Ground::Founding }.into()
         }
-        _ => FenceUpload { source: SOURCE, epoch: deeds.fences.newest() }.into(),
+        _ => FenceUpload { source: SOURCE, epoch: checks.fences.newest() }.into(),
     })
 }
 
-/// The token of a round, from the first.
+/// Returns the token id of a round. Rounds start at 1.
 pub(super) fn token(round: u64) -> TokenId {
     TokenId((round | 1 << 63).to_be_bytes())
 }

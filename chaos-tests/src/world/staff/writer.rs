@@ -1,8 +1,8 @@
-//! A writer: brings snapshots of the source, with their packs and the depots' receipts.
+//! An actor that commits snapshots of the source, with their packs and the depots' receipts.
 //!
-//! There are two, and neither knows of the other. The first does what the scheduler starts, and has the receipts before the
-//! head; the second is the same agent on a machine that was given up, comes now and then without a run, and has the head
-//! before the receipts. Whoever opens an upload fences the other off.
+//! There are two writers, unaware of each other. The first performs scheduled runs and registers the receipts before it
+//! commits the head. The second is the same agent on an abandoned machine: it uploads occasionally without a run, and
+//! commits the head before the receipts. Opening an upload fences the other writer.
 
 use strongroom_coordinator::state::base::bytes::Signature;
 use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
@@ -17,16 +17,16 @@ use strongroom_coordinator::state::{Answer, Command, Outcome, Refusal};
 use strongroom_core::id::{HeadHash, MerkleRoot, PackId, RunId, SnapshotId, SnapshotRoot, UploadId};
 use strongroom_core::manifest::ClassTags;
 
-use super::{Actor, Book, Chain, unexpected};
+use super::{Actor, SharedState, Chain, unexpected};
 use crate::installation::{AGENT, DEPOTS, SOURCE, id};
-use crate::invariants::{Broken, Deeds};
+use crate::invariants::{Broken, ActorChecks};
 
-/// Packs that a head needs at most.
+/// Maximum number of packs that a head needs.
 const PACKS_MAX: usize = 4;
-/// How often the second writer looks on before it comes again.
-const RESTS: u64 = 6;
+/// Number of idle polls between the second writer's uploads.
+const IDLE_POLLS: u64 = 6;
 
-/// What a writer does next.
+/// A writer's next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Rest(u64),
@@ -41,15 +41,15 @@ enum Stage {
 pub(super) struct Writer {
     number: u8,
     stage: Stage,
-    /// Which upload this is.
+    /// The number of the current upload.
     round: u64,
     epoch: u64,
     seen: ScheduleSeen,
-    /// Heads that it has tried to bring.
+    /// The number of heads that the writer has tried to commit.
     heads: u64,
-    /// The chain as it is if the head under way is taken.
+    /// The chain that results if the head in flight is committed.
     draft: Chain,
-    /// The newest epoch that anybody had been told of when that head was sent for the first time.
+    /// The newest epoch reported to any client when that head was first sent.
     newest: u64,
 }
 
@@ -87,10 +87,10 @@ impl Writer {
         Some(RegisterReceipt { depot, source: SOURCE, epoch: self.epoch, root, packs: vec![pack], signature })
     }
 
-    /// The next head on what is known of the chain, with one pack more.
-    fn commit(&mut self, book: &Book, newest: u64) -> CommitSnapshot {
+    /// Builds the next head on the known chain, adding one pack.
+    fn commit(&mut self, shared: &SharedState, newest: u64) -> CommitSnapshot {
         self.heads += 1;
-        let (pack, snapshot, before) = (self.pack(), self.snapshot(), &book.chain);
+        let (pack, snapshot, before) = (self.pack(), self.snapshot(), &shared.chain);
         let is_full = before.packs.len() >= PACKS_MAX;
         let dropped: Vec<PackId> = before.packs.iter().copied().take(usize::from(is_full)).collect();
         let mut packs = before.packs.clone();
@@ -124,7 +124,7 @@ impl Writer {
         }
     }
 
-    /// What follows a stage, if all went well.
+    /// Returns the stage that follows the success of `stage`.
     const fn after(&self, stage: Stage) -> Stage {
         match (stage, self.has_runs()) {
             (Stage::Rest(_), false) | (Stage::Start, _) => Stage::Open,
@@ -137,20 +137,20 @@ impl Writer {
         }
     }
 
-    /// A head was taken, or not.
-    fn committed(&mut self, book: &mut Book, deeds: &mut Deeds, outcome: &Outcome) -> Result<Stage, Broken> {
+    /// Handles the outcome of a commit and returns the next stage.
+    fn committed(&mut self, shared: &mut SharedState, checks: &mut ActorChecks, outcome: &Outcome) -> Result<Stage, Broken> {
         let (snapshot, failed) = (self.snapshot(), RunOutcome::Failed { code: 1 });
         match outcome {
             Outcome::Done(Answer::Protected(is_protected)) => {
-                deeds.fences.committed(self.draft.sequence, self.epoch, self.newest)?;
-                deeds.protection.committed(snapshot, self.draft.packs.clone(), *is_protected);
-                book.chain = self.draft.clone();
+                checks.fences.committed(self.draft.sequence, self.epoch, self.newest)?;
+                checks.protection.committed(snapshot, self.draft.packs.clone(), *is_protected);
+                shared.chain = self.draft.clone();
                 let succeeded = Stage::Finish(RunOutcome::Succeeded { snapshot });
                 Ok(if self.has_runs() { succeeded } else { self.after(Stage::Commit) })
             }
             Outcome::Rejected(Refusal::Fenced(_)) if self.has_runs() => Ok(Stage::Finish(failed)),
             Outcome::Rejected(Refusal::Fenced(_)) => Ok(Stage::Close),
-            // Another head was taken, whose writer has not been told yet.
+            // Another head was committed, and its writer has not received the response yet.
             Outcome::Rejected(Refusal::ChainBroken) => Ok(Stage::Commit),
             _ => Err(Broken::new("staff", format!("{outcome:?} came of {snapshot:?}"))),
         }
@@ -158,13 +158,13 @@ impl Writer {
 }
 
 impl Actor for Writer {
-    fn next(&mut self, book: &Book, deeds: &Deeds, _now_ms: u64) -> Option<Command> {
-        if !book.is_installed {
+    fn next(&mut self, shared: &SharedState, checks: &ActorChecks, _now_ms: u64) -> Option<Command> {
+        if !shared.is_installed {
             return None;
         }
         match self.stage {
             Stage::Rest(times) => {
-                self.stage = if times < RESTS { Stage::Rest(times + 1) } else { Stage::Open };
+                self.stage = if times < IDLE_POLLS { Stage::Rest(times + 1) } else { Stage::Open };
                 None
             }
             Stage::Start => {
@@ -176,22 +176,22 @@ impl Actor for Writer {
                 Some(OpenUpload { upload: self.upload(), source: SOURCE, agent: AGENT, run }.into())
             }
             Stage::Receipt(depot) => Some(self.receipt(depot)?.into()),
-            Stage::Commit => Some(self.commit(book, deeds.fences.newest()).into()),
+            Stage::Commit => Some(self.commit(shared, checks.fences.newest()).into()),
             Stage::Finish(outcome) => Some(FinishRun { run: self.run(), outcome }.into()),
             Stage::Close => Some(CloseUpload { source: SOURCE, upload: self.upload(), epoch: self.epoch }.into()),
         }
     }
 
-    fn told(&mut self, book: &mut Book, deeds: &mut Deeds, command: &Command, outcome: &Outcome) -> Result<(), Broken> {
+    fn on_outcome(&mut self, shared: &mut SharedState, checks: &mut ActorChecks, command: &Command, outcome: &Outcome) -> Result<(), Broken> {
         self.stage = match (command, outcome) {
-            (Command::CommitSnapshot(_), _) => self.committed(book, deeds, outcome)?,
+            (Command::CommitSnapshot(_), _) => self.committed(shared, checks, outcome)?,
             (Command::OpenUpload(_), Outcome::Done(Answer::Epoch(epoch))) => {
                 self.epoch = *epoch;
-                deeds.fences.opened(*epoch);
+                checks.fences.opened(*epoch);
                 self.after(self.stage)
             }
             (Command::RegisterReceipt(receipt), Outcome::Done(_)) => {
-                deeds.protection.receipted(&receipt.packs, receipt.depot);
+                checks.protection.receipted(&receipt.packs, receipt.depot);
                 self.after(self.stage)
             }
             (Command::StartRun(start), Outcome::Done(_)) => {

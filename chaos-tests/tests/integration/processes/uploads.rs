@@ -1,4 +1,5 @@
-//! An agent, two depots and the coordinator, over real sockets: a snapshot is protected, and nobody gets past the group.
+//! Runs an agent, two depots and the coordinator over real sockets. A snapshot becomes protected, and depots reject
+//! uploads that the coordinator has not authorised.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -43,7 +44,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tonic::transport::Channel;
 
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 const SOURCE: SourceId = SourceId([2; 16]);
 const DOMAIN: DomainId = DomainId([3; 16]);
 const PROFILE: Profile = Profile::Blake3;
@@ -52,7 +53,7 @@ fn machine() -> Machine {
     Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) }
 }
 
-/// What an agent has sealed.
+/// An agent's encrypted objects, held in memory.
 struct Spool(BTreeMap<Object, Vec<u8>>);
 
 impl Contents for Spool {
@@ -64,8 +65,8 @@ impl Contents for Spool {
     }
 }
 
-/// A pack of random bytes, and the manifest that needs it.
-fn sealed(folder: PathBuf, signer: &SigningKey) -> (PackRef, Vec<u8>, SealedManifest) {
+/// Builds a pack of random bytes and a manifest that references it.
+fn build_snapshot(folder: PathBuf, signer: &SigningKey) -> (PackRef, Vec<u8>, SealedManifest) {
     let entropy = SystemEntropy;
     let disk = Arc::new(RealDisk::create(folder).unwrap());
     let format = DepotFormat { profile: PROFILE, domain: DOMAIN };
@@ -110,14 +111,14 @@ fn sealed(folder: PathBuf, signer: &SigningKey) -> (PackRef, Vec<u8>, SealedMani
 }
 
 /// A depot that runs in this process.
-struct Vault {
+struct RunningDepot {
     folder: PathBuf,
     address: String,
     stop: oneshot::Sender<()>,
     running: JoinHandle<Result<(), daemon::DaemonError>>,
 }
 
-async fn vault(cluster: &Cluster, root: &Path, name: &str) -> Vault {
+async fn server(cluster: &Cluster, root: &Path, name: &str) -> RunningDepot {
     let token = JoinToken::from_text(&cluster.mint("depot", REGION).await.unwrap()).unwrap();
     let address = port::hold().unwrap().local_addr().unwrap().to_string();
     let addresses = (address.clone(), address.clone());
@@ -128,10 +129,10 @@ async fn vault(cluster: &Cluster, root: &Path, name: &str) -> Vault {
     let running = tokio::spawn(async move {
         daemon::run(&place, &machine(), &Notify::default(), async { drop(stopped.await) }).await
     });
-    Vault { folder, address, stop, running }
+    RunningDepot { folder, address, stop, running }
 }
 
-/// An agent of the installation.
+/// An enrolled agent.
 struct Agent {
     transport: Transport,
     dialer: Dialer,
@@ -151,8 +152,8 @@ impl Agent {
         Self { transport, dialer }
     }
 
-    /// Brings objects to a depot, until it has signed for all packs.
-    async fn bring(&self, to: &Vault, opening: Opening, spool: &Arc<Spool>, loads: &[Load]) -> Result<(), LaneOver> {
+    /// Uploads objects to a depot, and waits until it has signed receipts for all packs.
+    async fn upload_to(&self, to: &RunningDepot, opening: Opening, spool: &Arc<Spool>, loads: &[Load]) -> Result<(), LaneOver> {
         let lane = self.dialer.dial(&to.address).await.unwrap();
         assert_eq!(lane.way, Way::Quic);
         let shipping = Shipping::new(opening, Arc::clone(spool));
@@ -162,7 +163,7 @@ impl Agent {
         shipping.settle();
         shipping.close();
         let (news, _told) = mpsc::channel(100);
-        tokio::time::timeout(PATIENCE, shipping.carry(lane.incoming, lane.outgoing, &news)).await.unwrap()
+        tokio::time::timeout(TIMEOUT, shipping.carry(lane.incoming, lane.outgoing, &news)).await.unwrap()
     }
 }
 
@@ -173,13 +174,13 @@ fn done(reply: tonic::Response<ChangeReply>) -> Done {
     }
 }
 
-/// The group's one member, as an agent asks it within a session.
-struct Asking {
+/// An agent's session with the cluster's only member.
+struct AgentSession {
     client: AgentsClient<Channel>,
     sequence: u64,
 }
 
-impl Asking {
+impl AgentSession {
     async fn open(agent: &Agent, address: &str) -> Self {
         let mut client = AgentsClient::new(agent.transport.dial(address).await.unwrap());
         done(client.open_session(OpenSessionRequest { id: vec![7; 16] }).await.unwrap());
@@ -209,16 +210,16 @@ async fn register(cluster: &Cluster, agent: &Agent, signer: &SigningKey) {
     };
     let contract = contract.to_string().into_bytes();
     let register = RegisterSource { source: SOURCE.0.to_vec(), facts: Some(facts), contract };
-    cluster.client().unwrap().execute(Command::RegisterSource(register), PATIENCE).await.unwrap();
+    cluster.client().unwrap().execute(Command::RegisterSource(register), TIMEOUT).await.unwrap();
 }
 
-fn is_refused(brought: &Result<(), LaneOver>) -> bool {
-    matches!(brought, Err(LaneOver::Refused { .. }))
+fn is_refused(outcome: &Result<(), LaneOver>) -> bool {
+    matches!(outcome, Err(LaneOver::Refused { .. }))
 }
 
-/// What a vault holds once it is stopped, by the source's key alone.
-async fn check(vault: Vault, signer: &SigningKey) {
-    let Vault { folder, stop, running, .. } = vault;
+/// Stops a depot and verifies its contents, using only the source's public key.
+async fn check(server: RunningDepot, signer: &SigningKey) {
+    let RunningDepot { folder, stop, running, .. } = server;
     stop.send(()).unwrap();
     running.await.unwrap().unwrap();
     let disk =
@@ -230,52 +231,52 @@ async fn check(vault: Vault, signer: &SigningKey) {
 
 async fn play(root: &Path) {
     let cluster = Cluster::found_directly(root.to_owned()).await.unwrap();
-    let vaults = [vault(&cluster, root, "vault-1").await, vault(&cluster, root, "vault-2").await];
+    let servers = [server(&cluster, root, "vault-1").await, server(&cluster, root, "vault-2").await];
     let agent = Agent::enrol(&cluster, root, "web-1").await;
-    let stranger = Agent::enrol(&cluster, root, "web-2").await;
+    let other_agent = Agent::enrol(&cluster, root, "web-2").await;
     let signer = SigningKey::from_seed(PROFILE, &[5; 32]).unwrap();
     register(&cluster, &agent, &signer).await;
-    let (pack, bytes, manifest) = sealed(root.join("sealed"), &signer);
+    let (pack, bytes, manifest) = build_snapshot(root.join("sealed"), &signer);
     let packs = [Load::Pack { pack: pack.pack, root: pack.root, is_in_doubt: false }];
     let manifests = [Load::Manifest(1)];
     let spool =
         Arc::new(Spool(BTreeMap::from([(packs[0].object(), bytes), (manifests[0].object(), manifest.bytes.clone())])));
 
-    let mut asking = Asking::open(&agent, cluster.addresses().first().unwrap()).await;
-    let (session, upload) = (Some(asking.session()), UploadId([6; 16]));
+    let mut agent_session = AgentSession::open(&agent, cluster.addresses().first().unwrap()).await;
+    let (session, upload) = (Some(agent_session.session()), UploadId([6; 16]));
     let (id, source) = (upload.0.to_vec(), SOURCE.0.to_vec());
     let open = OpenUploadRequest { session, upload: id.clone(), source: source.clone(), run: vec![] };
-    let epoch = done(asking.client.open_upload(open).await.unwrap()).epoch;
+    let epoch = done(agent_session.client.open_upload(open).await.unwrap()).epoch;
     let opening = Opening { source: SOURCE, upload, epoch, base: 0 };
-    assert!(is_refused(&stranger.bring(&vaults[0], opening, &spool, &packs).await), "another agent");
+    assert!(is_refused(&other_agent.upload_to(&servers[0], opening, &spool, &packs).await), "another agent");
     let forged = Opening { epoch: epoch + 1, ..opening };
-    assert!(is_refused(&agent.bring(&vaults[0], forged, &spool, &packs).await), "an epoch that is not");
-    for vault in &vaults {
-        agent.bring(vault, opening, &spool, &packs).await.unwrap();
+    assert!(is_refused(&agent.upload_to(&servers[0], forged, &spool, &packs).await), "an epoch that is not");
+    for server in &servers {
+        agent.upload_to(server, opening, &spool, &packs).await.unwrap();
     }
-    assert!(is_refused(&agent.bring(&vaults[0], opening, &spool, &manifests).await), "a head that is not committed");
+    assert!(is_refused(&agent.upload_to(&servers[0], opening, &spool, &manifests).await), "a head that is not committed");
     let signed_head = SignedHead::of_manifest(&manifest.bytes).unwrap().to_vec();
     let commit = CommitSnapshotRequest {
-        session: Some(asking.session()),
+        session: Some(agent_session.session()),
         upload: id.clone(),
         epoch,
         signed_head,
         cut_age_ms: 1,
     };
-    assert!(done(asking.client.commit_snapshot(commit).await.unwrap()).is_protected, "two depots have signed");
-    for vault in &vaults {
-        agent.bring(vault, opening, &spool, &manifests).await.unwrap();
+    assert!(done(agent_session.client.commit_snapshot(commit).await.unwrap()).is_protected, "two depots have signed");
+    for server in &servers {
+        agent.upload_to(server, opening, &spool, &manifests).await.unwrap();
     }
-    let close = CloseUploadRequest { session: Some(asking.session()), upload: id, source, epoch };
-    done(asking.client.close_upload(close).await.unwrap());
-    assert!(is_refused(&agent.bring(&vaults[0], opening, &spool, &packs).await), "an upload that is closed");
-    for vault in vaults {
-        check(vault, &signer).await;
+    let close = CloseUploadRequest { session: Some(agent_session.session()), upload: id, source, epoch };
+    done(agent_session.client.close_upload(close).await.unwrap());
+    assert!(is_refused(&agent.upload_to(&servers[0], opening, &spool, &packs).await), "an upload that is closed");
+    for server in servers {
+        check(server, &signer).await;
     }
 }
 
 #[test]
-fn a_snapshot_in_two_depots_is_protected_and_nobody_else_brings_anything() {
+fn a_snapshot_in_two_depots_is_protected_and_unauthorised_uploads_are_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(play(folder.path()));

@@ -8,7 +8,7 @@ use strongroom_chaos_tests::sites::regions::{Plan, run};
 
 use super::{COVERING_SEEDS, log_if_asked, seeds};
 
-/// The seeds prove little unless each of these occurs in them.
+/// The events that a large range of seeds must cover.
 const EVENTS: [&str; 16] = [
     "lost region",
     "lost depot",
@@ -28,7 +28,7 @@ const EVENTS: [&str; 16] = [
     "lasting damage",
 ];
 
-/// The same for the runs with retention.
+/// The events that a large range of seeds with retention must cover.
 const RETENTION_EVENTS: [&str; 10] = [
     "gap after a retained snapshot",
     "collected snapshot",

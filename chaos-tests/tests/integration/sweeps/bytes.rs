@@ -1,4 +1,4 @@
-//! Every byte of a small depot and of its key file: turned over, zeroed, cut off.
+//! Corrupts each byte of a small depot and its key file by flipping, inverting, zeroing or truncating.
 
 use std::collections::BTreeMap;
 
@@ -10,9 +10,9 @@ use crate::sweeps::rescue::{Contents, read_all, rescue};
 
 #[derive(Clone, Copy)]
 enum Damage {
-    /// One bit, another one from byte to byte.
+    /// Flips one bit, whose position varies with the byte offset.
     Flip,
-    /// All bits of the byte.
+    /// Inverts all bits of the byte.
     Invert,
     Zero,
     Truncate,
@@ -21,7 +21,7 @@ enum Damage {
 const ALL: [Damage; 4] = [Damage::Flip, Damage::Invert, Damage::Zero, Damage::Truncate];
 
 impl Damage {
-    /// Damages a file at a byte, and says whether that changed anything.
+    /// Damages a file at offset `at`, and returns whether the content changed.
     fn strike(self, bytes: &mut Vec<u8>, at: usize) -> bool {
         let before = bytes[at];
         match self {
@@ -58,7 +58,7 @@ fn no_damaged_byte_yields_a_wrong_record() {
     let outcomes = Outcomes::default();
     side_by_side(&points, |point| {
         for damage in ALL {
-            outcomes.add(judge(&installation, &truth, point, damage));
+            outcomes.add(classify(&installation, &truth, point, damage));
         }
     });
     outcomes.report("bytes");
@@ -66,7 +66,7 @@ fn no_damaged_byte_yields_a_wrong_record() {
     assert!(outcomes.of("detected") > outcomes.of("harmless"));
 }
 
-/// Two snapshots of a few rows, the second with deltas.
+/// Builds an installation with two snapshots of a few rows, the second with deltas.
 fn small() -> Installation {
     let installation = Installation::new(12);
     let world = installation.start(1);
@@ -76,7 +76,7 @@ fn small() -> Installation {
     world.stop(&installation.keys)
 }
 
-fn judge(
+fn classify(
     installation: &Installation,
     truth: &BTreeMap<SnapshotId, Contents>,
     point: &Point<'_>,
@@ -92,8 +92,8 @@ fn judge(
         contents.as_ref().is_ok_and(|contents| truth.get(id) != Some(contents))
     };
     let is_whole = truth.keys().all(|id| rescued.contents(*id).is_some());
-    let is_told = rescued.findings > 0 || rescued.snapshots.values().any(Result::is_err);
-    match (rescued.snapshots.iter().any(is_wrong), is_whole, is_told) {
+    let is_reported = rescued.findings > 0 || rescued.snapshots.values().any(Result::is_err);
+    match (rescued.snapshots.iter().any(is_wrong), is_whole, is_reported) {
         (true, ..) => "wrong",
         (false, true, _) => "harmless",
         (false, false, true) => "detected",

@@ -1,4 +1,4 @@
-//! A backup whose disk fails at each operation in turn, and a recovery that fails again.
+//! Injects a fault at each disk operation of a backup, and a second fault into the next backup's recovery.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
 
 use crate::sweeps::rescue::{Contents, read_all, rescue};
 
-/// What fails, and what becomes of that which was not synced.
-const ENDS: [(Fault, Option<Unsynced>); 8] = [
+/// Each fault, and what happens to unsynced writes if a crash follows it.
+const FAILURE_MODES: [(Fault, Option<Unsynced>); 8] = [
     (Fault::Eio, None),
     (Fault::NoSpace, None),
     (Fault::TornWrite, None),
@@ -37,7 +37,7 @@ struct Point {
     end: usize,
 }
 
-/// An installation with two snapshots, and what it holds after each of the days that follow.
+/// An installation with two snapshots, and the expected contents of the next two days' backups.
 struct Scenario {
     installation: Installation,
     truth: BTreeMap<SnapshotId, Contents>,
@@ -79,7 +79,7 @@ impl Scenario {
         of(Volume::Depot, self.depot_operations).chain(of(Volume::Host, self.host_operations)).collect()
     }
 
-    /// The days' snapshots so far must be readable, and any other that is there must be one that was being taken.
+    /// Checks that the old and the acknowledged snapshots are intact, and that any other matches an attempted backup.
     fn check(&self, world: &World, acknowledged: &BTreeMap<SnapshotId, usize>, days: usize) {
         let rescued = rescue(&handle(&world.depot), &self.installation.keys()).unwrap();
         for (id, contents) in &self.truth {
@@ -96,7 +96,7 @@ impl Scenario {
     }
 }
 
-/// Compares contents, and shows no more than what differs.
+/// Asserts that the contents are equal, and prints only the differences.
 fn expect(found: Option<&Contents>, wanted: &Contents, what: &str) {
     let found = found.unwrap_or_else(|| panic!("{what} is gone"));
     let lacking: Vec<_> = wanted.iter().filter(|line| !found.contains(line)).collect();
@@ -104,9 +104,9 @@ fn expect(found: Option<&Contents>, wanted: &Contents, what: &str) {
     assert!(found == wanted, "{what} differs: it lacks {lacking:?} and has {strange:?}");
 }
 
-/// Runs the backup of a day with a fault in it. Gives the snapshot if it was acknowledged, and what became of the run.
+/// Runs a backup with an injected fault. Returns the snapshot if it was acknowledged, and the outcome's label.
 fn run_with_fault(world: &World, point: Point, seed: usize) -> (Option<SnapshotId>, &'static str) {
-    let (fault, unsynced) = ENDS[point.end];
+    let (fault, unsynced) = FAILURE_MODES[point.end];
     let failing = |disk: &SimDisk| Arc::new(FailpointDisk::failing(handle(disk), point.at, fault));
     let (spoilt, depot, host): (_, Arc<dyn Disk>, Arc<dyn Disk>) = match point.volume {
         Volume::Depot => {
@@ -120,7 +120,7 @@ fn run_with_fault(world: &World, point: Point, seed: usize) -> (Option<SnapshotI
     };
     let outcome = world.backup(&depot, &host);
     if let Some(unsynced) = unsynced {
-        // One machine or two: with an odd seed, only the volume that failed loses what was not synced.
+        // Even seeds model one machine. Odd seeds model two, so only the failed volume loses unsynced writes.
         let all = seed.is_multiple_of(2);
         if all || matches!(point.volume, Volume::Depot) {
             world.depot.crash_with(unsynced);
@@ -140,7 +140,7 @@ fn run_with_fault(world: &World, point: Point, seed: usize) -> (Option<SnapshotI
 #[test]
 fn a_backup_that_fails_anywhere_loses_nothing_and_the_next_one_succeeds() {
     let scenario = Scenario::new();
-    let all: Vec<usize> = (0..ENDS.len()).collect();
+    let all: Vec<usize> = (0..FAILURE_MODES.len()).collect();
     let points = sample(scenario.points(&all, 1).into_iter().enumerate(), 7);
     let outcomes = Outcomes::default();
     side_by_side(&points, |(seed, point)| {

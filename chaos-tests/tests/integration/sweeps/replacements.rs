@@ -1,20 +1,20 @@
-//! Members are replaced while processes die at every step of it, and one that goes astray is found.
+//! Injects a fault at every step of a member replacement, and checks that a divergent member is detected.
 
 use strongroom_chaos_tests::world::{MS, Plan, Step, World};
 use strongroom_platform::disk::Fault;
 use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
 
-/// The seed whose group is swept.
+/// The seed of the swept run.
 const SEED: u64 = 0;
-/// The member that is replaced.
+/// The host whose member is replaced.
 const REPLACED: usize = 2;
 
 fn plan() -> Plan {
     Plan::calm(SEED, 9_000 * MS)
 }
 
-/// Who is struck: the member that leads when the change begins, one that follows, or the host of the newcomer.
-fn who(step: &Step) -> &'static str {
+/// Labels the target of a fault: the leader at the start of the change, a follower, or the new member's host.
+fn target(step: &Step) -> &'static str {
     match step.host {
         REPLACED => "at the newcomer",
         _ if step.is_leader => "at the leader",
@@ -22,7 +22,7 @@ fn who(step: &Step) -> &'static str {
     }
 }
 
-/// Tries a fault at each operation that it can strike.
+/// Injects a fault at each disk operation to which it applies.
 fn sweep(name: &str, fault: Fault) {
     let steps = World::new(plan()).steps_of_replacement(REPLACED).unwrap();
     let steps = sample(steps.into_iter().filter(|step| fault.strikes(step.op)), 7);
@@ -30,11 +30,11 @@ fn sweep(name: &str, fault: Fault) {
     side_by_side(&steps, |step| {
         let run = World::new(plan()).run_struck(REPLACED, *step, fault);
         assert!(run.is_ok(), "{fault:?} at {step:?}: {run:?}");
-        struck.add(who(step));
+        struck.add(target(step));
     });
     struck.report(name);
-    for who in ["at the leader", "at a follower", "at the newcomer"] {
-        assert!(struck.of(who) > 0, "nothing struck {who}");
+    for target in ["at the leader", "at a follower", "at the newcomer"] {
+        assert!(struck.of(target) > 0, "nothing struck {target}");
     }
 }
 
@@ -54,7 +54,7 @@ fn slow_a_disk_that_is_full_at_any_step_of_a_replacement_loses_nothing() {
 }
 
 #[test]
-fn slow_a_member_that_goes_astray_is_quarantined_and_no_other() {
+fn slow_only_the_divergent_member_is_quarantined() {
     for host in 0..3 {
         for seed in 0..10 {
             let run = World::new(Plan::calm(seed, 40_000 * MS)).run_astray(host);

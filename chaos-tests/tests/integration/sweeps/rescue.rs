@@ -1,6 +1,6 @@
-//! What can be read from a depot's folder and a key file alone, snapshot by snapshot.
+//! Reads every snapshot back using only a depot's directory and a key file.
 //!
-//! Reads with what the program itself reads with: the opened depot, its store, and the agent's views.
+//! It uses the product's own read path: the opened depot, its store, and the snapshot views.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,22 +17,22 @@ use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::SystemEntropy;
 use strongroom_testkit::installation::{Installation, KEY_FILE, handle, volume};
 
-/// Memory for opened frames: less than a depot has of them.
+/// Size of the cache of decrypted frames, which is smaller than a depot's total.
 const CACHE_BYTES: usize = 1 << 20;
 
-/// Everything that a snapshot holds, in lines that can be compared: records by class, and blobs by role.
+/// A snapshot's contents as comparable lines: records by class, and blobs by role.
 pub(crate) type Contents = Vec<String>;
 
-/// What a depot gives back.
-pub(crate) struct Rescued {
-    /// Each snapshot whose head can be believed, with its contents or the reason why they can't be had.
+/// The snapshots read back from a depot.
+pub(crate) struct ReadBack {
+    /// Each snapshot with a verified head, with its contents or the read error.
     pub(crate) snapshots: BTreeMap<SnapshotId, Result<Contents, String>>,
-    /// What is wrong with heads and their chain.
+    /// The number of problems found in the heads and their chain.
     pub(crate) findings: usize,
 }
 
-impl Rescued {
-    /// The contents of a snapshot that can be read.
+impl ReadBack {
+    /// Returns a snapshot's contents, if they could be read.
     pub(crate) fn contents(&self, snapshot: SnapshotId) -> Option<&Contents> {
         self.snapshots.get(&snapshot)?.as_ref().ok()
     }
@@ -58,7 +58,7 @@ impl Opened {
         Ok(Self { depot, heads })
     }
 
-    /// Opens a snapshot and has something done with it.
+    /// Opens a snapshot and calls `act` with its view.
     pub(crate) fn with_view<T>(
         &self,
         snapshot: SnapshotId,
@@ -78,14 +78,14 @@ impl Opened {
 }
 
 /// Reads every snapshot of an undamaged installation.
-pub(crate) fn read_all(installation: &Installation) -> Rescued {
+pub(crate) fn read_all(installation: &Installation) -> ReadBack {
     rescue(&handle(&volume(&installation.depot, 0)), &installation.keys()).unwrap()
 }
 
-/// Reads all that a depot holds. An error means that nothing can be read at all.
-pub(crate) fn rescue(depot: &Arc<dyn Disk>, keys: &Arc<dyn Disk>) -> Result<Rescued, String> {
+/// Reads every snapshot in a depot. An error means that nothing can be read at all.
+pub(crate) fn rescue(depot: &Arc<dyn Disk>, keys: &Arc<dyn Disk>) -> Result<ReadBack, String> {
     let opened = Opened::new(depot, keys).map_err(|error| error.to_string())?;
-    let mut rescued = Rescued { snapshots: BTreeMap::new(), findings: opened.heads.findings.len() };
+    let mut rescued = ReadBack { snapshots: BTreeMap::new(), findings: opened.heads.findings.len() };
     for manifest in &opened.heads.verified {
         let snapshot = manifest.head().snapshot;
         let contents = opened.with_view(snapshot, contents).map_err(|error| error.to_string());
@@ -110,7 +110,7 @@ fn contents(view: &SnapshotView<'_, DepotStore>) -> Result<Contents, Failed> {
         let mut content = String::from_utf8_lossy(&blob.content).into_owned();
         if blob.role == "facts" {
             let mut facts: serde_json::Value = serde_json::from_str(&content)?;
-            // Each run of a sweep has its source in a folder of its own.
+            // Drop the database path, because each run of a sweep has its source in a different directory.
             facts["database"].take();
             content = facts.to_string();
         }

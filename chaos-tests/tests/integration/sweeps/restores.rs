@@ -1,6 +1,6 @@
-//! A whole restore over an existing database, whose depot or spool fails at each operation in turn.
+//! Injects a fault at each depot and spool operation of a full restore over an existing database.
 //!
-//! What fails inside SQLite lies outside the seam of the disk: processes that are killed there are another sweep.
+//! SQLite's own I/O does not use the injectable `Disk` interface, so another sweep kills processes there.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,13 +23,13 @@ use crate::sweeps::rescue::Opened;
 
 const FAULTS: [Fault; 5] = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails, Fault::Kill];
 
-/// So little that any sorting would spill.
+/// A memory limit so low that any sort spills to disk.
 const MEMORY: SpillMemory = SpillMemory { buffer_bytes: 2 << 10, kept_bytes: 0 };
 
-/// Masked keys make the read-back sort.
+/// A profile that masks keys, which forces the read-back to sort.
 const MASKING: &str = "name = 'own'\nproduct = 'Own'\n[classes.device]\npersonal = ['id', 'name']";
 
-/// An installation whose source is far larger than what a restore keeps in memory of a class, and its one snapshot.
+/// Builds an installation with one snapshot, whose classes are far larger than the restore's memory limit.
 fn scenario() -> (Installation, SnapshotId) {
     let installation = Installation::new(400);
     let world = installation.start(1);
@@ -37,7 +37,7 @@ fn scenario() -> (Installation, SnapshotId) {
     (world.stop(&installation.keys), snapshot)
 }
 
-/// Restores over the database at a path. An error is any reason for which the restore did not come to its end.
+/// Restores over the database at `target`. Any failure to complete the restore is an error.
 fn attempt(
     installation: &Installation,
     snapshot: SnapshotId,
@@ -70,7 +70,7 @@ fn attempt(
     })
 }
 
-/// The table that tells the old database from the new one, or nothing if there is none.
+/// Returns whether the target is the old or the new database, and panics if it is neither.
 fn state(target: &Path) -> &'static str {
     let database = rusqlite::Connection::open(target).unwrap();
     let count = |sql: &str| database.query_row(sql, [], |row| row.get::<_, i64>(0));
@@ -87,7 +87,7 @@ fn state(target: &Path) -> &'static str {
 
 #[test]
 fn a_restore_that_fails_anywhere_leaves_the_target_old_or_new() {
-    // The read-back spills nothing, so only the faults of reads have many places to strike.
+    // The read-back spills nothing, so only read faults have many injection points.
     sweep("restore", false, &[Fault::Eio, Fault::Kill]);
 }
 

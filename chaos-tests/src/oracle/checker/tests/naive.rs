@@ -1,22 +1,22 @@
-//! A checker that can be seen to be right: it tries every order of every choice of lost operations.
+//! A brute-force reference checker that tries every order with every subset of the lost operations.
 //!
-//! It shares nothing with the real one: no partition by keys, no list, no memo, no shortcut, and no state that knows the
-//! future. So it is good for a handful of operations.
+//! It shares nothing with the real checker: no partitioning by key, linked list, memoisation, pruning or lookahead
+//! state. It is therefore only practical for a few operations.
 
 use std::collections::BTreeMap;
 
 use crate::oracle::spec::Spec;
 use crate::oracle::{Operation, Outcome};
 
-/// Whether some order explains all answers.
+/// Whether some order explains all responses.
 pub(super) fn is_linearizable<S: Spec>(spec: &S, operations: &[Operation<S::Input, S::Output>]) -> bool {
     arrange(spec, operations, &mut Vec::new())
 }
 
-/// Tries every way to go on from `order`.
+/// Tries every extension of `order`.
 fn arrange<S: Spec>(spec: &S, operations: &[Operation<S::Input, S::Output>], order: &mut Vec<usize>) -> bool {
     let is_whole = (0..operations.len()).all(|at| answered(&operations[at]).is_none() || order.contains(&at));
-    if is_whole && keeps_time(operations, order) && explains(spec, operations, order) {
+    if is_whole && respects_real_time(operations, order) && explains(spec, operations, order) {
         return true;
     }
     (0..operations.len()).any(|at| {
@@ -30,15 +30,15 @@ fn arrange<S: Spec>(spec: &S, operations: &[Operation<S::Input, S::Output>], ord
     })
 }
 
-/// Whether nothing stands before what was answered before it was invoked.
-fn keeps_time<I, O>(operations: &[Operation<I, O>], order: &[usize]) -> bool {
+/// Whether `order` respects real time: no operation precedes one that completed before it was invoked.
+fn respects_real_time<I, O>(operations: &[Operation<I, O>], order: &[usize]) -> bool {
     order.iter().enumerate().all(|(place, earlier)| {
         let invoked = operations[*earlier].invoked.order;
         order[place..].iter().all(|later| answered(&operations[*later]).is_none_or(|answer| answer > invoked))
     })
 }
 
-/// Whether the objects answer so in this order, in one of the ways that lost operations leave open.
+/// Whether this order produces the recorded responses for some outcome of the lost operations.
 fn explains<S: Spec>(spec: &S, operations: &[Operation<S::Input, S::Output>], order: &[usize]) -> bool {
     let mut worlds: Vec<BTreeMap<S::Key, S::State>> = vec![BTreeMap::new()];
     for at in order {

@@ -1,7 +1,7 @@
-//! The checker against the naive one, on small histories by the thousand.
+//! Compares the checker with the naive checker on thousands of small random histories.
 
 use super::naive;
-use super::world::{Coin, Dice, Object, PlainList, Shape, record, run, spoil};
+use super::world::{Coin, SeededRng, Object, PlainList, Workload, record, run, mutate};
 use crate::oracle::checker::call::Call;
 use crate::oracle::checker::shrink::shrink;
 use crate::oracle::checker::{Steps, Verdict, check, parts};
@@ -12,31 +12,31 @@ type OperationOf<S> = Operation<<S as Spec>::Input, <S as Spec>::Output>;
 
 const SEEDS: u64 = 1_500;
 
-/// A world that the naive checker can bear.
-fn small_shape(dice: &mut Dice) -> Shape {
-    Shape {
-        clients: 2 + dice.index(3),
-        operations: 2 + dice.index(5),
+/// Returns a workload small enough for the naive checker.
+fn small_workload(rng: &mut SeededRng) -> Workload {
+    Workload {
+        clients: 2 + rng.index(3),
+        operations: 2 + rng.index(5),
         in_flight_max: 4,
-        keys: 1 + dice.index(2),
-        lost_percent: dice.below(40),
+        keys: 1 + rng.index(2),
+        lost_percent: rng.below(40),
     }
 }
 
-/// Compares verdicts on histories of a world, as they are and spoilt; both verdicts have to be common among the spoilt ones.
-fn agrees_with_the_naive_one<W, S>(world: &W, spec: &S)
+/// Compares both checkers on original and mutated histories. Both results must be common among the mutated ones.
+fn assert_matches_naive_checker<W, S>(world: &W, spec: &S)
 where
     W: Object,
     S: Spec<Key = W::Key, Input = W::Input, Output = W::Output>,
 {
     let (mut right, mut wrong) = (0_u64, 0_u64);
     for seed in 0..SEEDS {
-        let mut dice = Dice::from_seed(seed);
-        let mut reports = run(world, small_shape(&mut dice), &mut dice);
+        let mut rng = SeededRng::from_seed(seed);
+        let mut reports = run(world, small_workload(&mut rng), &mut rng);
         let verdict = check(spec, &record::<W>(&reports), Steps::PER_KEY);
         assert!(verdict.is_linearizable(), "seed {seed}: {verdict}");
         for spoilt in 1..=3 {
-            spoil(world, &mut reports, &mut dice);
+            mutate(world, &mut reports, &mut rng);
             let history = record::<W>(&reports);
             let verdict = check(spec, &history, Steps::PER_KEY);
             let is_right = naive::is_linearizable(world, history.operations());
@@ -57,7 +57,7 @@ where
     assert!(right > SEEDS / 2 && wrong > SEEDS / 4, "{right} right, {wrong} wrong");
 }
 
-/// The operations that are left of a wrong history, as they stood at its end.
+/// Returns the operations that remain after shrinking a violation, as of the truncation point.
 fn shrunk<S>(spec: &S, key: &S::Key, operations: &[OperationOf<S>]) -> Vec<OperationOf<S>>
 where
     S: Spec<Input: Clone, Output: Clone>,
@@ -72,26 +72,26 @@ where
 }
 
 #[test]
-fn registers_are_judged_like_the_naive_checker_does() {
-    agrees_with_the_naive_one(&Register, &Register);
+fn register_results_match_the_naive_checker() {
+    assert_matches_naive_checker(&Register, &Register);
 }
 
 #[test]
-fn counters_are_judged_like_the_naive_checker_does() {
-    agrees_with_the_naive_one(&Counter, &Counter);
+fn counter_results_match_the_naive_checker() {
+    assert_matches_naive_checker(&Counter, &Counter);
 }
 
 #[test]
-fn lists_are_judged_like_the_naive_checker_does() {
-    agrees_with_the_naive_one(&PlainList, &AppendList);
+fn list_results_match_the_naive_checker() {
+    assert_matches_naive_checker(&PlainList, &AppendList);
 }
 
 #[test]
-fn claims_are_judged_like_the_naive_checker_does() {
-    agrees_with_the_naive_one(&Claim, &Claim);
+fn claim_results_match_the_naive_checker() {
+    assert_matches_naive_checker(&Claim, &Claim);
 }
 
 #[test]
-fn lost_operations_with_several_outcomes_are_judged_like_the_naive_checker_does() {
-    agrees_with_the_naive_one(&Coin, &Coin);
+fn results_for_lost_operations_with_several_outcomes_match_the_naive_checker() {
+    assert_matches_naive_checker(&Coin, &Coin);
 }

@@ -1,6 +1,6 @@
-//! Histories that look wrong, and that a correct object can have.
+//! Linearizable histories that may look like violations.
 
-use super::{Tale, add, append, claim, holds, list, on, read, set, write};
+use super::{HistoryBuilder, add, append, claim, holds, list, on, read, set, write};
 use crate::oracle::spec::{
     AppendList, Claim, ClaimAction, ClaimAnswer, Claimant, Counter, CounterAction, CounterAnswer, Keyed, ListAction,
     ListAnswer, ObjectKey, Register, RegisterAnswer,
@@ -9,133 +9,133 @@ use crate::oracle::spec::{
 const WRITTEN: RegisterAnswer = RegisterAnswer::Written;
 
 #[test]
-fn nothing_at_all_is_right() {
-    Tale::of(Register).must_be_right();
+fn an_empty_history_is_linearizable() {
+    HistoryBuilder::of(Register).assert_linearizable();
 }
 
 #[test]
 fn a_lost_write_may_take_effect_late() {
-    let mut tale = Tale::of(Register);
-    let lost = tale.asks(1, write(1));
-    tale.gives_up(lost);
-    tale.asks_and_is_told(1, write(2), WRITTEN);
-    tale.asks_and_is_told(2, read(), holds(2));
-    tale.asks_and_is_told(2, read(), holds(1));
-    tale.must_be_right();
+    let mut builder = HistoryBuilder::of(Register);
+    let lost = builder.start(1, write(1));
+    builder.time_out(lost);
+    builder.perform(1, write(2), WRITTEN);
+    builder.perform(2, read(), holds(2));
+    builder.perform(2, read(), holds(1));
+    builder.assert_linearizable();
 }
 
 #[test]
 fn a_lost_write_may_never_take_effect() {
-    let mut tale = Tale::of(Register);
-    tale.asks_and_is_told(1, write(1), WRITTEN);
-    let lost = tale.asks(1, write(2));
-    tale.gives_up(lost);
-    tale.asks_and_is_told(2, read(), holds(1));
-    tale.must_be_right();
+    let mut builder = HistoryBuilder::of(Register);
+    builder.perform(1, write(1), WRITTEN);
+    let lost = builder.start(1, write(2));
+    builder.time_out(lost);
+    builder.perform(2, read(), holds(1));
+    builder.assert_linearizable();
 }
 
 #[test]
 fn equal_lost_writes_may_take_effect_one_after_another() {
-    let mut tale = Tale::of(Register);
+    let mut builder = HistoryBuilder::of(Register);
     for client in 1..=2 {
-        let lost = tale.asks(client, write(1));
-        tale.gives_up(lost);
+        let lost = builder.start(client, write(1));
+        builder.time_out(lost);
     }
-    tale.asks_and_is_told(3, read(), holds(1));
-    tale.asks_and_is_told(3, write(2), WRITTEN);
-    tale.asks_and_is_told(3, read(), holds(1));
-    tale.must_be_right();
+    builder.perform(3, read(), holds(1));
+    builder.perform(3, write(2), WRITTEN);
+    builder.perform(3, read(), holds(1));
+    builder.assert_linearizable();
 }
 
 #[test]
 fn overlapping_reads_may_see_old_and_new() {
-    let mut tale = Tale::of(Register);
-    tale.asks_and_is_told(1, write(1), WRITTEN);
-    let slow = tale.asks(1, write(2));
-    let (one, other) = (tale.asks(2, read()), tale.asks(3, read()));
-    tale.is_told(one, holds(2));
-    tale.is_told(other, holds(1));
-    tale.is_told(slow, WRITTEN);
-    tale.must_be_right();
+    let mut builder = HistoryBuilder::of(Register);
+    builder.perform(1, write(1), WRITTEN);
+    let slow = builder.start(1, write(2));
+    let (one, other) = (builder.start(2, read()), builder.start(3, read()));
+    builder.complete(one, holds(2));
+    builder.complete(other, holds(1));
+    builder.complete(slow, WRITTEN);
+    builder.assert_linearizable();
 }
 
 #[test]
 fn a_write_may_be_seen_before_its_answer() {
-    let mut tale = Tale::of(Register);
-    let slow = tale.asks(1, write(1));
-    tale.asks_and_is_told(2, read(), holds(1));
-    tale.is_told(slow, WRITTEN);
-    tale.must_be_right();
+    let mut builder = HistoryBuilder::of(Register);
+    let slow = builder.start(1, write(1));
+    builder.perform(2, read(), holds(1));
+    builder.complete(slow, WRITTEN);
+    builder.assert_linearizable();
 }
 
 #[test]
-fn overlapping_writes_may_take_effect_against_the_order_of_their_answers() {
-    let mut tale = Tale::of(Register);
-    let (first, second) = (tale.asks(1, write(1)), tale.asks(2, write(2)));
-    tale.is_told(first, WRITTEN);
-    tale.is_told(second, WRITTEN);
-    tale.asks_and_is_told(3, read(), holds(1));
-    tale.must_be_right();
+fn overlapping_writes_may_take_effect_in_reverse_response_order() {
+    let mut builder = HistoryBuilder::of(Register);
+    let (first, second) = (builder.start(1, write(1)), builder.start(2, write(2)));
+    builder.complete(first, WRITTEN);
+    builder.complete(second, WRITTEN);
+    builder.perform(3, read(), holds(1));
+    builder.assert_linearizable();
 }
 
 #[test]
-fn a_comparison_may_succeed_on_a_lost_write() {
-    let mut tale = Tale::of(Register);
-    let lost = tale.asks(1, write(1));
-    tale.gives_up(lost);
-    tale.asks_and_is_told(2, set(1, 2), RegisterAnswer::Set);
-    tale.asks_and_is_told(2, set(1, 3), RegisterAnswer::Differs);
-    tale.must_be_right();
+fn a_compare_and_set_may_succeed_on_a_lost_write() {
+    let mut builder = HistoryBuilder::of(Register);
+    let lost = builder.start(1, write(1));
+    builder.time_out(lost);
+    builder.perform(2, set(1, 2), RegisterAnswer::Set);
+    builder.perform(2, set(1, 3), RegisterAnswer::Differs);
+    builder.assert_linearizable();
 }
 
 #[test]
-fn a_lost_comparison_may_have_succeeded_or_failed() {
+fn a_lost_compare_and_set_may_have_succeeded_or_failed() {
     for seen in [1, 2] {
-        let mut tale = Tale::of(Register);
-        tale.asks_and_is_told(1, write(1), WRITTEN);
-        let lost = tale.asks(1, set(1, 2));
-        tale.gives_up(lost);
-        tale.asks_and_is_told(2, read(), holds(seen));
-        tale.must_be_right();
+        let mut builder = HistoryBuilder::of(Register);
+        builder.perform(1, write(1), WRITTEN);
+        let lost = builder.start(1, set(1, 2));
+        builder.time_out(lost);
+        builder.perform(2, read(), holds(seen));
+        builder.assert_linearizable();
     }
 }
 
 #[test]
 fn a_lost_addition_may_count_between_two_reads() {
-    let mut tale = Tale::of(Counter);
-    let lost = tale.asks(1, add(5));
-    tale.gives_up(lost);
-    tale.asks_and_is_told(2, on(CounterAction::Read), CounterAnswer::Sum(0));
-    tale.asks_and_is_told(2, on(CounterAction::Read), CounterAnswer::Sum(5));
-    tale.must_be_right();
+    let mut builder = HistoryBuilder::of(Counter);
+    let lost = builder.start(1, add(5));
+    builder.time_out(lost);
+    builder.perform(2, on(CounterAction::Read), CounterAnswer::Sum(0));
+    builder.perform(2, on(CounterAction::Read), CounterAnswer::Sum(5));
+    builder.assert_linearizable();
 }
 
 #[test]
 fn appends_in_flight_may_take_either_order() {
     for order in [[1, 2], [2, 1]] {
-        let mut tale = Tale::of(AppendList);
-        let (first, second) = (tale.asks(1, append(1)), tale.asks(2, append(2)));
-        tale.is_told(first, ListAnswer::Appended);
-        tale.is_told(second, ListAnswer::Appended);
-        tale.asks_and_is_told(3, on(ListAction::Read), list(&order));
-        tale.must_be_right();
+        let mut builder = HistoryBuilder::of(AppendList);
+        let (first, second) = (builder.start(1, append(1)), builder.start(2, append(2)));
+        builder.complete(first, ListAnswer::Appended);
+        builder.complete(second, ListAnswer::Appended);
+        builder.perform(3, on(ListAction::Read), list(&order));
+        builder.assert_linearizable();
     }
 }
 
 #[test]
 fn a_lost_claim_may_have_won() {
-    let mut tale = Tale::of(Claim);
-    let lost = tale.asks(1, claim(1));
-    tale.gives_up(lost);
-    tale.asks_and_is_told(2, on(ClaimAction::ReadOwner), ClaimAnswer::Owner(None));
-    tale.asks_and_is_told(2, claim(2), ClaimAnswer::Taken(Claimant(1)));
-    tale.must_be_right();
+    let mut builder = HistoryBuilder::of(Claim);
+    let lost = builder.start(1, claim(1));
+    builder.time_out(lost);
+    builder.perform(2, on(ClaimAction::ReadOwner), ClaimAnswer::Owner(None));
+    builder.perform(2, claim(2), ClaimAnswer::Taken(Claimant(1)));
+    builder.assert_linearizable();
 }
 
 #[test]
-fn keys_do_not_know_each_other() {
-    let mut tale = Tale::of(Register);
-    tale.asks_and_is_told(1, write(1), WRITTEN);
-    tale.asks_and_is_told(1, Keyed { key: ObjectKey::new("b"), ..read() }, RegisterAnswer::Holds(None));
-    tale.must_be_right();
+fn keys_are_independent() {
+    let mut builder = HistoryBuilder::of(Register);
+    builder.perform(1, write(1), WRITTEN);
+    builder.perform(1, Keyed { key: ObjectKey::new("b"), ..read() }, RegisterAnswer::Holds(None));
+    builder.assert_linearizable();
 }

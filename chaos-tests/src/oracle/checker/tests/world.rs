@@ -1,7 +1,7 @@
-//! Objects that work, clients that use them, and ways to spoil what the clients report.
+//! Generates random histories from correct objects, and mutates them.
 //!
-//! Every operation takes effect at one random moment after its invocation, so what comes out is linearizable by
-//! construction, until it is spoilt.
+//! Every operation takes effect at one random instant after its invocation, so a history is linearizable by
+//! construction until it is mutated.
 
 use std::collections::BTreeMap;
 
@@ -14,15 +14,15 @@ use crate::oracle::spec::{
 };
 use crate::oracle::{ClientId, History, Recorder, RunTime};
 
-/// Random numbers from a seed.
-pub(super) struct Dice(ChaCha12Rng);
+/// A seeded random generator.
+pub(super) struct SeededRng(ChaCha12Rng);
 
-impl Dice {
+impl SeededRng {
     pub(super) fn from_seed(seed: u64) -> Self {
         Self(ChaCha12Rng::seed_from_u64(seed))
     }
 
-    /// A number below `end`; 0 if there is none.
+    /// Returns a number below `end`, or 0 if `end` is 0.
     pub(super) fn below(&mut self, end: u64) -> u64 {
         self.0.next_u64() % end.max(1)
     }
@@ -31,28 +31,28 @@ impl Dice {
         usize::try_from(self.below(len as u64)).unwrap()
     }
 
-    pub(super) fn is_in(&mut self, percent: u64) -> bool {
+    pub(super) fn chance_percent(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 }
 
-/// An object that really does what it is asked.
+/// An executable, correct implementation of a specification.
 pub(super) trait Object: Spec<Key = ObjectKey, Input = Keyed<Self::Action>, Output: Clone> {
     type Action: Clone + PartialEq;
 
-    /// Something to ask; `fresh` is a number that was not drawn before.
-    fn draw_action(&self, dice: &mut Dice, fresh: u64) -> Self::Action;
+    /// Generates a random action. `fresh` is a number that has not been used before.
+    fn draw_action(&self, rng: &mut SeededRng, fresh: u64) -> Self::Action;
 
-    /// Does it.
-    fn apply(&self, state: &Self::State, action: &Self::Action, dice: &mut Dice) -> (Self::State, Self::Output);
+    /// Applies an action, and returns the new state and the response.
+    fn apply(&self, state: &Self::State, action: &Self::Action, rng: &mut SeededRng) -> (Self::State, Self::Output);
 
-    /// Something that such an object might answer to such a question, true or not.
-    fn draw_answer(&self, action: &Self::Action, dice: &mut Dice) -> Self::Output;
+    /// Generates a plausible response to `action`, which may be incorrect.
+    fn draw_answer(&self, action: &Self::Action, rng: &mut SeededRng) -> Self::Output;
 }
 
-/// How much happens in a world.
+/// The parameters of a generated workload.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Shape {
+pub(super) struct Workload {
     pub(super) clients: usize,
     pub(super) operations: usize,
     pub(super) in_flight_max: usize,
@@ -60,59 +60,59 @@ pub(super) struct Shape {
     pub(super) lost_percent: u64,
 }
 
-/// What a client reports.
+/// An event reported by a client.
 #[derive(Clone)]
 pub(super) enum Report<I, O> {
-    Asked { client: usize, operation: usize, input: I },
-    Told { operation: usize, output: O },
-    GaveUp { operation: usize },
+    Invoked { client: usize, operation: usize, input: I },
+    Responded { operation: usize, output: O },
+    TimedOut { operation: usize },
 }
 
 pub(super) type Reports<S> = Vec<Report<<S as Spec>::Input, <S as Spec>::Output>>;
 
-/// An operation under way; without a client once it was given up.
-struct Flight<S: Spec> {
+/// An operation in flight. `client` is `None` once the client has timed out.
+struct InFlight<S: Spec> {
     operation: usize,
     input: S::Input,
     client: Option<usize>,
     output: Option<S::Output>,
 }
 
-/// Lets clients use an object.
-pub(super) fn run<S: Object>(spec: &S, shape: Shape, dice: &mut Dice) -> Reports<S> {
+/// Simulates clients that use an object, and returns their events.
+pub(super) fn run<S: Object>(spec: &S, workload: Workload, rng: &mut SeededRng) -> Reports<S> {
     let mut states: BTreeMap<ObjectKey, S::State> = BTreeMap::new();
-    let mut flights: Vec<Flight<S>> = Vec::new();
+    let mut flights: Vec<InFlight<S>> = Vec::new();
     let mut reports = Vec::new();
     let mut asked = 0;
-    while asked < shape.operations || flights.iter().any(|flight| flight.client.is_some()) {
-        let client = dice.index(shape.clients);
+    while asked < workload.operations || flights.iter().any(|flight| flight.client.is_some()) {
+        let client = rng.index(workload.clients);
         let waiting = flights.iter().filter(|flight| flight.client.is_some()).count();
         let own = flights.iter().position(|flight| flight.client == Some(client));
-        // What was given up goes on by itself, now and then.
-        let given_up = flights.iter().position(|flight| flight.client.is_none()).filter(|_| dice.is_in(10));
+        // An operation whose client timed out still makes progress occasionally.
+        let given_up = flights.iter().position(|flight| flight.client.is_none()).filter(|_| rng.chance_percent(10));
         let Some(at) = given_up.or(own) else {
-            if asked < shape.operations && waiting < shape.in_flight_max {
-                let key = ObjectKey::new(&format!("k{}", dice.index(shape.keys)));
-                let input = Keyed { key, action: spec.draw_action(dice, asked as u64 + 1) };
-                reports.push(Report::Asked { client, operation: asked, input: input.clone() });
-                flights.push(Flight { operation: asked, input, client: Some(client), output: None });
+            if asked < workload.operations && waiting < workload.in_flight_max {
+                let key = ObjectKey::new(&format!("k{}", rng.index(workload.keys)));
+                let input = Keyed { key, action: spec.draw_action(rng, asked as u64 + 1) };
+                reports.push(Report::Invoked { client, operation: asked, input: input.clone() });
+                flights.push(InFlight { operation: asked, input, client: Some(client), output: None });
                 asked += 1;
             }
             continue;
         };
         let flight = &mut flights[at];
-        if flight.client.is_some() && dice.is_in(shape.lost_percent) {
+        if flight.client.is_some() && rng.chance_percent(workload.lost_percent) {
             flight.client = None;
-            reports.push(Report::GaveUp { operation: flight.operation });
+            reports.push(Report::TimedOut { operation: flight.operation });
         } else if let Some(output) = flight.output.take() {
             if flight.client.is_some() {
-                reports.push(Report::Told { operation: flight.operation, output });
+                reports.push(Report::Responded { operation: flight.operation, output });
             }
             flights.swap_remove(at);
         } else {
             let key = &flight.input.key;
             let state = states.get(key).cloned().unwrap_or_else(|| spec.initial(key, &[]));
-            let (state, output) = spec.apply(&state, &flight.input.action, dice);
+            let (state, output) = spec.apply(&state, &flight.input.action, rng);
             states.insert(key.clone(), state);
             flight.output = Some(output);
         }
@@ -120,12 +120,12 @@ pub(super) fn run<S: Object>(spec: &S, shape: Shape, dice: &mut Dice) -> Reports
     reports
 }
 
-/// Changes one thing: an answer, or the order of two neighbouring reports.
-pub(super) fn spoil<S: Object>(spec: &S, reports: &mut Reports<S>, dice: &mut Dice) {
-    let at = dice.index(reports.len());
-    if dice.is_in(30) {
+/// Applies one random mutation: replaces a response, or swaps two adjacent events.
+pub(super) fn mutate<S: Object>(spec: &S, reports: &mut Reports<S>, rng: &mut SeededRng) {
+    let at = rng.index(reports.len());
+    if rng.chance_percent(30) {
         let is_swappable = match (&reports[at], reports.get(at + 1)) {
-            (Report::Asked { .. }, Some(Report::Told { operation, .. })) => !is_asked(&reports[at], *operation),
+            (Report::Invoked { .. }, Some(Report::Responded { operation, .. })) => !is_invocation_of(&reports[at], *operation),
             _ => false,
         };
         if is_swappable {
@@ -133,57 +133,57 @@ pub(super) fn spoil<S: Object>(spec: &S, reports: &mut Reports<S>, dice: &mut Di
         }
         return;
     }
-    let Report::Told { operation, .. } = reports[at] else { return };
+    let Report::Responded { operation, .. } = reports[at] else { return };
     let action = reports.iter().find_map(|report| match report {
-        Report::Asked { operation: asked, input, .. } if *asked == operation => Some(input.action.clone()),
+        Report::Invoked { operation: asked, input, .. } if *asked == operation => Some(input.action.clone()),
         _ => None,
     });
-    let output = spec.draw_answer(&action.unwrap(), dice);
-    reports[at] = Report::Told { operation, output };
+    let output = spec.draw_answer(&action.unwrap(), rng);
+    reports[at] = Report::Responded { operation, output };
 }
 
-fn is_asked<I, O>(report: &Report<I, O>, wanted: usize) -> bool {
-    matches!(report, Report::Asked { operation, .. } if *operation == wanted)
+fn is_invocation_of<I, O>(report: &Report<I, O>, wanted: usize) -> bool {
+    matches!(report, Report::Invoked { operation, .. } if *operation == wanted)
 }
 
-/// Makes a history of reports.
+/// Builds a history from the events.
 pub(super) fn record<S: Object>(reports: &Reports<S>) -> History<S::Input, S::Output> {
     let mut recorder = Recorder::new();
     let mut ids = BTreeMap::new();
     for (at, report) in reports.iter().enumerate() {
         let at = RunTime(at as u64);
         match report {
-            Report::Asked { client, operation, input } => {
+            Report::Invoked { client, operation, input } => {
                 let client = ClientId(u32::try_from(*client).unwrap());
                 ids.insert(*operation, recorder.invoke(client, at, input.clone()).unwrap());
             }
-            Report::Told { operation, output } => recorder.answered(ids[operation], at, output.clone()).unwrap(),
-            Report::GaveUp { operation } => recorder.lost(ids[operation], at).unwrap(),
+            Report::Responded { operation, output } => recorder.answered(ids[operation], at, output.clone()).unwrap(),
+            Report::TimedOut { operation } => recorder.lost(ids[operation], at).unwrap(),
         }
     }
     recorder.finish()
 }
 
-/// Few values, so that wrong answers are often nearly right.
-fn small(dice: &mut Dice) -> Value {
-    Value(1 + dice.below(3))
+/// Returns one of only three values, so that incorrect responses are often nearly correct.
+fn small(rng: &mut SeededRng) -> Value {
+    Value(1 + rng.below(3))
 }
 
 impl Object for Register {
     type Action = RegisterAction;
 
-    fn draw_action(&self, dice: &mut Dice, _fresh: u64) -> RegisterAction {
-        match dice.below(5) {
+    fn draw_action(&self, rng: &mut SeededRng, _fresh: u64) -> RegisterAction {
+        match rng.below(5) {
             0 | 1 => RegisterAction::Read,
-            2 | 3 => RegisterAction::Write(small(dice)),
+            2 | 3 => RegisterAction::Write(small(rng)),
             _ => RegisterAction::CompareAndSet {
-                expected: Some(small(dice)).filter(|value| *value != Value(3)),
-                new: small(dice),
+                expected: Some(small(rng)).filter(|value| *value != Value(3)),
+                new: small(rng),
             },
         }
     }
 
-    fn apply(&self, state: &Option<Value>, action: &RegisterAction, _: &mut Dice) -> (Option<Value>, RegisterAnswer) {
+    fn apply(&self, state: &Option<Value>, action: &RegisterAction, _: &mut SeededRng) -> (Option<Value>, RegisterAnswer) {
         match *action {
             RegisterAction::Read => (*state, RegisterAnswer::Holds(*state)),
             RegisterAction::Write(new) => (Some(new), RegisterAnswer::Written),
@@ -192,11 +192,11 @@ impl Object for Register {
         }
     }
 
-    fn draw_answer(&self, action: &RegisterAction, dice: &mut Dice) -> RegisterAnswer {
+    fn draw_answer(&self, action: &RegisterAction, rng: &mut SeededRng) -> RegisterAnswer {
         match action {
-            RegisterAction::Read => RegisterAnswer::Holds((!dice.is_in(20)).then(|| small(dice))),
+            RegisterAction::Read => RegisterAnswer::Holds((!rng.chance_percent(20)).then(|| small(rng))),
             RegisterAction::Write(_) => RegisterAnswer::Written,
-            RegisterAction::CompareAndSet { .. } if dice.is_in(50) => RegisterAnswer::Set,
+            RegisterAction::CompareAndSet { .. } if rng.chance_percent(50) => RegisterAnswer::Set,
             RegisterAction::CompareAndSet { .. } => RegisterAnswer::Differs,
         }
     }
@@ -205,26 +205,26 @@ impl Object for Register {
 impl Object for Counter {
     type Action = CounterAction;
 
-    fn draw_action(&self, dice: &mut Dice, _fresh: u64) -> CounterAction {
-        if dice.is_in(50) { CounterAction::Read } else { CounterAction::Add(1 + dice.below(2)) }
+    fn draw_action(&self, rng: &mut SeededRng, _fresh: u64) -> CounterAction {
+        if rng.chance_percent(50) { CounterAction::Read } else { CounterAction::Add(1 + rng.below(2)) }
     }
 
-    fn apply(&self, state: &u64, action: &CounterAction, _: &mut Dice) -> (u64, CounterAnswer) {
+    fn apply(&self, state: &u64, action: &CounterAction, _: &mut SeededRng) -> (u64, CounterAnswer) {
         match action {
             CounterAction::Read => (*state, CounterAnswer::Sum(*state)),
             CounterAction::Add(more) => (state + more, CounterAnswer::Added),
         }
     }
 
-    fn draw_answer(&self, action: &CounterAction, dice: &mut Dice) -> CounterAnswer {
+    fn draw_answer(&self, action: &CounterAction, rng: &mut SeededRng) -> CounterAnswer {
         match action {
-            CounterAction::Read => CounterAnswer::Sum(dice.below(6)),
+            CounterAction::Read => CounterAnswer::Sum(rng.below(6)),
             CounterAction::Add(_) => CounterAnswer::Added,
         }
     }
 }
 
-/// A list that holds its values, where the real specification holds a length.
+/// A list specification whose state holds all values, whereas the state of `AppendList` is only a length.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PlainList;
 
@@ -269,20 +269,20 @@ impl Spec for PlainList {
 impl Object for PlainList {
     type Action = ListAction;
 
-    fn draw_action(&self, dice: &mut Dice, fresh: u64) -> ListAction {
-        if dice.is_in(50) { ListAction::Read } else { ListAction::Append(Value(fresh)) }
+    fn draw_action(&self, rng: &mut SeededRng, fresh: u64) -> ListAction {
+        if rng.chance_percent(50) { ListAction::Read } else { ListAction::Append(Value(fresh)) }
     }
 
-    fn apply(&self, state: &Vec<Value>, action: &ListAction, _: &mut Dice) -> (Vec<Value>, ListAnswer) {
+    fn apply(&self, state: &Vec<Value>, action: &ListAction, _: &mut SeededRng) -> (Vec<Value>, ListAnswer) {
         match action {
             ListAction::Read => (state.clone(), ListAnswer::Holds(state.clone())),
             ListAction::Append(value) => ([state.as_slice(), &[*value]].concat(), ListAnswer::Appended),
         }
     }
 
-    fn draw_answer(&self, action: &ListAction, dice: &mut Dice) -> ListAnswer {
+    fn draw_answer(&self, action: &ListAction, rng: &mut SeededRng) -> ListAnswer {
         match action {
-            ListAction::Read => ListAnswer::Holds((0..dice.below(3)).map(|_| Value(1 + dice.below(6))).collect()),
+            ListAction::Read => ListAnswer::Holds((0..rng.below(3)).map(|_| Value(1 + rng.below(6))).collect()),
             ListAction::Append(_) => ListAnswer::Appended,
         }
     }
@@ -291,11 +291,11 @@ impl Object for PlainList {
 impl Object for Claim {
     type Action = ClaimAction;
 
-    fn draw_action(&self, dice: &mut Dice, fresh: u64) -> ClaimAction {
-        if dice.is_in(40) { ClaimAction::ReadOwner } else { ClaimAction::Claim(Claimant(fresh)) }
+    fn draw_action(&self, rng: &mut SeededRng, fresh: u64) -> ClaimAction {
+        if rng.chance_percent(40) { ClaimAction::ReadOwner } else { ClaimAction::Claim(Claimant(fresh)) }
     }
 
-    fn apply(&self, state: &Option<Claimant>, action: &ClaimAction, _: &mut Dice) -> (Option<Claimant>, ClaimAnswer) {
+    fn apply(&self, state: &Option<Claimant>, action: &ClaimAction, _: &mut SeededRng) -> (Option<Claimant>, ClaimAnswer) {
         match (action, *state) {
             (ClaimAction::ReadOwner, owner) => (owner, ClaimAnswer::Owner(owner)),
             (ClaimAction::Claim(claimant), None) => (Some(*claimant), ClaimAnswer::Won),
@@ -303,17 +303,17 @@ impl Object for Claim {
         }
     }
 
-    fn draw_answer(&self, action: &ClaimAction, dice: &mut Dice) -> ClaimAnswer {
-        let someone = Claimant(1 + dice.below(6));
+    fn draw_answer(&self, action: &ClaimAction, rng: &mut SeededRng) -> ClaimAnswer {
+        let someone = Claimant(1 + rng.below(6));
         match action {
-            ClaimAction::ReadOwner => ClaimAnswer::Owner((!dice.is_in(30)).then_some(someone)),
-            ClaimAction::Claim(_) if dice.is_in(50) => ClaimAnswer::Won,
+            ClaimAction::ReadOwner => ClaimAnswer::Owner((!rng.chance_percent(30)).then_some(someone)),
+            ClaimAction::Claim(_) if rng.chance_percent(50) => ClaimAnswer::Won,
             ClaimAction::Claim(_) => ClaimAnswer::Taken(someone),
         }
     }
 }
 
-/// A coin: a toss that nobody saw may have left either side up, so a lost operation can lead to several states.
+/// A coin. An unobserved toss may leave either side up, so a lost operation can lead to several states.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Coin;
 
@@ -370,20 +370,20 @@ impl Spec for Coin {
 impl Object for Coin {
     type Action = CoinAction;
 
-    fn draw_action(&self, dice: &mut Dice, _fresh: u64) -> CoinAction {
-        if dice.is_in(60) { CoinAction::Look } else { CoinAction::Toss }
+    fn draw_action(&self, rng: &mut SeededRng, _fresh: u64) -> CoinAction {
+        if rng.chance_percent(60) { CoinAction::Look } else { CoinAction::Toss }
     }
 
-    fn apply(&self, state: &Side, action: &CoinAction, dice: &mut Dice) -> (Side, Side) {
+    fn apply(&self, state: &Side, action: &CoinAction, rng: &mut SeededRng) -> (Side, Side) {
         let side = match action {
             CoinAction::Look => *state,
-            CoinAction::Toss if dice.is_in(50) => Side::Heads,
+            CoinAction::Toss if rng.chance_percent(50) => Side::Heads,
             CoinAction::Toss => Side::Tails,
         };
         (side, side)
     }
 
-    fn draw_answer(&self, _action: &CoinAction, dice: &mut Dice) -> Side {
-        [Side::Heads, Side::Tails, Side::Edge][dice.index(3)]
+    fn draw_answer(&self, _action: &CoinAction, rng: &mut SeededRng) -> Side {
+        [Side::Heads, Side::Tails, Side::Edge][rng.index(3)]
     }
 }
