@@ -1,4 +1,4 @@
-//! Gives the errors of this crate their stable codes.
+//! Maps this crate's errors to their stable codes.
 
 use std::error::Error;
 
@@ -31,7 +31,7 @@ impl Coded for Unreadable {
     }
 }
 
-/// The code of a member that can't be used: that of its disk, if it is the disk.
+/// Returns the code for an unusable member: the disk's code if the cause is a full or failed volume.
 fn code_of_cause(error: &(dyn Error + 'static)) -> Code {
     let mut next = Some(error);
     while let Some(error) = next {

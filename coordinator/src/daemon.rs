@@ -1,22 +1,22 @@
-//! A member as a program: its folder, how it comes to be, and its life from start to stop.
+//! The coordinator daemon: a member's directory, its creation, and its lifecycle from start to stop.
 //!
-//! Owns the order of things around a running member: what is read before it opens, who is told when it listens, what is
-//! handed over before it ends. The folder is the only thing that lasts:
+//! Defines the order of startup and shutdown: what is read before the member opens, when readiness is reported, and
+//! what is handed over before it exits. All persistent data is in the directory:
 //!
 //! ```text
-//!   DIR/config.toml     names and addresses; written last, so that a folder without it was never finished
-//!   DIR/data/           the member: state, log, and who it is
-//!   DIR/identity/       root.pem · identity.pem (certificates and key) · issuer.pem (the same, of its issuer)
-//!   DIR/operator/       the first operator's identity, made by `init`; may be taken away
-//!   DIR/root/           the root's key, made by `init`; is to be taken away
+//! DIR/config.toml     names and addresses; written last, so a directory without it is incomplete
+//! DIR/data/           the member's state, log and identity
+//! DIR/identity/       root.pem · identity.pem (certificates and key) · issuer.pem (the same for its issuer)
+//! DIR/operator/       the first operator's identity, created by `init`; may be moved elsewhere
+//! DIR/root/           the root key, created by `init`; should be moved offline
 //! ```
 //!
 //! ```text
-//!   init ──► files, group, registration ──┐
+//! init ──► files, cluster, registration ──┐
 //!                                         ├──► run: open ─► listen ─► READY ─┬─ signal ─► hand over ─► stop
-//!   join ──► token ─► certificate, id  ───┤                                  └─ error ──► exit code
-//!   recover ──► old state, new epoch ─────┤
-//!   adopt ────► the member of a room ─────┘
+//! join ──► token ─► certificate, id  ─────┤                                  └─ error ──► exit code
+//! recover ──► old state, new epoch ───────┤
+//! adopt ────► the member of a room ───────┘
 //! ```
 
 pub mod adopt;

@@ -1,8 +1,8 @@
-//! The group that decides: the catalogue, schedules, policy, placement, custody and failover of an installation.
+//! The coordinator cluster: catalogue, schedules, policy, placement, custody and failover.
 //!
-//! This package owns the replicated log and the state machine behind it. It never holds the content of a record, the
-//! value of a field, a name below a source, or a key of a depot. `OVERVIEW.md` beside the sources draws how the parts
-//! work together.
+//! This crate contains the replicated log and its state machine. It never holds a record's content, a field's value,
+//! the name of anything inside a source, or a depot's key. `OVERVIEW.md`, next to the sources, shows how the parts fit
+//! together.
 
 pub mod daemon;
 pub mod id;

@@ -1,4 +1,4 @@
-//! A member of the coordinator as a program of its own: for hosts that run nothing else.
+//! The standalone coordinator binary, for hosts that run no other role.
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -13,8 +13,8 @@ use strongroom_host::{Notify, chain_of};
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::rng::SystemEntropy;
 
-/// A member makes and drops many small things on several threads: a fifth of its time went into that
-/// (`docs/reference/benchmarks.md`).
+/// A member allocates and frees many small objects on several threads, which takes a fifth of its time with the system
+/// allocator (`docs/reference/benchmarks.md`).
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
@@ -27,14 +27,14 @@ fn main() -> ExitCode {
     match run_verb(&arguments.verb, &machine, &notify) {
         Ok(done) => {
             for line in done.lines {
-                // A reader that went away is no failure.
+                // A closed stdout is not a failure.
                 let _ = writeln!(std::io::stdout(), "{line}");
             }
             ExitCode::SUCCESS
         }
         Err(error) => {
             let code = error.code();
-            // There is nowhere left to say that stderr is closed.
+            // If stderr is closed, there is nowhere to report that.
             let _ = writeln!(std::io::stderr(), "error {code}: {}\n  next: {}", chain_of(&error), code.remedy());
             ExitCode::from(code.exit())
         }

@@ -1,20 +1,22 @@
-//! One member of the group: the replicated log, the state that it builds, and the database below.
+//! One member of the cluster: the replicated log, the state machine and the state store.
 //!
-//! Owns the three and what holds them together: nothing is acknowledged before a quorum has it on disk; the state is
-//! never flushed past what the log knows to be agreed on; the log forgets only what is flushed. It is a core: an event
-//! comes in, effects go to an [`Outbox`] as they happen. Its only contact with the world is the disk seam, so the
-//! simulation runs it as it is.
+//! Three invariants connect them: nothing is acknowledged before a quorum has it on disk; the state is never flushed
+//! past the log's durable commit index; and the log is compacted only up to the flushed state. A member is a
+//! deterministic core: it takes an event, and passes effects to an [`Outbox`] as they occur. Its only I/O goes through
+//! the injectable `Disk`, so the simulation runs it unchanged.
 //!
 //! ```text
-//!        Event                     Group ─────── turn ──────► Outbox: send, answer, read_ready
-//!  tick, envelope, submit, ──►       │ committed
-//!  read, change, flushed,            ▼
-//!  copied, staged …               Machine ── freeze ────────► Outbox: work ──► Event::Flushed ──► thaw, compact
+//!           Event                     Group ─────── turn ──────► Outbox: send, answer, read_ready
+//! tick, envelope, submit, ──►           │ committed
+//! read, change, flushed,                ▼
+//! copied, staged …                   Machine ── freeze ────────► Outbox: work ──► Event::Flushed ──► thaw, compact
 //! ```
 //!
-//! **What survives a crash**: everything acknowledged. The identity file says who the member is, the log where it was,
-//! and the log's floor which generation of the state belongs to it. **An error ends the member**: it must be dropped,
-//! and opened anew from its disk; some errors leave a note that keeps it from being opened under its name again.
+//! **Everything acknowledged survives a crash.** The identity file identifies the member, the log records its progress,
+//! and the log's compaction record (`Floor`) names the matching generation of the state.
+//!
+//! **Any error is fatal**: the member must be dropped and reopened from disk. Some errors also write a quarantine
+//! marker, which prevents it from ever being opened under the same id.
 
 mod accrual;
 mod config;
@@ -45,14 +47,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use strongroom_core::features::FeatureLevel;
 
-use accrual::Accrual;
+use accrual::ClusterClock;
 pub use config::MemberConfig;
 use divergence::Divergence;
 pub use error::{MemberError, OpenError};
 pub use event::{Answer, Event, Outbox, SnapshotJob, Ticket};
 use flush::Flushing;
-use hindrance::is_condemnation;
-pub(crate) use hindrance::is_hindrance;
+use hindrance::is_volume_failure;
+pub(crate) use hindrance::is_environment_error;
 pub use identity::{Founding, MemberIdentity};
 #[cfg(test)]
 pub(crate) use incoming::SPARE_BYTES;
@@ -66,9 +68,9 @@ use proposals::Proposals;
 pub(crate) use quarantine::read as quarantine_of;
 use reads::Reads;
 pub use refound::{Heritage, RefoundError};
-use rot::Trust;
+use rot::Integrity;
 use snapshots::Snapshots;
-use spread::Spread;
+use spread::RegionRules;
 use strongroom_platform::disk::Disk;
 use strongroom_platform::mutant::{self, Mutant};
 use strongroom_proto::peers::v1::envelope::Content;
@@ -83,26 +85,26 @@ use crate::state::request::RequestTooLong;
 use crate::state::{Configuration, Machine, Outcome, Refusal, Request, StateDigest, Thing};
 use crate::store::Store;
 
-/// Entries by which a learner may be behind when it gets its vote.
+/// Maximum number of entries by which a learner may lag when it is promoted to voter.
 const LAG_MAX: u64 = 1_000;
-/// Election timeouts after which a proposal that is neither agreed on nor lost is called unknown.
-const PATIENCE: u32 = 4;
+/// Number of election timeouts after which the outcome of a pending proposal is reported as unknown.
+const PROPOSAL_TIMEOUT_ELECTIONS: u32 = 4;
 
-/// A member that is open. See the [module](self).
+/// An open member. See the [module](self).
 pub struct Member {
     config: MemberConfig,
     group: Group,
     core: Core,
-    spread: Spread,
+    region_rules: RegionRules,
     preference: Preference,
     standing: Standing,
     flush_ticks: u32,
     joint_ticks: u32,
     count_ticks: u32,
-    counting: rot::Counting,
+    scan_phase: rot::ScanPhase,
 }
 
-/// What a turn of the log works on.
+/// The parts of a member that the Raft Ready loop modifies.
 struct Core {
     disk: Arc<dyn Disk>,
     lock: FolderLock,
@@ -114,20 +116,20 @@ struct Core {
     reads: Reads,
     snapshots: Snapshots,
     divergence: Divergence,
-    accrual: Accrual,
-    /// The latest start of each member that was heard of.
+    accrual: ClusterClock,
+    /// The highest boot number seen from each peer.
     boots: BTreeMap<MemberId, u64>,
-    /// The part of the state that is on its way to the database.
+    /// The flush in progress, if any.
     flushing: Option<Flushing>,
     flushed: Position,
-    /// Whether some of its rows are being counted.
-    is_counting: bool,
-    /// What is thought of its rows.
-    trust: Trust,
+    /// Whether a job that scans the state's rows is running.
+    is_scanning: bool,
+    /// What is known about the integrity of the state's rows.
+    integrity: Integrity,
 }
 
 impl Member {
-    /// Who this is.
+    /// The member's identity.
     pub const fn identity(&self) -> &MemberIdentity {
         &self.core.identity
     }
@@ -137,43 +139,43 @@ impl Member {
         self.config.timing == MemberConfig::WAN.timing
     }
 
-    /// The way to the lock on its folder, for whoever writes there on its behalf.
+    /// A weak handle to the lock on the member's directory, for code that writes there on its behalf.
     pub fn folder(&self) -> FolderShares {
         self.core.lock.shares()
     }
 
-    /// What it is at the moment.
+    /// The member's current Raft status.
     pub fn standing(&self) -> Standing {
         self.group.standing()
     }
 
-    /// The state, as far as it is applied.
+    /// The applied state.
     pub const fn machine(&self) -> &Machine {
         &self.core.machine
     }
 
-    /// The log's part, for those who watch it.
+    /// The Raft node, for inspection.
     pub const fn group(&self) -> &Group {
         &self.group
     }
 
-    /// Takes an event, and then turns until nothing is left to do.
+    /// Handles an event, and then runs the Ready loop until it is idle.
     pub fn handle(&mut self, event: Event, out: &mut dyn Outbox) -> Result<(), MemberError> {
         self.take(event, out)?;
         self.turn(out)
     }
 
-    /// Takes an event, and leaves the turn to a later call: several events then share a write.
+    /// Handles an event without running the Ready loop, so that several events can share one log write.
     pub fn take(&mut self, event: Event, out: &mut dyn Outbox) -> Result<(), MemberError> {
-        self.act_on(event, out).map_err(|error| self.core.judge(error))
+        self.dispatch(event, out).map_err(|error| self.core.quarantine_if_corrupt(error))
     }
 
-    /// Turns until nothing is left to do.
+    /// Runs the Ready loop until it is idle.
     pub fn turn(&mut self, out: &mut dyn Outbox) -> Result<(), MemberError> {
-        self.turn_to_the_end(out).map_err(|error| self.core.judge(error))
+        self.run_until_idle(out).map_err(|error| self.core.quarantine_if_corrupt(error))
     }
 
-    fn act_on(&mut self, event: Event, out: &mut dyn Outbox) -> Result<(), MemberError> {
+    fn dispatch(&mut self, event: Event, out: &mut dyn Outbox) -> Result<(), MemberError> {
         match event {
             Event::Tick => self.tick(out),
             Event::Envelope(envelope) => self.receive(envelope),
@@ -184,11 +186,11 @@ impl Member {
             }
             Event::Change { ticket, change, request } => self.change(ticket, &change, request, out),
             Event::Copy { ticket } => {
-                self.ask_copy(ticket, out);
+                self.request_copy(ticket, out);
                 Ok(())
             }
             Event::Transfer { to } => {
-                // Not being able to hand over is no error: whoever asked looks at who leads.
+                // A failed transfer is not an error: the caller checks which member is the leader.
                 self.group.transfer(to).ok();
                 Ok(())
             }
@@ -209,12 +211,12 @@ impl Member {
             Event::Packed { generation, result } => self.packed(generation, result),
             Event::Counted { generation, result } => self.counted(generation, result),
             Event::Staged(staged) => self.staged(staged),
-            Event::Unstaged(error) if is_condemnation(&error) => Err(MemberError::Unstaged(error)),
+            Event::Unstaged(error) if is_volume_failure(&error) => Err(MemberError::Unstaged(error)),
             Event::Unstaged(_) => Ok(()),
         }
     }
 
-    fn turn_to_the_end(&mut self, out: &mut dyn Outbox) -> Result<(), MemberError> {
+    fn run_until_idle(&mut self, out: &mut dyn Outbox) -> Result<(), MemberError> {
         loop {
             let mut turn = Turn { core: &mut self.core, config: &self.config, out };
             self.group.turn(&mut turn)?;
@@ -222,22 +224,22 @@ impl Member {
             for to in self.core.snapshots.take_unsent() {
                 self.group.snapshot_sent(to, false);
             }
-            self.note_standing(out);
+            self.handle_status_change(out);
             self.core.reads.serve(&self.core.machine, out);
-            let is_kept = !self.keep_spread()?;
-            if is_kept && (self.reads_must_wait() || !self.ask_reads(out)) {
+            let is_kept = !self.update_commit_rule()?;
+            if is_kept && (self.reads_must_wait() || !self.request_read_index(out)) {
                 break;
             }
         }
         self.flush_if_due(false, out)
     }
 
-    /// Flushes whatever is not in the database yet, for a shell that is about to close the member.
+    /// Flushes all unflushed state. Called before the member is closed.
     pub fn flush(&mut self, out: &mut dyn Outbox) -> Result<(), MemberError> {
         self.flush_if_due(true, out)
     }
 
-    /// Entries that the database does not have yet: what an opening would apply again.
+    /// Number of applied entries that are not flushed yet, and that a restart would apply again.
     pub const fn unflushed(&self) -> u64 {
         self.core.machine.position().index.0.saturating_sub(self.core.flushed.index.0)
     }
@@ -246,11 +248,11 @@ impl Member {
         self.group.tick()?;
         self.flush_ticks = self.flush_ticks.saturating_add(1);
         self.core.reads.tick(self.config.timing.election_ticks_max, out);
-        self.core.proposals.tick(PATIENCE * self.config.timing.election_ticks_max, out);
-        self.watch_joint();
-        self.watch_preference();
-        self.watch_rows(out);
-        self.watch_snapshots(out)
+        self.core.proposals.tick(PROPOSAL_TIMEOUT_ELECTIONS * self.config.timing.election_ticks_max, out);
+        self.leave_stuck_joint_config();
+        self.tick_preference();
+        self.scan_rows_if_due(out);
+        self.tick_snapshots(out)
     }
 
     fn receive(&mut self, envelope: Envelope) -> Result<(), MemberError> {
@@ -262,7 +264,8 @@ impl Member {
         }
     }
 
-    /// Who sent an envelope, if it is for this member, and from a start of its sender that is not known to be over.
+    /// Returns an envelope's sender, unless the envelope is not for this member or is from a superseded boot of the
+    /// sender.
     fn sender(&mut self, envelope: &Envelope) -> Option<MemberId> {
         let identity = &self.core.identity;
         let is_ours = envelope.cluster == identity.cluster.0.as_slice()
@@ -271,18 +274,18 @@ impl Member {
             && envelope.to == identity.member.number();
         let from = MemberId::from_number(envelope.from).filter(|from| is_ours && *from != identity.member)?;
         let boot = self.core.boots.entry(from).or_default();
-        // Whatever an earlier start of that member promised, its successor knows better.
+        // Messages from an earlier boot of that member are superseded by its later boot.
         let is_over = envelope.boot < *boot;
         *boot = envelope.boot.max(*boot);
         (!is_over).then_some(from)
     }
 
     fn step(&mut self, from: MemberId, message: LogMessage) -> Result<(), MemberError> {
-        if !self.may_speak(from, &message)? {
+        if !self.accepts_sender(from, &message)? {
             tracing::debug!(%from, "a message of one that is no member was dropped");
             return Ok(());
         }
-        // A follower that can't flush takes no more entries than it can hold.
+        // A follower that can't flush stops accepting entries once its backlog is full.
         let takes_entries = !(self.core.is_waiting() && self.is_behind());
         match self.group.receive(from, message, takes_entries) {
             Ok(()) => Ok(()),
@@ -294,17 +297,17 @@ impl Member {
         }
     }
 
-    /// Whether a message is stepped, for who its sender is. One that left the group never speaks again. One that is not
-    /// known may have been taken in by entries that this member lacks, and may even lead by now: it is heard when it
-    /// leads or campaigns, which Raft judges by its term and its log, and not when it answers what nobody asked.
-    fn may_speak(&self, from: MemberId, message: &LogMessage) -> Result<bool, MemberError> {
+    /// Whether to pass a message from this sender to Raft. A removed member is always ignored. An unknown sender may
+    /// have been added by entries that this member lacks, and may even be the leader. Its leader and candidate messages
+    /// are accepted, because Raft checks their term and log; its unsolicited responses are dropped.
+    fn accepts_sender(&self, from: MemberId, message: &LogMessage) -> Result<bool, MemberError> {
         if self.core.machine.configuration().has(from) {
             return Ok(true);
         }
         Ok(crate::raft::is_from_leader_or_candidate(message) && !self.has_left(from)?)
     }
 
-    /// Whether a member was part of the group and never will be again.
+    /// Whether a member has been removed from the cluster, which is permanent.
     fn has_left(&self, member: MemberId) -> Result<bool, MemberError> {
         let row = self.core.machine.rows().get::<Members>(&member)?;
         Ok(row.is_some_and(|row| row.state == MemberState::Removed))
@@ -340,13 +343,13 @@ impl Member {
                 return Ok(());
             }
         };
-        if self.core.trust == Trust::Lost && self.core.machine.foresee(&bytes).is_err() {
+        if self.core.integrity == Integrity::Corrupt && self.core.machine.foresee(&bytes).is_err() {
             out.answer(ticket, Answer::Damaged);
             return Ok(());
         }
         let proposed = if is_waiver { self.group.propose_urgent(bytes) } else { self.group.propose(bytes) };
         if let Ok(at) = proposed.as_ref() {
-            self.spread.proposed(at.index, waiting);
+            self.region_rules.proposed(at.index, waiting);
         }
         self.core.proposals.note(proposed, ticket, out);
         Ok(())
@@ -371,8 +374,9 @@ impl Member {
         Ok(())
     }
 
-    /// What the state is to note of a change, or why it is not proposed. A leader asks its own state first, since the
-    /// members change whatever the state says when the entry is applied.
+    /// Returns the request to record with a membership change, or the reason for not proposing it. The leader checks
+    /// the request against its own state first, because the Raft configuration changes even if the state machine
+    /// rejects the entry.
     fn prepare_change(
         &mut self,
         change: &Change,
@@ -382,8 +386,8 @@ impl Member {
             return Ok(Err(Answer::Unchanged(unchanged)));
         }
         if let Change::Promote { learner, .. } = change {
-            if self.core.trust == Trust::Lost {
-                // This member would be quarantined for its rows as soon as it is not alone, and leave no majority.
+            if self.core.integrity == Integrity::Corrupt {
+                // With a second voter, this member would be quarantined for its corrupt rows, leaving no majority.
                 return Ok(Err(Answer::Damaged));
             }
             if !self.has_caught_up(*learner) {
@@ -413,20 +417,20 @@ impl Member {
         Ok(level == FeatureLevel::BASE || level <= features::enabled(self.core.machine.rows())?)
     }
 
-    /// Whether a member follows so closely that the group can rely on its vote.
+    /// Whether a member has caught up enough for the cluster to rely on its vote.
     fn has_caught_up(&self, member: MemberId) -> bool {
         let committed = self.group.standing().committed;
-        self.group.progress().iter().any(|it| it.member == member && follows(it, committed))
+        self.group.progress().iter().any(|it| it.member == member && is_up_to_date(it, committed))
     }
 
-    /// The bytes of a request, stamped with the group's time.
+    /// Stamps a request with the cluster time and encodes it.
     fn stamped(&mut self, mut request: Request) -> Result<Vec<u8>, RequestTooLong> {
         let term = self.group.standing().term;
         request.stamp = self.core.accrual.stamp(term, self.core.machine.stamp(), request.stamp);
         request.encode()
     }
 
-    fn note_standing(&mut self, out: &mut dyn Outbox) {
+    fn handle_status_change(&mut self, out: &mut dyn Outbox) {
         let now = self.group.standing();
         if (now.role, now.term, now.leader) == (self.standing.role, self.standing.term, self.standing.leader) {
             return;
@@ -435,17 +439,17 @@ impl Member {
             self.standing.role == Role::Leader && (now.role != Role::Leader || now.term != self.standing.term);
         self.standing = now;
         if has_lost {
-            self.core.proposals.give_up(out);
+            self.core.proposals.fail_all(out);
         }
-        self.core.reads.keep_to(now.role, now.term, out);
+        self.core.reads.fail_stale(now.role, now.term, out);
         if now.role != Role::Leader {
-            self.core.reads.give_up(now.leader, out);
+            self.core.reads.fail_all(now.leader, out);
         }
         out.standing(now);
     }
 
-    /// Leaves a joint configuration that has lasted too long: the crate forgets to when leadership changed meanwhile.
-    fn watch_joint(&mut self) {
+    /// Leaves a joint configuration that has lasted too long. The `raft` crate fails to do so after a leader change.
+    fn leave_stuck_joint_config(&mut self) {
         let is_ours = self.core.machine.configuration().is_joint() && self.standing.role == Role::Leader;
         self.joint_ticks = if is_ours { self.joint_ticks + 1 } else { 0 };
         if self.joint_ticks >= self.config.joint_ticks_max && !mutant::is_active(Mutant::JointForgotten) {
@@ -456,14 +460,14 @@ impl Member {
     }
 }
 
-/// Whether a member answers, and has nearly all that is agreed on.
-fn follows(progress: &Progress, committed: LogIndex) -> bool {
+/// Whether a member is active and has nearly all committed entries.
+fn is_up_to_date(progress: &Progress, committed: LogIndex) -> bool {
     let is_close = progress.matched.0 > 0 && progress.matched.0.saturating_add(LAG_MAX) >= committed.0;
     progress.is_active && !progress.needs_snapshot && is_close
 }
 
 impl Core {
-    /// An envelope of this member.
+    /// Creates an envelope from this member.
     fn envelope(&self, to: MemberId, content: Content) -> Envelope {
         Envelope {
             cluster: self.identity.cluster.0.to_vec().into(),
@@ -476,7 +480,7 @@ impl Core {
         }
     }
 
-    /// Ends the member's life under its name: it must never speak again.
+    /// Writes the quarantine marker, so that this member's id is never used again.
     fn quarantine(&self, error: MemberError) -> MemberError {
         match quarantine::note(&self.disk, &error) {
             Ok(()) => error,

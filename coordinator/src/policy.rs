@@ -1,19 +1,19 @@
-//! Who may ask for what.
+//! Authorisation of requests.
 //!
 //! ```text
-//!   certificate + rows ──► Caller ──┐
-//!                                   ├──► Cedar ──► Decision: verdict and hash of the policies ──► the log entry
-//!   command or reading ──► action ──┘
+//! certificate + rows ──► Caller ──┐
+//!                                 ├──► Cedar ──► Decision: verdict and hash of the policies ──► the log entry
+//! command or read ─────► action ──┘
 //! ```
 //!
-//! Owns the policies (Cedar, files beside this one), their hash, and the question that is put to them. Nothing is allowed
-//! that no policy permits, and whatever forbids wins. A question that can't be put, such as one about an action that the
-//! schema does not know, is answered with no. Policies that can't be read allow nothing.
+//! This module holds the Cedar policies (in files next to this one) and their hash, and evaluates requests against
+//! them. The default is to deny, and a `forbid` overrides any `permit`. A request that can't be built, such as one for
+//! an action that is not in the schema, is denied. If the policies can't be parsed, everything is denied.
 //!
-//! It decides on the leader, from the leader's rows, before a command is proposed. What may have changed until the
-//! command takes effect is checked again there, in plain terms ([`crate::state`]): whether the operator is still one.
+//! The leader decides from its own rows before it proposes a command. The operator may be removed before the command is
+//! applied, so the state machine ([`crate::state`]) checks that again, without Cedar.
 //!
-//! Answers are remembered: a caller is known by its kind, its roles and three circumstances, so there are few questions.
+//! Decisions are cached. A caller consists only of its kind, its roles and three flags, so the cache stays small.
 
 mod caller;
 pub mod scope;
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use cedar_policy::{
-    Authorizer, Context, Decision as Answered, Entities, Entity, EntityUid, PolicySet, Request, Schema, ValidationMode,
+    Authorizer, Context, Decision as CedarDecision, Entities, Entity, EntityUid, PolicySet, Request, Schema, ValidationMode,
     Validator,
 };
 use strongroom_core::id::PolicyHash;
@@ -41,22 +41,22 @@ const POLICIES: [(&str, &str); 4] = [
     ("operators.cedar", include_str!("policy/operators.cedar")),
 ];
 
-/// Policies that can't be used.
+/// An error from loading the policies.
 #[derive(Debug, thiserror::Error)]
 pub enum PolicyError {
-    /// The schema is none.
+    /// The schema can't be parsed.
     #[error("the schema of the policies can't be read")]
     Schema(#[source] Box<cedar_policy::CedarSchemaError>),
-    /// A text holds no policies.
+    /// The policies can't be parsed.
     #[error("the policies can't be read")]
     Policies(#[source] Box<cedar_policy::ParseErrors>),
-    /// A policy speaks of what the schema does not know.
+    /// A policy fails validation against the schema.
     #[error("the policies do not match their schema: {findings}")]
     Unfit {
-        /// What does not fit.
+        /// The validation errors.
         findings: String,
     },
-    /// The circumstances of the schema are not ours.
+    /// The entities do not match the schema.
     #[error("failed to build the policy entities")]
     Entities(#[source] Box<cedar_policy::entities_errors::EntitiesError>),
 }
@@ -87,7 +87,7 @@ pub struct Policy {
     answers: Mutex<BTreeMap<(Caller, &'static str), Verdict>>,
 }
 
-/// The policies of this program; none if they can't be read, which a test rules out.
+/// The built-in policies. `None` if they can't be parsed, which a test rules out.
 static SHIPPED: LazyLock<Option<Policy>> = LazyLock::new(|| match Policy::parse() {
     Ok(policy) => Some(policy),
     Err(error) => {
@@ -96,7 +96,7 @@ static SHIPPED: LazyLock<Option<Policy>> = LazyLock::new(|| match Policy::parse(
     }
 });
 
-/// What the policies of this program say.
+/// Decides a request with the built-in policies.
 pub fn decide(caller: &Caller, action: &'static str) -> Decision {
     SHIPPED
         .as_ref()
@@ -106,7 +106,7 @@ pub fn decide(caller: &Caller, action: &'static str) -> Decision {
 }
 
 impl Policy {
-    /// The policies of this program, checked against their schema.
+    /// Loads the built-in policies and validates them against their schema.
     pub fn load() -> Result<Self, PolicyError> {
         let policy = Self::parse()?;
         let checked = Validator::new(policy.schema.clone()).validate(&policy.set, ValidationMode::Strict);
@@ -117,7 +117,7 @@ impl Policy {
         Ok(policy)
     }
 
-    /// The same without the validation. The policies are compiled in, so a test validates them instead of every command.
+    /// Loads the policies without validation. They are compiled in, so a test validates them instead of every command.
     fn parse() -> Result<Self, PolicyError> {
         let (schema, _) = Schema::from_cedarschema_str(SCHEMA).map_err(Box::new)?;
         let text: String = POLICIES.iter().map(|(_, text)| *text).collect();
@@ -129,21 +129,21 @@ impl Policy {
         self.hash
     }
 
-    /// Whether a caller may do something.
+    /// Decides whether a caller may perform an action.
     pub fn decide(&self, caller: &Caller, action: &'static str) -> Decision {
         let question = (caller.clone(), action);
         let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        let verdict = *answers.entry(question).or_insert_with_key(|(caller, action)| self.ask(caller, action));
+        let verdict = *answers.entry(question).or_insert_with_key(|(caller, action)| self.decide_uncached(caller, action));
         Decision { verdict, policy_hash: self.hash }
     }
 
-    fn ask(&self, caller: &Caller, action: &str) -> Verdict {
-        let allowed = self.put(caller, action).map(|answer| answer == Answered::Allow);
+    fn decide_uncached(&self, caller: &Caller, action: &str) -> Verdict {
+        let allowed = self.evaluate(caller, action).map(|answer| answer == CedarDecision::Allow);
         if allowed == Some(true) { Verdict::Allowed } else { Verdict::Denied }
     }
 
-    /// The answer of the policies; none if the question can't be put.
-    fn put(&self, caller: &Caller, action: &str) -> Option<Answered> {
+    /// Evaluates the policies. Returns `None` if the Cedar request can't be built.
+    fn evaluate(&self, caller: &Caller, action: &str) -> Option<CedarDecision> {
         let principal = uid(caller.kind.entity()?, "caller")?;
         let resource = uid("Installation", "this")?;
         let circumstances = serde_json::json!({ "founding": caller.is_founding, "denied": caller.is_denied, "in_scope": caller.is_in_scope });
@@ -158,7 +158,7 @@ impl Policy {
         Some(Authorizer::new().is_authorized(&request, &self.set, &entities).decision())
     }
 
-    /// The actions of the schema, without the groups that policies speak of.
+    /// The schema's actions, without the action groups.
     #[cfg(test)]
     fn actions(&self) -> impl Iterator<Item = &str> {
         let named = self.schema.actions().map(|uid| uid.id().unescaped());
@@ -170,7 +170,7 @@ fn uid(kind: &str, id: &str) -> Option<EntityUid> {
     Some(EntityUid::from_type_name_and_id(kind.parse().ok()?, cedar_policy::EntityId::new(id)))
 }
 
-/// BLAKE3 over schema and policies: of each text its name and itself, both with their length before them.
+/// BLAKE3 over the schema and the policies: each file's name and text, both length-prefixed.
 fn hash() -> PolicyHash {
     let mut hasher = blake3::Hasher::new();
     for (name, text) in [("strongroom.cedarschema", SCHEMA)].iter().chain(&POLICIES) {

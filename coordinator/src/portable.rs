@@ -1,13 +1,13 @@
-//! The rows of a state as bytes, apart from any engine: what a backup keeps, and what a member gets from its leader.
+//! The portable format of a state's rows, independent of the database engine. Used by state backups and Raft snapshots.
 //!
 //! ```text
-//!   Zstandard, to the end: for each row in key order
-//!     key length (2), key, value length (4), value; after the last one a key length of 0xFFFF
+//! Zstandard, to the end: for each row in key order
+//!     key length (2), key, value length (4), value; after the last row a key length of 0xFFFF
 //! ```
 //!
-//! Numbers are big-endian. Owns the form and its bounds, and counts each row as it is written and as it is read. What the
-//! count must come to is for those to say who know which state it is: whoever writes compares before the end is written,
-//! and whoever reads once the last page is there. The bytes may come from anybody; nothing of an engine's is among them.
+//! Numbers are big-endian. The reader and the writer enforce size limits and compute a digest of the rows. The caller
+//! compares that digest with the expected one: a writer before it writes the end marker, a reader after the last page.
+//! The input is untrusted, and contains no database structures.
 
 use std::io::{self, BufReader, Read, Write};
 
@@ -16,32 +16,32 @@ use strongroom_core::kept_state::WINDOW_LOG_MAX;
 use crate::state::base::rows::RawRows;
 use crate::state::base::transfer::Carried;
 
-/// Longest key: a tag and two ids, or a tag and a text of at most 255 bytes.
+/// Maximum key size. A key is a tag and two ids, or a tag and a text of at most 255 bytes.
 const KEY_BYTES_MAX: usize = 1_024;
-/// Longest value: no row is longer than the request that made it.
+/// Maximum value size. No row is larger than the request that created it.
 const VALUE_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// The key length that ends the rows.
+/// The key length that marks the end of the rows.
 const END: u16 = u16::MAX;
-/// Rows are repetitive: this level packs them well and keeps up with the disk.
+/// The Zstandard level. Rows are repetitive, so this level compresses them well and keeps up with the disk.
 const LEVEL: i32 = 3;
-/// Rows that are given at once.
+/// Maximum number of rows in a page.
 pub const ROWS_AT_ONCE: usize = 4_096;
-/// Bytes of rows after which a page ends, however few there are: a reader's memory must not be the writer's choice.
+/// Size at which a page ends, however few rows it has, so that the writer can't control the reader's memory use.
 pub const PAGE_BYTES: usize = 4 * 1024 * 1024;
 
 /// Why rows can't be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum PortableError {
-    /// What lies below can't be written or read.
+    /// The underlying reader or writer failed.
     #[error("the state can't be written or read")]
     Io(#[source] io::Error),
-    /// What was read is damaged, or not all of it is there.
+    /// The data is corrupt or truncated.
     #[error("the state is damaged: {what}")]
     Damaged {
         /// What is wrong.
         what: &'static str,
     },
-    /// A row is longer than any row of a state.
+    /// A row exceeds the size limits.
     #[error("a row of table {table} exceeds the size limit")]
     TooLong {
         /// The table's tag.
@@ -58,21 +58,21 @@ impl From<io::Error> for PortableError {
     }
 }
 
-/// Rows that are being written.
+/// Writes rows in the portable format.
 pub struct RowsWriter<W: Write> {
     packed: zstd::Encoder<'static, W>,
     counted: Carried,
 }
 
 impl<W: Write> RowsWriter<W> {
-    /// Begins.
+    /// Starts writing to `out`.
     pub fn new(out: W) -> Result<Self, PortableError> {
         let mut packed = zstd::Encoder::new(out, LEVEL)?;
         packed.include_checksum(true)?;
         Ok(Self { packed, counted: Carried::default() })
     }
 
-    /// Writes rows that follow those before them in key order.
+    /// Writes a page of rows, which must follow the previous ones in key order.
     pub fn write(&mut self, page: &RawRows) -> Result<(), PortableError> {
         self.counted.count(page);
         for (key, value) in page {
@@ -88,12 +88,12 @@ impl<W: Write> RowsWriter<W> {
         Ok(())
     }
 
-    /// The rows so far.
+    /// The digests of the rows written so far.
     pub const fn counted(&self) -> &Carried {
         &self.counted
     }
 
-    /// Writes the end. Without it nobody takes the rows for whole.
+    /// Writes the end marker, without which readers treat the data as truncated.
     pub fn finish(mut self) -> Result<(), PortableError> {
         self.packed.write_all(&END.to_be_bytes())?;
         Ok(self.packed.finish()?.flush()?)
@@ -103,7 +103,7 @@ impl<W: Write> RowsWriter<W> {
 /// Key and value.
 type Row = (Vec<u8>, Vec<u8>);
 
-/// Rows that are being read.
+/// Reads rows in the portable format.
 pub struct RowsReader<R: Read> {
     rows: zstd::Decoder<'static, BufReader<R>>,
     last: Vec<u8>,
@@ -112,14 +112,14 @@ pub struct RowsReader<R: Read> {
 }
 
 impl<R: Read> RowsReader<R> {
-    /// Begins.
+    /// Starts reading from `from`.
     pub fn new(from: R) -> Result<Self, PortableError> {
         let mut rows = zstd::Decoder::new(from)?;
         rows.window_log_max(WINDOW_LOG_MAX)?;
         Ok(Self { rows, last: Vec::new(), counted: Carried::default(), is_over: false })
     }
 
-    /// The next rows, in key order. After the last ones, and after an error, it is over.
+    /// Returns the next rows in key order. Reading ends after the last row or the first error.
     pub fn page(&mut self) -> Result<RawRows, PortableError> {
         let (mut rows, mut bytes) = (RawRows::new(), 0);
         while !self.is_over && rows.len() < ROWS_AT_ONCE && bytes < PAGE_BYTES {
@@ -144,7 +144,7 @@ impl<R: Read> RowsReader<R> {
         self.is_over
     }
 
-    /// The rows so far.
+    /// The digests of the rows read so far.
     pub const fn counted(&self) -> &Carried {
         &self.counted
     }

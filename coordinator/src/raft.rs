@@ -1,22 +1,22 @@
-//! The replicated log: agreement on one order of entries, and the disk that makes it last.
+//! The replicated log: Raft consensus and its durable storage.
 //!
-//! Owns the crate `raft`. None of its types, and no bare number for a term, an index or a member, leaves this folder.
-//! Outside it a group takes events and gives effects; inside, three rules hold:
+//! This module wraps the `raft` crate. None of that crate's types, and no untyped term, index or member id, leaves this
+//! directory. From outside, a Raft group takes events and produces effects. Inside, three rules hold:
 //!
-//! - **Order of a turn.** What a member must have on disk before it says so is a type: messages that depend on it are
-//!   locked up in `ready` until the log's writer has handed back the proof.
-//! - **Nothing unchecked is stepped.** What came from a peer passes `ingress` first, since several messages that are
-//!   malformed or stale would end the process.
-//! - **One fdatasync a turn.** Entries and hard state go to the [`log`] in one frame.
+//! - **Persist before sending.** The order of a Ready iteration is enforced by types: messages that depend on a write
+//!   are inaccessible in `ready` until the log has made that write durable.
+//! - **Validate before stepping.** Every peer message passes `ingress` first, because several malformed or stale
+//!   messages would make the crate panic.
+//! - **One fdatasync per iteration.** Entries and hard state go to the [`log`] in one frame.
 //!
 //! ```text
-//!            peers, proposals, ticks
-//!                    │
-//!                ingress ──► RawNode ──► ready ──► messages of a leader ──────────► out
-//!                              ▲           │
-//!                            shelf         ├──► log: frame, fdatasync ──► other messages ──► out
-//!                       (entries in        │
-//!                        memory)           └──► committed entries ──► state machine
+//!  peers, proposals, ticks
+//!           │
+//!        ingress ──► RawNode ──► ready ──► messages of a leader ──────────► out
+//!                       ▲           │
+//!                   log cache       ├──► log: frame, fdatasync ──► other messages ──► out
+//!                 (entries in       │
+//!                    memory)        └──► committed entries ──► state machine
 //! ```
 
 pub mod group;

@@ -1,22 +1,22 @@
-//! What to do when a group can't help itself: its quorum is lost, or all of its disks.
+//! Disaster recovery for a cluster that has lost its quorum or all its disks.
 //!
-//! Owns the tools of that hour. All of them look before they act, and none changes what it looks at: a survivor's folder
-//! stays as it was found, and what begins the new epoch is another folder, under another id.
+//! Every tool here inspects before it acts, and none modifies what it inspects. A survivor's directory stays unchanged,
+//! and the new epoch starts in another directory with a new member id.
 //!
 //! ```text
-//!   survivors' folders ── Survivor::look ──► Survey ──► Plan::of ──► what may be lost, and whose log to take
-//!                              │                                            │ consent to its digest
-//!                              └──────────── Member::refound ◄──────────────┘
+//! survivors' directories ── Survivor::look ──► Survey ──► Plan::of ──► what may be lost, and which log to use
+//!                               │                                            │ confirmed by its digest
+//!                               └──────────── Member::refound ◄──────────────┘
 //!                                                   ▲
-//!   backup ── backup::Reader ───────────────────────┘
+//! backup ── backup::Reader ─────────────────────────┘
 //! ```
 //!
-//! **What keeps from looking** is no damage. A folder that may not be read, or not at this moment, ends the look with an
-//! error of its own: only what is read and found wrong makes a member unsound.
+//! **An access error is not corruption.** If a directory is unreadable, permanently or temporarily, the inspection
+//! fails with a separate error. Only data that was read and found invalid marks a member as unreliable.
 //!
-//! **What can be lost.** A majority is gone, so an entry may have been agreed on that no survivor has. The plan says
-//! which members could have had one, and what the survivors hold beyond the last entry that they know to be agreed on:
-//! that is kept, since whoever was told that it is done must not be made a liar.
+//! **What can be lost.** With a majority gone, a committed entry may exist on no survivor. The plan lists the members
+//! that could have had one, and the survivors' entries beyond their known commit index. Those entries are kept, because
+//! a client may have been told that they succeeded.
 
 pub mod backup;
 pub mod plan;
@@ -29,7 +29,7 @@ pub use survivor::{LookError, Survivor};
 
 use std::error::Error;
 
-/// An error with all that is below it, in one line.
+/// Formats an error and its sources on one line.
 fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

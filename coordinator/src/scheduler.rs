@@ -1,26 +1,26 @@
-//! The scheduler: what the leader starts, calls off and tells agents.
+//! The scheduler, which decides which runs the leader starts and cancels, and what it sends to agents.
 //!
 //! ```text
-//!   rows ──pages──► Roll ──┐
-//!   agents heard ─Presence─┼──► Scheduler::decide ──► commands (StartRun, FinishRun, PassTime)
-//!   clocks ──GroupTime─────┘            │         └─► orders to agents (start, call off)
-//!                                core::schedule   └─► outlook: queue, debts, missed periods, overruns
+//! rows ──pages──────► Roll ──┐
+//! heartbeats ────► Presence ─┼──► Scheduler::decide ──► commands (StartRun, FinishRun, PassTime)
+//! clocks ───────► GroupTime ─┘            │         └─► orders to agents (start, cancel)
+//!                                  core::schedule   └─► outlook: queue, overdue sources, missed periods, overruns
 //! ```
 //!
-//! Owns the way from what is known to what is proposed, without a socket, a clock or a thread: the shell around it is
-//! `server::scheduler`. It decides nothing for good. What it proposes is compared with the rows when it is applied, so
-//! that a leader which was deposed, or looked at a page that is a moment old, starts nothing twice; and the id of a run
-//! follows from its source and its number, so that a proposal whose fate is unknown can be made again.
+//! This module is pure: it has no socket, clock or thread, and `server::scheduler` drives it. Its decisions are only
+//! proposals. Each is checked against the state when it is applied, so a deposed leader, or one that read a stale page,
+//! starts nothing twice. A run's id is derived from its source and its number, so a proposal with an unknown outcome
+//! can be retried.
 //!
-//! Three rules of its own, beyond the plan's:
+//! It adds three rules to those of the plan:
 //!
-//! - A source whose agent is not there is not started, neither by its cadence nor by hand; it waits, and owes.
-//! - A run whose agent was not heard of for [`AGENT_LOST_MS`] is called off, so that it is tried again; that of a source
-//!   that can't be planned too, so that it holds no place for ever.
-//! - A run that somebody asked for waits while another of its source is under way.
+//! - A source whose agent is disconnected is not started, by schedule or manually. It waits and becomes overdue.
+//! - A run whose agent has been silent for [`AGENT_LOST_MS`] is cancelled, so that it is retried. This includes runs of
+//!   sources that can't be planned, which would otherwise occupy a slot forever.
+//! - A manually requested run waits while another run of its source is in progress.
 //!
-//! Runs that wait for others are no rows: the outlook names them, and a leader that takes over comes to the same. Nothing
-//! here survives a change of leaders; agents say again what they are at work on.
+//! Runs that wait for others are not stored in the state: the outlook lists them, and a new leader computes the same
+//! queue. Nothing here survives a leader change; agents report their active runs again.
 
 mod decide;
 mod journal;

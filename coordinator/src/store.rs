@@ -1,20 +1,19 @@
-//! The state's database: rows below the overlay, in one file that is changed in place.
+//! The state store: the flushed rows of the state, in one `redb` file that is modified in place.
 //!
-//! Owns the use of `redb`, over the disk seam, so that the same engine runs in simulation. One flush is one transaction
-//! in two phases; a crash leaves the state as of the last flush or as of this one, and opening needs no repair. The file
-//! is trusted for what its checksums hold; whether it is the right one is for the log to say, which names its generation.
+//! `redb` runs on the injectable `Disk`, so the simulation uses the same engine. Each flush is one two-phase
+//! transaction: a crash leaves the state of either the previous flush or this one, and opening needs no repair.
+//! Checksums verify the file's content; the log names the generation, and so determines which file is the right one.
 //!
-//! Reads go through one view that is renewed by each flush: a view that outlived many would make the file grow without
-//! end.
+//! Reads share one view, which each flush replaces. A view that outlived many flushes would make the file grow without
+//! bound.
 //!
-//! **A damaged file** is an error, however the engine takes it: it panics on some, and on others it reads what was never
-//! written. So each value has a checksum over its row, and no row is given out that is not as it was written. Rows that
-//! are gone altogether are found by counting them, a few at a time. A file that an earlier build wrote is whole, and is
-//! told apart by the name of its table.
+//! **A corrupt file** always results in an error, although `redb` panics on some corruption and returns wrong data for
+//! other. Each value therefore has a checksum over its row, and a row that fails it is never returned. Missing rows are
+//! detected by an incremental integrity scan. A file written by an earlier build is not corrupt, and is recognised by
+//! its table name.
 //!
-//! **A full disk** fails a flush and nothing else. The engine takes no more calls after an error of its file, so it is
-//! opened anew on the same file, which stands where the last flush left it; the layer can be flushed again later. A read
-//! that meets the engine in between waits for that.
+//! **A full disk** fails only the flush. `redb` rejects all calls after an I/O error, so the same file is reopened at
+//! the last successful flush, and the layer can be flushed again later. A concurrent read waits for the reopening.
 
 mod backend;
 mod borne;
@@ -33,49 +32,49 @@ use strongroom_platform::disk::{Disk, DiskError, DiskUpdate};
 
 use crate::state::{Base, Layer, RawRows, Unreadable};
 use backend::DiskBackend;
-pub(crate) use borne::with_will;
+pub(crate) use borne::with_panic_callback;
 pub use borne::{Contradiction, Panic, judge_panic};
-use borne::{Kept, bear};
+use borne::{Guarded, catch_panic};
 pub use building::Building;
 pub use copy::copy;
 use count::Count;
 pub use count::Counted;
-use page::{Room, rows_in};
+use page::{Budget, rows_in};
 
-/// The folder of the state's files.
+/// The directory of the state's files.
 pub const DIR: &str = "state";
-/// All rows, under their tagged keys. Behind each value is a CRC-32C over key and value.
+/// All rows, by tagged key. Each value is followed by a CRC-32C over the key and the value.
 const ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("sealed rows");
-/// Where earlier builds had them, without checksums.
+/// The table in which earlier builds stored the rows, without checksums.
 const EARLIER_ROWS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("rows");
-/// Bytes of a checksum.
+/// Size of a row's checksum.
 const CHECKSUM_BYTES: usize = 4;
-/// Memory that the engine may use for pages.
+/// Size of the `redb` page cache.
 const CACHE_BYTES: usize = 64 * 1024 * 1024;
 
-/// Why the database can't be used.
+/// An error of the state store.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The disk refused.
+    /// A disk operation failed.
     #[error("failed to access the state file")]
     Disk(#[source] DiskError),
-    /// The disk has no space for a flush. The state is as it was before, and the flush may be tried again.
+    /// The disk has no space for a flush. The state is unchanged, and the flush may be retried.
     #[error("the disk has no space for the state")]
     NoSpace,
-    /// The engine refused: the file is damaged, or the disk failed below it.
+    /// `redb` returned an error: the file is corrupt, or a disk operation failed.
     #[error("the state's database failed")]
     Engine(#[source] Box<redb::Error>),
-    /// The file is whole, and has another form.
+    /// The file is intact but has an unsupported format.
     #[error("the state has a format that this build does not support")]
     OtherForm(#[source] EarlierBuild),
-    /// The file is damaged, and the engine panicked on it.
+    /// The file is corrupt and made `redb` panic.
     #[error(transparent)]
     Contradictory(#[from] Contradiction),
 }
 
 impl StoreError {
-    /// Whether it tells that the file is damaged.
-    fn tells_damage(&self) -> bool {
+    /// Whether the error means that the file is corrupt.
+    fn is_corruption(&self) -> bool {
         match self {
             Self::Contradictory(_) => true,
             Self::Engine(error) => matches!(**error, redb::Error::Corrupted(_)),
@@ -84,7 +83,7 @@ impl StoreError {
     }
 }
 
-/// The file is that of an earlier build, which had no checksums.
+/// The file was written by an earlier build, without checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("an earlier build wrote it")]
 pub struct EarlierBuild;
@@ -101,8 +100,8 @@ impl<E: Into<redb::Error>> From<EngineError<E>> for StoreError {
     }
 }
 
-/// What is to be thought of what the operating system said below an error of the engine, if the error is one of those that
-/// the engine makes of it: the engine's errors have no sources. One that only remembers a refusal was refused.
+/// Applies `judge` to the I/O error inside a `redb` error, which `redb` does not expose as a source. Returns
+/// `Some(true)` for an error that reports an earlier I/O failure, and `None` for any other error.
 pub fn is_refused(
     error: &(dyn std::error::Error + 'static),
     judge: impl FnOnce(&std::io::Error) -> bool,
@@ -110,7 +109,7 @@ pub fn is_refused(
     let boxed = error.downcast_ref::<Box<redb::Error>>().map(AsRef::as_ref);
     match (boxed.or_else(|| error.downcast_ref::<redb::Error>()), error.downcast_ref::<StorageError>()) {
         (Some(redb::Error::Io(io)), _) | (_, Some(StorageError::Io(io))) => Some(judge(io)),
-        // A file of another version of the engine is whole.
+        // A file from another version of `redb` is not corrupt.
         (Some(redb::Error::PreviousIo | redb::Error::UpgradeRequired(_)), _) | (_, Some(StorageError::PreviousIo)) => {
             Some(true)
         }
@@ -118,10 +117,10 @@ pub fn is_refused(
     }
 }
 
-/// An error of the engine, of whichever of its many types.
+/// Wraps any of the `redb` error types.
 struct EngineError<E>(E);
 
-/// Turns a result of the engine into ours.
+/// Converts a `redb` result into ours.
 fn engine<T, E: Into<redb::Error>>(result: Result<T, E>) -> Result<T, StoreError> {
     Ok(result.map_err(EngineError)?)
 }
@@ -131,18 +130,18 @@ pub fn path(generation: u64) -> String {
     format!("{DIR}/{generation:016x}.redb")
 }
 
-/// The generations of the state that lie in a folder, ascending.
+/// Returns the generations of the state on a disk, in ascending order.
 pub fn generations(disk: &dyn Disk) -> Result<Vec<u64>, DiskError> {
     let number = |name: &str| u64::from_str_radix(name.strip_suffix(".redb")?, 16).ok();
     Ok(disk.list(DIR)?.iter().filter_map(|entry| number(&entry.name)).collect())
 }
 
-/// Where a state is staged before it gets its generation.
+/// The path at which a state is staged before it becomes a generation.
 pub fn staged_path(name: &str) -> String {
     format!("{DIR}/{name}.staged")
 }
 
-/// Removes a file of the state's folder that may be gone already.
+/// Removes a file from the state directory, if it exists.
 pub fn discard(disk: &Arc<dyn Disk>, path: &str) -> Result<(), DiskError> {
     match disk.remove(path) {
         Ok(()) | Err(DiskError::NotFound { .. }) => Ok(()),
@@ -150,49 +149,49 @@ pub fn discard(disk: &Arc<dyn Disk>, path: &str) -> Result<(), DiskError> {
     }
 }
 
-/// An open state.
+/// An open state store.
 pub struct Store {
     file: Arc<dyn DiskUpdate>,
     open: RwLock<Open>,
-    /// Held while the file is changed, until the engine can be asked again, and while rows are counted.
+    /// The integrity scan's progress. Locked during a scan step, and during a write until the database is usable again.
     changing: Mutex<Count>,
 }
 
-/// The engine on its file, and the view of what was flushed last.
+/// The open database, and the view of the last flush.
 #[derive(Clone)]
 struct Open {
-    database: Arc<Kept<Database>>,
-    view: Arc<Kept<View>>,
-    has_run_full: Arc<AtomicBool>,
+    database: Arc<Guarded<Database>>,
+    view: Arc<Guarded<View>>,
+    is_disk_full: Arc<AtomicBool>,
 }
 
 type View = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
 impl Open {
     fn on(file: &Arc<dyn DiskUpdate>, rows: Option<&Layer>) -> Result<Self, StoreError> {
-        let (backend, has_run_full) = DiskBackend::new(Arc::clone(file));
-        let opened = bear(|| Builder::new().set_cache_size(CACHE_BYTES).create_with_backend(backend))?;
-        let database = Arc::new(Kept::new(engine(opened)?));
+        let (backend, is_disk_full) = DiskBackend::new(Arc::clone(file));
+        let opened = catch_panic(|| Builder::new().set_cache_size(CACHE_BYTES).create_with_backend(backend))?;
+        let database = Arc::new(Guarded::new(engine(opened)?));
         if let Some(rows) = rows {
             write(&database, rows, &mut Count::default())?;
         }
         let view = view(&database)?;
-        Ok(Self { database, view, has_run_full })
+        Ok(Self { database, view, is_disk_full })
     }
 
-    /// The same, with a view of what is there now.
+    /// Replaces the view with one of the current contents.
     fn renewed(self) -> Result<Self, StoreError> {
         Ok(Self { view: view(&self.database)?, ..self })
     }
 }
 
 impl Store {
-    /// Makes a state of these rows, durably, under a name that is free.
+    /// Durably creates a state with these rows at `path`, which must not exist.
     pub fn create(disk: &Arc<dyn Disk>, path: &str, rows: &Layer) -> Result<(), StoreError> {
         Building::begin(disk, staged_path("new"), rows)?.finish(path)
     }
 
-    /// Opens a state that is there.
+    /// Opens an existing state.
     pub fn open(disk: &dyn Disk, path: &str) -> Result<Self, StoreError> {
         Self::open_with(disk, path, None)
     }
@@ -203,7 +202,7 @@ impl Store {
         Ok(Self { file, open, changing: Mutex::default() })
     }
 
-    /// Puts a layer into the file, whole or not at all. After [`StoreError::NoSpace`] it may be tried again.
+    /// Writes a layer to the file atomically. May be retried after [`StoreError::NoSpace`].
     pub fn flush(&self, layer: &Layer) -> Result<(), StoreError> {
         let mut count = self.lock_changes();
         let open = self.current().clone();
@@ -214,7 +213,7 @@ impl Store {
                 *count = changed;
                 Ok(())
             }
-            Err(_) if open.has_run_full.load(Ordering::Acquire) => {
+            Err(_) if open.is_disk_full.load(Ordering::Acquire) => {
                 self.renew(Open::on(&self.file, None)?);
                 Err(StoreError::NoSpace)
             }
@@ -230,7 +229,7 @@ impl Store {
         self.open.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn view(&self) -> Arc<Kept<View>> {
+    fn view(&self) -> Arc<Guarded<View>> {
         Arc::clone(&self.current().view)
     }
 
@@ -238,23 +237,23 @@ impl Store {
         *self.open.write().unwrap_or_else(PoisonError::into_inner) = open;
     }
 
-    /// Looks at the rows as they were flushed last.
-    fn ask<T>(
+    /// Runs a read against the view of the last flush.
+    fn try_read<T>(
         &self,
         look: impl FnOnce(&View) -> Result<T, StorageError>,
     ) -> Result<Result<T, StorageError>, Unreadable> {
         let view = self.view();
-        let looked = bear(|| look(&view));
-        view.doubt_if(matches!(looked, Err(_) | Ok(Err(StorageError::Corrupted(_)))));
+        let looked = catch_panic(|| look(&view));
+        view.mark_corrupt_if(matches!(looked, Err(_) | Ok(Err(StorageError::Corrupted(_)))));
         looked.map_err(unreadable)
     }
 
-    /// The same, and once more if the engine was given up meanwhile.
+    /// Runs a read, and retries it once if the database was being reopened.
     fn look<T>(&self, look: impl Fn(&View) -> Result<T, StorageError>) -> Result<T, Unreadable> {
-        match self.ask(&look)? {
+        match self.try_read(&look)? {
             Err(StorageError::PreviousIo) => {
                 drop(self.lock_changes());
-                self.ask(&look)?.map_err(unreadable)
+                self.try_read(&look)?.map_err(unreadable)
             }
             looked => looked.map_err(unreadable),
         }
@@ -267,26 +266,26 @@ impl Base for Store {
     }
 
     fn scan(&self, prefix: &[u8], from: &[u8], limit: usize) -> Result<RawRows, Unreadable> {
-        Ok(self.look(|view| rows_in(view, prefix, from, Room { rows: limit, bytes: usize::MAX }))?.rows)
+        Ok(self.look(|view| rows_in(view, prefix, from, Budget { rows: limit, bytes: usize::MAX }))?.rows)
     }
 }
 
 fn value_in(view: &View, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
     let Some(value) = view.get(key)? else { return Ok(None) };
-    Ok(Some(unsealed(key, value.value())?.to_vec()))
+    Ok(Some(verified(key, value.value())?.to_vec()))
 }
 
-/// A value as it lies in the file.
-fn sealed(key: &[u8], value: &[u8]) -> Vec<u8> {
-    let mut sealed = Vec::with_capacity(value.len() + CHECKSUM_BYTES);
-    sealed.extend_from_slice(value);
-    sealed.extend_from_slice(&checksum(key, value).to_be_bytes());
-    sealed
+/// Returns a value with its checksum appended, as it is stored.
+fn checksummed(key: &[u8], value: &[u8]) -> Vec<u8> {
+    let mut checksummed = Vec::with_capacity(value.len() + CHECKSUM_BYTES);
+    checksummed.extend_from_slice(value);
+    checksummed.extend_from_slice(&checksum(key, value).to_be_bytes());
+    checksummed
 }
 
-/// A value as it was written, or that it is not.
-fn unsealed<'a>(key: &[u8], sealed: &'a [u8]) -> Result<&'a [u8], StorageError> {
-    let parts = sealed.split_last_chunk::<CHECKSUM_BYTES>();
+/// Verifies a stored value's checksum and returns the value without it.
+fn verified<'a>(key: &[u8], checksummed: &'a [u8]) -> Result<&'a [u8], StorageError> {
+    let parts = checksummed.split_last_chunk::<CHECKSUM_BYTES>();
     let whole = parts.filter(|(value, sum)| checksum(key, value) == u32::from_be_bytes(**sum));
     whole.map(|(value, _)| value).ok_or_else(|| StorageError::Corrupted("a row is corrupt".to_owned()))
 }
@@ -295,9 +294,9 @@ fn checksum(key: &[u8], value: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(key), value)
 }
 
-/// Writes a layer in one transaction. What it changes in rows that are counted already, it changes in the count.
-fn write(database: &Kept<Database>, layer: &Layer, count: &mut Count) -> Result<(), StoreError> {
-    bear_on(database, || {
+/// Writes a layer in one transaction. Changes to rows that were already scanned are also applied to the scan's digest.
+fn write(database: &Guarded<Database>, layer: &Layer, count: &mut Count) -> Result<(), StoreError> {
+    guarded_call(database, || {
         let mut transaction = engine(database.begin_write())?;
         engine(transaction.set_durability(Durability::Immediate))?;
         transaction.set_two_phase_commit(true);
@@ -306,13 +305,14 @@ fn write(database: &Kept<Database>, layer: &Layer, count: &mut Count) -> Result<
             let mut table = engine(transaction.open_table(ROWS))?;
             for (key, value) in layer.iter() {
                 let old = match value {
-                    Some(value) => engine(table.insert(key, sealed(key, value).as_slice()))?,
+                    Some(value) => engine(table.insert(key, checksummed(key, value).as_slice()))?,
                     None => engine(table.remove(key))?,
                 };
                 if count.has(key) {
-                    match old.as_ref().map(|old| unsealed(key, old.value())).transpose() {
+                    match old.as_ref().map(|old| verified(key, old.value())).transpose() {
                         Ok(old) => count.change(key, old, value),
-                        // It rotted since it was counted, and is gone now: what is there instead is for a new count.
+                        // The old value became corrupt after it was scanned, so the digest can't be updated. Restart
+                        // the scan.
                         Err(_) => *count = Count::default(),
                     }
                 }
@@ -322,14 +322,14 @@ fn write(database: &Kept<Database>, layer: &Layer, count: &mut Count) -> Result<
     })
 }
 
-/// Asks an engine for something, and notes it if the answer tells that its file is damaged.
-fn bear_on<T>(database: &Kept<Database>, ask: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
-    let answer = bear(ask).unwrap_or_else(|contradiction| Err(contradiction.into()));
-    answer.inspect_err(|error| database.doubt_if(error.tells_damage()))
+/// Calls `redb` under the panic guard, and marks the database as corrupt if the result shows that.
+fn guarded_call<T>(database: &Guarded<Database>, call: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    let answer = catch_panic(call).unwrap_or_else(|contradiction| Err(contradiction.into()));
+    answer.inspect_err(|error| database.mark_corrupt_if(error.is_corruption()))
 }
 
-fn view(database: &Kept<Database>) -> Result<Arc<Kept<View>>, StoreError> {
-    bear_on(database, || {
+fn view(database: &Guarded<Database>) -> Result<Arc<Guarded<View>>, StoreError> {
+    guarded_call(database, || {
         let transaction = engine(database.begin_read())?;
         match transaction.open_table(ROWS) {
             Err(TableError::TableDoesNotExist(_)) if transaction.open_table(EARLIER_ROWS).is_ok() => {

@@ -1,40 +1,40 @@
-//! A member that lived within a room's processes, made one that others can reach and join.
+//! Converts a room's in-process member into a daemon that other hosts can reach and join.
 //!
-//! Owns the order, as `init` does: keys and certificates first, then the member runs for a moment, alone and without a socket,
-//! to agree with itself on where it is from now on and on who has certificates; `config.toml` is written last. Its state stays
-//! what it was: sources, snapshots, audit log. Whoever belongs to the installation keeps his name.
+//! The order is that of `init`. Keys and certificates are created first. The member then runs briefly, alone and
+//! without a socket, to commit its new address and the issued certificates. `config.toml` is written last. Sources,
+//! snapshots and the audit log are preserved, and all registered subjects keep their names.
 
 use std::path::Path;
 
 use strongroom_host::{Home, HostError};
 use strongroom_platform::tls::{Identity, RootAuthority, SpiffeId};
 
-use super::beginning::{Keys, agree, leaf, notes};
+use super::beginning::{Keys, commit_alone, leaf, notes};
 use super::recover::details;
 use super::{DaemonError, Machine, Settings, home};
 use crate::member::Member;
 use crate::state::Command;
 use crate::state::registry::members::PutMember;
 
-/// What is said of the member and of those whom its group knows.
+/// The settings of the member to adopt, and the registered subjects that need certificates.
 pub struct Adopting {
     /// The member's names and addresses.
     pub settings: Settings,
-    /// The operator whose identity is to lie in the folder.
+    /// The operator whose identity is stored in the member's directory.
     pub operator: SpiffeId,
     /// Agents and depots that get certificates.
     pub hosts: Vec<SpiffeId>,
 }
 
-/// What was made.
+/// The result of an adoption.
 pub struct Adopted {
-    /// The roots that all trust, in PEM.
+    /// The trusted root certificates, in PEM.
     pub roots: String,
-    /// The identities of agents and depots, in the order in which they were named.
+    /// The identities of the agents and depots, in the order requested.
     pub hosts: Vec<Identity>,
 }
 
-/// Makes a daemon's folder of one that has nothing but the member's `data`.
+/// Turns a directory that contains only the member's `data` into a daemon's directory.
 pub async fn adopt(path: &Path, adopting: Adopting, machine: &Machine) -> Result<Adopted, DaemonError> {
     let home = Home::open(path)?;
     let root = RootAuthority::found(&adopting.operator.trust_domain, machine.clock.wall(), machine.entropy.as_ref());
@@ -60,12 +60,12 @@ pub(super) async fn certify_under(
     keys.write(home, root)?;
     let mut commands: Vec<Command> = vec![PutMember { member: member.identity().member, details }.into()];
     commands.extend(notes([&keys.own, &keys.operator].into_iter().chain(&hosts))?);
-    agree(home, member, commands, machine).await?;
+    commit_alone(home, member, commands, machine).await?;
     Ok(hosts)
 }
 
-/// Gives new certificates to hosts whose old ones have been over for too long to be renewed, by the issuer of a member that does
-/// not run. The member has to be alone: it agrees with itself on them.
+/// Issues new certificates to hosts whose old ones expired too long ago to be renewed, using the issuer of a stopped
+/// member. That member must be the only one in its cluster, because it commits the certificates alone.
 pub async fn certify(path: &Path, hosts: Vec<SpiffeId>, machine: &Machine) -> Result<Vec<Identity>, DaemonError> {
     let home = Home::open(path)?;
     let settings = home::settings(&home)?;
@@ -74,6 +74,6 @@ pub async fn certify(path: &Path, hosts: Vec<SpiffeId>, machine: &Machine) -> Re
     let certified = hosts.into_iter().map(|id| leaf(&issuer, id, machine)).collect::<Result<Vec<_>, _>>()?;
     let disk = home.data()?;
     let member = Member::open(&disk, settings.timing.member(), machine.entropy.as_ref()).map_err(DaemonError::Open)?;
-    agree(&home, member, notes(&certified)?, machine).await?;
+    commit_alone(&home, member, notes(&certified)?, machine).await?;
     Ok(certified)
 }

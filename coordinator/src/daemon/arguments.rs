@@ -1,4 +1,4 @@
-//! The command line of the daemon, which the operator's command shares.
+//! The daemon's command line, which the operator CLI also uses.
 
 use std::path::PathBuf;
 
@@ -208,7 +208,7 @@ pub struct Renew {
 }
 
 impl Place {
-    /// The settings that are written for this member.
+    /// Returns the settings to write for this member.
     pub fn settings(&self, region: &str) -> Settings {
         let advertise = self.advertise.as_deref().unwrap_or(&self.listen);
         let mut settings = Settings::new(&self.name, region, &self.listen, advertise);

@@ -1,8 +1,8 @@
-//! How a member begins, before anybody can reach it: its keys, and what it agrees on with itself.
+//! Initial setup of a member before it is reachable: its keys and its first log entries.
 //!
-//! Owns what founding, adopting and recovering a member have in common. The root certifies an issuer for the member, and
-//! that one the member itself and the operator who looks after it. Then the member runs for a moment, alone and without a
-//! socket, so that what it begins with stands in its log like all that follows.
+//! Shared by bootstrap, adoption and recovery. The root signs the member's issuer, which then signs certificates for
+//! the member and its operator. The member then runs briefly, alone and without a socket, so that its initial state
+//! goes through the log like every later change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,12 +27,12 @@ use crate::state::cluster::session::OpenSession;
 use crate::state::enrolment::issuance::Ground;
 use crate::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp};
 
-/// The length of a tick while the member is alone: it elects itself within a fifth of a second.
+/// Tick interval while the member runs alone. It elects itself within 200 ms.
 const TICK: Duration = Duration::from_millis(10);
-/// How long the group of one may take to agree on what it begins with.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Timeout for the single-member cluster to commit its initial commands.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The keys that a member's folder begins with.
+/// The initial keys of a member's directory.
 pub(super) struct Keys {
     pub(super) issuer: Issuer,
     pub(super) own: Identity,
@@ -40,7 +40,7 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// Makes them for a member of a region and for an operator.
+    /// Generates the keys for a member in a region and for an operator.
     pub(super) fn make(
         root: &RootAuthority,
         (member, region): (MemberId, &Region),
@@ -59,7 +59,7 @@ impl Keys {
         Ok(Self { issuer, own, operator })
     }
 
-    /// Writes them into the member's folder, with the root that they are believed by.
+    /// Writes the keys and their root certificate to the member's directory.
     pub(super) fn write(&self, home: &Home, root: &RootAuthority) -> Result<(), DaemonError> {
         for (folder, identity) in [(home::OWN, &self.own), (home::OPERATOR, &self.operator)] {
             home.write_roots(folder, &root.certificate_pem())?;
@@ -69,7 +69,7 @@ impl Keys {
     }
 }
 
-/// Has an issuer certify somebody.
+/// Generates a key for `id` and has `issuer` sign its certificate.
 pub(super) fn leaf(issuer: &Issuer, id: SpiffeId, machine: &Machine) -> Result<Identity, DaemonError> {
     let pending = PendingIdentity::new(id).map_err(HostError::Request)?;
     let request = pending.request().check(pending.id()).map_err(HostError::Request)?;
@@ -80,15 +80,15 @@ pub(super) fn leaf(issuer: &Issuer, id: SpiffeId, machine: &Machine) -> Result<I
     Ok(pending.into_identity(chain).map_err(|source| HostError::Identity { path, source })?)
 }
 
-/// What has certificates noted that rest on nothing but the root's word.
+/// Returns the commands that record certificates issued on the root's authority alone.
 pub(super) fn notes<'a>(certified: impl IntoIterator<Item = &'a Identity>) -> Result<Vec<Command>, DaemonError> {
     let notes = certified.into_iter().map(|it| note_of(it.chain(), Ground::Founding).map(Command::from));
     let notes = notes.collect::<Option<Vec<_>>>();
     Ok(notes.ok_or(HostError::Senseless { what: "failed to record a certificate" })?)
 }
 
-/// Runs the member of a folder alone until it has agreed on the commands.
-pub(super) async fn agree(
+/// Runs the member alone until it has committed `commands`.
+pub(super) async fn commit_alone(
     home: &Home,
     member: Member,
     commands: Vec<Command>,
@@ -100,10 +100,10 @@ pub(super) async fn agree(
     let (me, tls) = (member.identity().member, transport.to_other_members()?);
     let links = Links::new(me, tls, home.data()?, tokio::runtime::Handle::current());
     let (engine, thread) = Engine::start(member, Arc::new(links), Arc::clone(&machine.clock), TICK);
-    let agreed = tokio::time::timeout(PATIENCE, async {
+    let agreed = tokio::time::timeout(COMMIT_TIMEOUT, async {
         tokio::select! {
-            agreed = ask_all(&engine, session, commands) => agreed,
-            () = beat(&engine) => Err(DaemonError::Defect),
+            agreed = submit_all(&engine, session, commands) => agreed,
+            () = tick_until_stopped(&engine) => Err(DaemonError::Defect),
         }
     });
     let agreed = agreed.await;
@@ -118,16 +118,16 @@ pub(super) async fn agree(
         .map_err(|_| HostError::NoAnswer { last: "the member did not become leader of its new cluster".to_owned() })?
 }
 
-async fn ask_all(engine: &Engine, session: ClientSession, commands: Vec<Command>) -> Result<(), DaemonError> {
+async fn submit_all(engine: &Engine, session: ClientSession, commands: Vec<Command>) -> Result<(), DaemonError> {
     drop(engine.watch().wait_for(|standing| standing.role == Part::Leader).await);
-    ask(engine, None, OpenSession { session }.into()).await?;
+    submit_with_retry(engine, None, OpenSession { session }.into()).await?;
     for (command, number) in commands.into_iter().zip(1..) {
-        ask(engine, Some((session, Sequence(number))), command).await?;
+        submit_with_retry(engine, Some((session, Sequence(number))), command).await?;
     }
     Ok(())
 }
 
-async fn ask(engine: &Engine, session: Option<(ClientSession, Sequence)>, command: Command) -> Result<(), DaemonError> {
+async fn submit_with_retry(engine: &Engine, session: Option<(ClientSession, Sequence)>, command: Command) -> Result<(), DaemonError> {
     let request = Request {
         session,
         acknowledged_below: session.map_or(Sequence(0), |(_, sequence)| sequence),
@@ -148,8 +148,8 @@ async fn ask(engine: &Engine, session: Option<(ClientSession, Sequence)>, comman
     }
 }
 
-/// Lets the member's time pass, until it has ended.
-async fn beat(engine: &Engine) {
+/// Wakes the engine on every tick until the engine stops.
+async fn tick_until_stopped(engine: &Engine) {
     while engine.wake().is_ok() {
         pause(TICK).await;
     }

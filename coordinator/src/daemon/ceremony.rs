@@ -1,16 +1,17 @@
-//! `coordinator issuer …`: what is certified beside the root's key, which lies elsewhere.
+//! `coordinator issuer …`: signing with the offline root key.
 //!
-//! Owns the three steps of a member's issuer, each of which reads and writes files: the member writes a request, somebody
-//! beside the root signs it, and the member puts the certificate together with its key. Nothing is sent.
+//! A member's issuer is created in three steps: the member writes a request, the holder of the root key signs it, and
+//! the member combines the certificate with its key. Each step reads and writes files; none uses the network.
 //!
-//! Owns also the way in when no operator can log in any more: whoever has the root's key certifies one. The root signs
-//! issuers alone, so an issuer is made for this one signature, and its key is gone when the call returns:
+//! This module also provides emergency access when no operator can log in: the holder of the root key issues an
+//! operator certificate. The root signs only issuers, so a temporary issuer is created for this one signature, and its
+//! key is dropped when the call returns:
 //!
 //! ```text
-//!   root ──signs──► issuer of this ceremony ──signs──► operator, for 12 h
+//! root ──signs──► temporary issuer ──signs──► operator, for 12 h
 //! ```
 //!
-//! Such a certificate says who somebody is, and nothing of what he may do: a group obeys whom it has registered.
+//! Such a certificate authenticates but does not authorise: a cluster accepts only operators that it has registered.
 
 use std::path::Path;
 
@@ -22,23 +23,23 @@ use strongroom_platform::tls::{
 use super::home;
 use super::{DaemonError, Machine};
 
-/// The folder of the key that waits for its certificate.
+/// Directory of the key that is waiting for its certificate.
 const PENDING: &str = "identity/issuer";
 
-/// Makes a key for the member's issuer, and gives its name and the request for the root. Asked for again before the
-/// certificate is installed, the key stays.
+/// Generates a key for the member's issuer, and returns the issuer's id and the certificate signing request. Repeated
+/// calls reuse the key until the certificate is installed.
 pub fn request(path: &Path) -> Result<(SpiffeId, String), DaemonError> {
     let home = Home::open(path)?;
     let pending = home.pending(PENDING, issuer_of(home.identity(home::OWN)?.id()))?;
     Ok((pending.id().clone(), pending.request().to_pem()))
 }
 
-/// Signs a request with the root's key, and gives the certificate.
+/// Signs a request with the root key and returns the certificate.
 ///
 /// # Errors
 ///
-/// Nothing is signed if the request asks for another name than `issuer`, which whoever signs has heard from the member:
-/// a request that was swapped on its way would make an issuer of a stranger's key.
+/// Fails if the request names an id other than `issuer`, which the signer obtains from the member separately. Otherwise
+/// a request swapped in transit would turn an attacker's key into an issuer.
 pub fn sign(root_pem: &str, request_pem: &str, issuer: &SpiffeId, machine: &Machine) -> Result<String, DaemonError> {
     let root = RootAuthority::from_pem(root_pem, root_pem).map_err(DaemonError::Authority)?;
     let request = CertificateRequest::from_pem(request_pem).map_err(HostError::Request)?;
@@ -51,7 +52,8 @@ pub fn sign(root_pem: &str, request_pem: &str, issuer: &SpiffeId, machine: &Mach
     certificate.map_err(DaemonError::Authority)
 }
 
-/// Takes the certificate that came back into use. A running member that had no issuer needs a restart. The next request makes a new key.
+/// Installs the signed certificate. A running member that had no issuer needs a restart. The next request generates a
+/// new key.
 pub fn install(path: &Path, certificate_pem: &str) -> Result<(), DaemonError> {
     let home = Home::open(path)?;
     let id = issuer_of(home.identity(home::OWN)?.id());
@@ -64,10 +66,11 @@ pub fn install(path: &Path, certificate_pem: &str) -> Result<(), DaemonError> {
     Ok(home.forget_pending(PENDING)?)
 }
 
-/// Certifies an operator whose key lies elsewhere, as the request asks. Gives the name, for the eyes of whoever signs.
+/// Signs the request of an operator whose key is stored elsewhere. Also returns the requested id, for the signer to
+/// check.
 ///
-/// The group does not know this certificate, and so does not renew it: within its 12 hours, the operator takes another
-/// by a token. It opens nothing unless the group has registered the name, and has not denied it.
+/// The cluster has no record of this certificate and will not renew it, so the operator must get another with a token
+/// within its 12 hours. It grants access only if the id is registered and not on the deny-list.
 pub fn operator(
     root_pem: &str,
     request: &CertificateRequest,
@@ -94,7 +97,7 @@ pub fn new_issuer(root: &RootAuthority, place: &SpiffeId, machine: &Machine) -> 
     pending.into_issuer(&certificate.map_err(DaemonError::Authority)?).map_err(DaemonError::Authority)
 }
 
-/// Makes a key for an operator and certifies it, in an empty folder that commands take as an identity.
+/// Generates an operator's key and certificate in an empty directory, which commands can then use as an identity.
 pub fn operator_folder(
     path: &Path,
     root_pem: &str,
@@ -115,7 +118,7 @@ pub fn operator_folder(
     Ok(identity)
 }
 
-/// The issuer that belongs to a member: the same place and number, in another role.
+/// Returns the id of a member's issuer: the member's own id with the issuer role.
 fn issuer_of(member: &SpiffeId) -> SpiffeId {
     SpiffeId { role: Role::Issuer, ..member.clone() }
 }

@@ -1,23 +1,24 @@
-//! The time of day that a member goes by: its machine's, unless most members say that this is wrong.
+//! A member's wall clock: the machine's time, unless a majority of voters disagrees with it.
 //!
-//! Certificates end by the wall clock, which may be wrong by years or leap under a process that runs. A member that went
-//! by it would shut out all others, and close what is open. So each reading passes here:
+//! Certificates expire by the wall clock, which may be wrong by years or jump while a process runs. A member that
+//! trusted such a clock would reject all peers and close its open connections. Every reading therefore goes through
+//! this state machine:
 //!
 //! ```text
-//!                    leaps by more than a minute            a majority says otherwise
-//!   ┌─► Machine ──────────────────────────────► Leapt ───────────────────────────────► Others ─┐
-//!   │                                             │      (also from Machine, when asked)       │
-//!   └──────── a majority agrees, or nobody decided within ten seconds ◄────────────────────────┘ agrees
+//!              jumps by more than a minute             a majority disagrees
+//! ┌─► Machine ──────────────────────────────► Jumped ─────────────────────────────► Majority ─┐
+//! │                                             │      (also from Machine, on a poll)         │
+//! └──────── a majority agrees, or no decision within ten seconds ◄────────────────────────────┘ agrees
 //! ```
 //!
-//! Owns the choice, and no connection ([`watch`]). While the clock's leap is not decided upon, and while others say that it
-//! is wrong, time goes on by the monotonic clock from where it was. A leap is measured from what was decided last, so that
-//! many small steps are one. Nothing is kept across a start. No promise of the group's rests on any of this: what counts for
-//! the state is accrued time.
+//! This module chooses the time source; [`watch`] polls the peers. While a jump is undecided, or the majority disagrees
+//! with the machine, time advances from the last reading by the monotonic clock. A jump is measured from the last
+//! decided reading, so many small steps add up to one jump. Nothing persists across a restart. No guarantee of the
+//! cluster depends on this clock, because the state uses cluster time.
 //!
-//! **Nobody is believed who names a time before this member's own certificate began.** Whoever answers may show a
-//! certificate that is over, and so may somebody who has the key of an issuer that ended long ago; he gains no more than
-//! the life of one certificate by it.
+//! **A reported time before the start of this member's own certificate is ignored.** A peer may answer with an expired
+//! certificate, and so may an attacker who has the key of a long-expired issuer. This rule limits the attacker's gain
+//! to the lifetime of one certificate.
 
 mod vote;
 pub mod watch;
@@ -30,14 +31,14 @@ use strongroom_platform::clock::{Clock, MonotonicTime};
 use strongroom_platform::tls::HotIdentity;
 use tokio::sync::watch as channel;
 
-use vote::{Reading, Verdict, Word, apart, judge};
+use vote::{Reading, VoteResult, PeerTime, distance, check_clock};
 
-/// Two clocks that are closer than this agree. A clock that is set by less is followed at once.
-const NEAR: Duration = Duration::from_mins(1);
-/// How long a leap may wait for others to decide upon it. What ended meanwhile is taken for good for so much longer.
+/// Two clocks agree if they differ by less than this. A smaller adjustment is followed immediately.
+const TOLERANCE: Duration = Duration::from_mins(1);
+/// Maximum time to wait for a vote on a jump. An expired certificate may be accepted for this much longer.
 const UNDECIDED_MAX: Duration = Duration::from_secs(10);
 
-/// The clocks of a member's machine, with the time of day put right where most members say that it is wrong.
+/// The machine's clocks, with the wall time corrected when a majority of voters disagrees with it.
 pub struct MemberClock {
     machine: Arc<dyn Clock>,
     own: Arc<HotIdentity>,
@@ -46,88 +47,88 @@ pub struct MemberClock {
 }
 
 struct State {
-    /// What was last given out.
+    /// The last reading returned.
     last: Reading,
-    /// What was decided last, by the others or for want of them.
+    /// The last reading accepted, by a vote or after the vote timed out.
     decided: Reading,
-    course: Course,
-    /// Whether the log says that others name an impossible time.
-    is_told: bool,
+    time_source: TimeSource,
+    /// Whether the warning that peers report an impossible time has been logged.
+    has_warned: bool,
 }
 
-/// By what a member goes.
+/// Where a member's wall time comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Course {
-    /// By its machine's clock.
+enum TimeSource {
+    /// The machine's clock.
     Machine,
-    /// That clock has leapt, and nobody has said yet whether it is right now.
-    Leapt { since: MonotonicTime },
-    /// Most members say that it is wrong.
-    Others,
+    /// The machine's clock has jumped, and no vote has confirmed or rejected the new time yet.
+    Jumped { since: MonotonicTime },
+    /// The majority's time, because the machine's clock is wrong.
+    Majority,
 }
 
 impl State {
-    const fn decided(now: Reading, course: Course) -> Self {
-        Self { last: now, decided: now, course, is_told: false }
+    const fn decided(now: Reading, time_source: TimeSource) -> Self {
+        Self { last: now, decided: now, time_source, has_warned: false }
     }
 }
 
 impl MemberClock {
-    /// Over the clocks of a machine, which are believed at first, for a member that shows itself so.
+    /// Wraps the machine's clocks, which are trusted initially. `own` is the member's identity.
     pub fn new(machine: Arc<dyn Clock>, own: Arc<HotIdentity>) -> Self {
         let now = Reading { at: machine.monotonic(), wall: machine.wall() };
         let (was_asked, _) = channel::channel(false);
-        Self { machine, own, state: Mutex::new(State::decided(now, Course::Machine)), was_asked }
+        Self { machine, own, state: Mutex::new(State::decided(now, TimeSource::Machine)), was_asked }
     }
 
-    /// The machine's clocks, right or wrong.
+    /// The machine's uncorrected clocks.
     pub const fn machine(&self) -> &Arc<dyn Clock> {
         &self.machine
     }
 
-    /// By how much the machine's clock is wrong, as far as is known.
+    /// The known offset of the machine's clock.
     pub(super) fn error(&self) -> Duration {
-        apart(self.wall(), self.machine.wall())
+        distance(self.wall(), self.machine.wall())
     }
 
-    /// Waits until the others were asked once, or could not be reached for a while.
-    pub(super) async fn has_asked(&self) {
+    /// Waits for the first decisive vote, or for `UNDECIDED_MAX` if the peers are unreachable.
+    pub(super) async fn wait_for_first_vote(&self) {
         let mut was_asked = self.was_asked.subscribe();
         let asked = was_asked.wait_for(|was_asked| *was_asked);
         drop(tokio::time::timeout(UNDECIDED_MAX, asked).await);
     }
 
-    fn course(&self) -> Course {
-        // A leap is found by whoever looks first.
+    fn time_source(&self) -> TimeSource {
+        // Reading the clock is what detects a jump.
         self.wall();
-        self.state().course
+        self.state().time_source
     }
 
-    /// Takes what other voters say, of so many as there are with this member if it is one. Where the clocks of their
-    /// machines have no majority, what most of the others go by counts: they knew the time before their clocks went wrong.
-    fn weigh(&self, voters: usize, is_voter: bool, words: &[Word]) -> Verdict {
+    /// Applies the times that other voters report. `voters` includes this member if it is a voter. If the machine
+    /// clocks have no majority, the peers' corrected times are used, since those predate the clock faults.
+    fn apply_vote(&self, voters: usize, is_voter: bool, peer_times: &[PeerTime]) -> VoteResult {
         self.wall();
         let (at, wall) = (self.machine.monotonic(), self.machine.wall());
-        let born = self.own.current().certificate().validity.not_before();
-        let is_possible = |time: &WallTime| *time >= born;
+        let not_valid_before = self.own.current().certificate().validity.not_before();
+        let is_possible = |time: &WallTime| *time >= not_valid_before;
         let say =
-            |of: fn(&Word) -> Reading| words.iter().map(|word| of(word).on(at)).filter(is_possible).collect::<Vec<_>>();
-        let (own, machines) = (is_voter.then_some(wall).filter(is_possible), say(|word| word.machine));
-        let verdict = match judge(voters, own, &machines, wall, NEAR) {
-            Verdict::None => judge(voters, None, &say(|word| word.member), wall, NEAR),
+            |of: fn(&PeerTime) -> Reading| peer_times.iter().map(|peer_time| of(peer_time).on(at)).filter(is_possible).collect::<Vec<_>>();
+        let (own, machines) = (is_voter.then_some(wall).filter(is_possible), say(|peer_time| peer_time.machine));
+        let verdict = match check_clock(voters, own, &machines, wall, TOLERANCE) {
+            VoteResult::None => check_clock(voters, None, &say(|peer_time| peer_time.member), wall, TOLERANCE),
             decided => decided,
         };
         let mut state = self.state();
         match verdict {
-            Verdict::Right => {
-                if state.course == Course::Others {
+            VoteResult::Right => {
+                if state.time_source == TimeSource::Majority {
                     tracing::info!("this machine's clock is right again");
                 }
-                *state = State::decided(Reading { at, wall }, Course::Machine);
+                *state = State::decided(Reading { at, wall }, TimeSource::Machine);
             }
-            Verdict::Wrong(time) => {
-                if state.course != Course::Others {
-                    let off_by_s = apart(wall, time).as_secs();
+            VoteResult::Wrong(time) => {
+                if state.time_source != TimeSource::Majority {
+                    let off_by_s = distance(wall, time).as_secs();
                     let (machine, members) = (wall.to_rfc3339(), time.to_rfc3339());
                     tracing::error!(
                         off_by_s,
@@ -137,22 +138,22 @@ impl MemberClock {
                         "this machine's clock is wrong: this member uses the time of the other members"
                     );
                 }
-                *state = State::decided(Reading { at, wall: time }, Course::Others);
+                *state = State::decided(Reading { at, wall: time }, TimeSource::Majority);
             }
-            Verdict::None => {
-                let is_impossible = machines.len() < words.len();
-                if is_impossible && !state.is_told {
-                    let certificate = born.to_rfc3339();
+            VoteResult::None => {
+                let is_impossible = machines.len() < peer_times.len();
+                if is_impossible && !state.has_warned {
+                    let certificate = not_valid_before.to_rfc3339();
                     tracing::warn!(
                         certificate,
                         "other members report a time before this member's certificate became valid"
                     );
                 }
-                state.is_told = is_impossible;
+                state.has_warned = is_impossible;
             }
         }
         drop(state);
-        if verdict != Verdict::None {
+        if verdict != VoteResult::None {
             self.was_asked.send_replace(true);
         }
         verdict
@@ -167,18 +168,18 @@ impl Clock for MemberClock {
     fn wall(&self) -> WallTime {
         let mut state = self.state();
         let (at, machine) = (self.machine.monotonic(), self.machine.wall());
-        let is_near = apart(machine, state.decided.on(at)) < NEAR;
-        state.course = match state.course {
-            Course::Others => Course::Others,
-            _ if is_near => Course::Machine,
-            Course::Machine => Course::Leapt { since: at },
-            Course::Leapt { since } if at.since(since) >= UNDECIDED_MAX => {
+        let is_near = distance(machine, state.decided.on(at)) < TOLERANCE;
+        state.time_source = match state.time_source {
+            TimeSource::Majority => TimeSource::Majority,
+            _ if is_near => TimeSource::Machine,
+            TimeSource::Machine => TimeSource::Jumped { since: at },
+            TimeSource::Jumped { since } if at.since(since) >= UNDECIDED_MAX => {
                 state.decided = Reading { at, wall: machine };
-                Course::Machine
+                TimeSource::Machine
             }
-            leapt @ Course::Leapt { .. } => leapt,
+            jumped @ TimeSource::Jumped { .. } => jumped,
         };
-        let wall = if state.course == Course::Machine { machine } else { state.last.on(at) };
+        let wall = if state.time_source == TimeSource::Machine { machine } else { state.last.on(at) };
         state.last = Reading { at, wall };
         wall
     }
@@ -202,7 +203,7 @@ mod tests {
     const NOON: WallTime = WallTime(1_800_000_000_000_000);
     const YEARS: i64 = 10 * 365 * 24 * 60 * 60 * 1_000_000;
 
-    /// The clocks of a member that has had its certificate for long.
+    /// The clocks of a member whose certificate was issued long ago.
     fn clocks() -> (SimClock, MemberClock) {
         clocks_of(WallTime(NOON.0 - 2 * YEARS))
     }
@@ -217,60 +218,60 @@ mod tests {
         WallTime(time.0 + seconds * 1_000_000)
     }
 
-    /// What a member says whose machine has one time, and which goes by another.
-    fn word(clock: &MemberClock, machine: WallTime, member: WallTime) -> Word {
+    /// The report of a peer with the given machine time and corrected time.
+    fn peer_time(clock: &MemberClock, machine: WallTime, member: WallTime) -> PeerTime {
         let reading = |wall| Reading { at: clock.monotonic(), wall };
-        Word { machine: reading(machine), member: reading(member) }
+        PeerTime { machine: reading(machine), member: reading(member) }
     }
 
-    fn reading(clock: &MemberClock, wall: WallTime) -> Word {
-        word(clock, wall, wall)
+    fn reading(clock: &MemberClock, wall: WallTime) -> PeerTime {
+        peer_time(clock, wall, wall)
     }
 
     #[test]
-    fn a_clock_that_is_put_right_by_a_little_is_followed_at_once() {
+    fn small_adjustment_is_followed_immediately() {
         let (machine, clock) = clocks();
         machine.set_wall(after(NOON, 59));
         assert_eq!(clock.wall(), after(NOON, 59));
         machine.set_wall(after(NOON, 1));
-        assert_eq!((clock.wall(), clock.course()), (after(NOON, 1), Course::Machine));
+        assert_eq!((clock.wall(), clock.time_source()), (after(NOON, 1), TimeSource::Machine));
     }
 
     #[test]
-    fn many_small_steps_are_a_leap() {
+    fn many_small_steps_count_as_a_jump() {
         let (machine, clock) = clocks();
         for minute in 1..100 {
             machine.set_wall(after(NOON, minute * 50));
-            assert!(apart(clock.wall(), NOON) < NEAR, "{:?}", clock.wall());
+            assert!(distance(clock.wall(), NOON) < TOLERANCE, "{:?}", clock.wall());
         }
-        assert!(matches!(clock.course(), Course::Leapt { .. }));
-        // What the others say is what the next steps are measured from.
+        assert!(matches!(clock.time_source(), TimeSource::Jumped { .. }));
+        // Later steps are measured from the time that the vote confirmed.
         let now = after(NOON, 99 * 50);
-        assert_eq!(clock.weigh(3, true, &[reading(&clock, now)]), Verdict::Right);
+        assert_eq!(clock.apply_vote(3, true, &[reading(&clock, now)]), VoteResult::Right);
         machine.set_wall(after(now, 50));
-        assert_eq!((clock.wall(), clock.course()), (after(now, 50), Course::Machine));
+        assert_eq!((clock.wall(), clock.time_source()), (after(now, 50), TimeSource::Machine));
     }
 
     #[test]
-    fn nobody_is_believed_who_names_a_time_before_this_members_certificate_began() {
+    fn times_before_own_certificate_start_are_ignored() {
         let (machine, clock) = clocks_of(after(NOON, -60));
         let months_ago = after(NOON, -120 * 24 * 60 * 60);
         let both = [reading(&clock, months_ago), reading(&clock, months_ago)];
-        assert_eq!(clock.weigh(3, true, &both), Verdict::None);
-        assert_eq!((clock.wall(), clock.course()), (NOON, Course::Machine));
+        assert_eq!(clock.apply_vote(3, true, &both), VoteResult::None);
+        assert_eq!((clock.wall(), clock.time_source()), (NOON, TimeSource::Machine));
         machine.set_wall(months_ago);
-        assert_eq!(clock.weigh(3, true, &both), Verdict::None, "nor if the machine says so, too");
+        assert_eq!(clock.apply_vote(3, true, &both), VoteResult::None, "nor if the machine says so, too");
         assert_eq!(clock.wall(), NOON);
-        // What the others go by still counts, while their machines' leap is not decided upon.
-        let leapt = word(&clock, months_ago, NOON);
-        assert_eq!(clock.weigh(3, true, &[leapt, leapt]), Verdict::Wrong(NOON));
-        // Certificates begin five minutes before they are made.
+        // The peers' corrected times still count while the jump of their machine clocks is undecided.
+        let jumped = peer_time(&clock, months_ago, NOON);
+        assert_eq!(clock.apply_vote(3, true, &[jumped, jumped]), VoteResult::Wrong(NOON));
+        // Certificates are backdated by five minutes.
         let before = [reading(&clock, after(NOON, -200)), reading(&clock, after(NOON, -200))];
-        assert_eq!(clock.weigh(3, true, &before), Verdict::Wrong(after(NOON, -200)));
+        assert_eq!(clock.apply_vote(3, true, &before), VoteResult::Wrong(after(NOON, -200)));
     }
 
     #[test]
-    fn a_leap_waits_for_the_others_and_not_for_long() {
+    fn jump_is_accepted_when_the_vote_times_out() {
         for years in [YEARS, -YEARS] {
             let (machine, clock) = clocks();
             machine.set_wall(WallTime(NOON.0 + years));
@@ -283,53 +284,53 @@ mod tests {
     }
 
     #[test]
-    fn most_members_are_believed_against_the_machine_until_they_agree_with_it() {
+    fn majority_overrides_machine_clock_until_they_agree() {
         let (machine, clock) = clocks();
         machine.set_wall(WallTime(NOON.0 + YEARS));
         let others = [reading(&clock, NOON), reading(&clock, after(NOON, 2))];
-        assert!(matches!(clock.weigh(3, true, &others), Verdict::Wrong(_)));
+        assert!(matches!(clock.apply_vote(3, true, &others), VoteResult::Wrong(_)));
         machine.advance(Duration::from_hours(5));
         let now = after(NOON, 5 * 60 * 60);
-        assert!(apart(clock.wall(), now) <= Duration::from_secs(2), "{:?}", clock.wall());
+        assert!(distance(clock.wall(), now) <= Duration::from_secs(2), "{:?}", clock.wall());
         assert!(clock.error() > Duration::from_hours(24));
         machine.set_wall(now);
         let others = [reading(&clock, now)];
-        assert_eq!(clock.weigh(3, true, &others), Verdict::Right);
-        assert_eq!((clock.wall(), clock.course()), (now, Course::Machine));
+        assert_eq!(clock.apply_vote(3, true, &others), VoteResult::Right);
+        assert_eq!((clock.wall(), clock.time_source()), (now, TimeSource::Machine));
     }
 
     #[test]
-    fn where_all_clocks_are_wrong_what_the_others_went_by_goes_on() {
+    fn corrected_peer_times_are_used_when_all_machine_clocks_are_wrong() {
         let (machine, clock) = clocks();
         machine.set_wall(WallTime(NOON.0 + YEARS));
-        let others = [word(&clock, WallTime(0), NOON), word(&clock, WallTime(NOON.0 + 2 * YEARS), after(NOON, 3))];
-        assert_eq!(clock.weigh(3, true, &others[..1]), Verdict::None, "one of three is no majority");
-        assert!(matches!(clock.weigh(3, true, &others), Verdict::Wrong(_)));
-        assert!(apart(clock.wall(), NOON) < NEAR);
+        let others = [peer_time(&clock, WallTime(0), NOON), peer_time(&clock, WallTime(NOON.0 + 2 * YEARS), after(NOON, 3))];
+        assert_eq!(clock.apply_vote(3, true, &others[..1]), VoteResult::None, "one of three is no majority");
+        assert!(matches!(clock.apply_vote(3, true, &others), VoteResult::Wrong(_)));
+        assert!(distance(clock.wall(), NOON) < TOLERANCE);
     }
 
     #[test]
-    fn a_machine_that_was_frozen_and_then_put_right_is_right() {
-        // Its monotonic clock stood still for two days, and those of the others did not.
+    fn clock_corrected_after_a_freeze_is_accepted() {
+        // The machine's monotonic clock stopped for two days, while those of its peers kept running.
         let (machine, clock) = clocks();
         let now = after(NOON, 2 * 24 * 60 * 60);
         machine.set_wall(now);
         assert_eq!(clock.wall(), NOON);
         let others = [reading(&clock, now)];
-        assert_eq!(clock.weigh(3, true, &others), Verdict::Right);
+        assert_eq!(clock.apply_vote(3, true, &others), VoteResult::Right);
         assert_eq!(clock.wall(), now);
     }
 
     #[test]
-    fn a_machine_that_started_with_a_wrong_clock_is_put_right_by_the_others_alone() {
+    fn wrong_clock_at_startup_is_corrected_only_by_a_majority() {
         let (machine, clock) = clocks();
         machine.advance(Duration::from_secs(1));
         let right = WallTime(NOON.0 - YEARS);
         let one = [reading(&clock, right)];
-        assert_eq!(clock.weigh(3, true, &one), Verdict::None, "one word stands against another");
+        assert_eq!(clock.apply_vote(3, true, &one), VoteResult::None, "one word stands against another");
         assert_eq!(clock.wall(), after(NOON, 1));
         let both = [reading(&clock, right), reading(&clock, right)];
-        assert_eq!(clock.weigh(3, true, &both), Verdict::Wrong(right));
+        assert_eq!(clock.apply_vote(3, true, &both), VoteResult::Wrong(right));
         assert_eq!(clock.wall(), right);
     }
 }

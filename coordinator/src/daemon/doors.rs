@@ -1,4 +1,4 @@
-//! The doors of a member: whom it lets in by each.
+//! TLS configurations of a member's listeners, and the peers that each accepts.
 
 use std::sync::Arc;
 
@@ -9,20 +9,20 @@ use strongroom_platform::tls::{Role, enrolment_server_config};
 
 use crate::server::listen::DeskDoors;
 
-/// All who may connect to a member.
+/// The roles that may connect to a member.
 const CLIENTS: [Role; 4] = [Role::Coordinator, Role::Agent, Role::Depot, Role::Operator];
 
-/// The door of those whose certificate is good, and of members.
+/// The main listener, for clients with a valid certificate and for other members.
 pub fn door(transport: &Transport) -> Result<Arc<ServerConfig>, HostError> {
     transport.server(transport.expect(&CLIENTS).with_grace_for_members(), ALPN)
 }
 
-/// The doors behind which certificates are given.
+/// The listeners for enrolment and certificate renewal.
 pub fn desk_doors(transport: &Transport) -> Result<DeskDoors, HostError> {
     // The service checks the dates, because a failed handshake can't tell the client what to do.
     let renewal = transport.server(transport.expect(&CLIENTS).whenever(), RENEWAL_ALPN)?;
     let (own, clock) = (Arc::clone(&transport.own), Arc::clone(&transport.clock));
-    // While one root takes the other's place, tokens pin the first of the file.
+    // During a root rotation, tokens pin the first root in the file.
     let root = transport.bundle.certificates().first().cloned();
     let root = root.ok_or(HostError::Senseless { what: "no root certificate was found" })?;
     let enrolment = enrolment_server_config(own, root, clock, &[ENROLMENT_ALPN]).map_err(HostError::Tls)?;

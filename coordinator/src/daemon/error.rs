@@ -1,4 +1,4 @@
-//! What keeps a member from being made, from joining, or from running, with the code that people and scripts meet.
+//! Errors from creating, joining or running a member, and their stable codes.
 
 use std::path::PathBuf;
 
@@ -12,60 +12,60 @@ use crate::server::RunError;
 use crate::server::forward::ForwardError;
 use crate::state::Refusal;
 
-/// What a verb of the daemon ends with when it could not do what it was asked.
+/// The error of a daemon command.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
     /// The host has no identity, or can't use it.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// The folder is no member's, or one that was never finished.
+    /// The directory contains no member, or an incomplete one.
     #[error("{} does not contain a coordinator member", path.display())]
     NoMember {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
     },
-    /// The folder is not empty.
+    /// The directory is not empty.
     #[error("{} already contains a member, or files from an incomplete attempt to create one", path.display())]
     MemberExists {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
     },
-    /// An option says something that can't be.
+    /// An option has an invalid value.
     #[error("{option}: {what}")]
     Option {
-        /// Which.
+        /// The option's name.
         option: &'static str,
-        /// What is wrong with it.
+        /// What is wrong with the value.
         what: String,
     },
-    /// The member can't be opened or made.
+    /// The member can't be opened or created.
     #[error("the member can't be opened")]
     Open(#[source] OpenError),
-    /// The member ended by itself.
+    /// The member stopped with an error.
     #[error("the member stopped")]
     Member(#[source] MemberError),
-    /// The member's thread was ended by a defect.
+    /// The member's thread stopped because of a bug.
     #[error("the member's thread stopped with an internal error")]
     Defect,
-    /// The group says that this folder is not the newest of its member, or that the member was removed.
+    /// The cluster reports that this directory is a stale copy of the member, or that the member was removed.
     #[error("the cluster rejected this member: {0}")]
     NotTaken(Refusal),
-    /// The address can't be listened at.
+    /// Binding the listen address failed.
     #[error("failed to listen on {address}")]
     Listen {
         /// The address.
         address: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
-    /// The socket that was open is not usable.
+    /// The bound socket is unusable.
     #[error("the member can't run")]
     Run(#[source] RunError),
-    /// There is no runtime to be had.
+    /// The async runtime failed to start.
     #[error("failed to start the async runtime")]
     Runtime(#[source] std::io::Error),
-    /// An authority does not do what it was asked.
+    /// A certificate authority operation failed.
     #[error("the certificate authority failed to sign")]
     Authority(#[source] AuthorityError),
     /// `issuer renew` did not reach all members.
@@ -73,25 +73,25 @@ pub enum DaemonError {
     IssuersPending {
         /// Each of those members, with the cause.
         pending: Vec<String>,
-        /// What was done.
+        /// The steps that succeeded.
         done: Vec<String>,
     },
-    /// A name that can't stand in a certificate.
+    /// A name is not valid in a certificate.
     #[error("{option} is not valid in a certificate")]
     Name {
-        /// Which.
+        /// The option's name.
         option: &'static str,
-        /// Why.
+        /// The cause.
         #[source]
         source: SpiffeError,
     },
-    /// The group's state said no.
+    /// The state machine rejected the request.
     #[error("the cluster rejected the request: {0}")]
     Rejected(Refusal),
-    /// The group did not come to an outcome.
+    /// The request was not committed, or its outcome is unknown.
     #[error("the cluster did not commit the request")]
     Forward(#[source] ForwardError),
-    /// The group was not founded anew.
+    /// Forcing a new cluster failed.
     #[error("failed to force a new cluster")]
     Refound(#[source] RefoundError),
 }

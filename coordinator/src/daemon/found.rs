@@ -1,7 +1,7 @@
-//! `coordinator init`: a trust domain, a group of one member, and its first operator.
+//! `coordinator init`: creates a trust domain, a single-member cluster and its first operator.
 //!
-//! Owns the order. Keys and certificates come first, then what the member agrees on with itself (`beginning`).
-//! `config.toml` is written last: a folder without it was never finished, serves nobody, and is emptied to begin again.
+//! Keys and certificates are created first, then the member commits its initial commands (`beginning`). `config.toml`
+//! is written last: a directory without it is incomplete, is never served, and must be emptied before a retry.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use strongroom_host::HostError;
 use strongroom_platform::rng::random_array;
 use strongroom_platform::tls::{Region, Role, RootAuthority, SpiffeId, SubjectId, TrustDomain};
 
-use super::beginning::{Keys, agree, notes};
+use super::beginning::{Keys, commit_alone, notes};
 use super::{DaemonError, Machine, Settings, home};
 use crate::id::MemberId;
 use crate::member::{Founding, Member, MemberIdentity};
@@ -21,16 +21,16 @@ use crate::state::registry::members::{MemberDetails, PutMember};
 use crate::state::registry::operators::{AddOperator, OperatorRole};
 use crate::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 
-/// What a group begins with.
+/// The parameters of a new cluster.
 #[derive(Clone, Debug)]
 pub struct Beginning {
-    /// The organisation within which names mean something.
+    /// The SPIFFE trust domain of all identities in the cluster.
     pub trust_domain: String,
     /// A country's code, or the name of a group of countries.
     pub jurisdiction: String,
-    /// The countries of that group; for a country, none but itself.
+    /// The countries in that group. Empty for a single country.
     pub countries: Vec<String>,
-    /// The first site; without one it has the region's name.
+    /// The name of the first site. Defaults to the region's name.
     pub site: Option<String>,
     /// The first operator's name.
     pub operator: String,
@@ -38,16 +38,16 @@ pub struct Beginning {
     pub settings: Settings,
 }
 
-/// What was made.
+/// The result of a bootstrap.
 #[derive(Clone, Debug)]
 pub struct Founded {
-    /// The group and its member.
+    /// The ids of the cluster and its member.
     pub identity: MemberIdentity,
-    /// Who the first operator is.
+    /// The first operator's id.
     pub operator: SpiffeId,
 }
 
-/// What was said, checked before anything is written.
+/// The parameters, validated before anything is written.
 struct Checked {
     trust_domain: TrustDomain,
     region: Region,
@@ -58,7 +58,7 @@ struct Checked {
     details: MemberDetails,
 }
 
-/// Makes a group of one member in an empty folder.
+/// Bootstraps a single-member cluster in an empty directory.
 pub async fn found(path: &Path, beginning: &Beginning, machine: &Machine) -> Result<Founded, DaemonError> {
     let checked = check(beginning)?;
     let home = home::create_empty(path)?;
@@ -76,7 +76,7 @@ pub async fn found(path: &Path, beginning: &Beginning, machine: &Machine) -> Res
     keys.write(&home, &root)?;
     let commands = commands(&checked, identity.member, &keys)?;
     let member = Member::open(&disk, config, machine.entropy.as_ref()).map_err(DaemonError::Open)?;
-    agree(&home, member, commands, machine).await?;
+    commit_alone(&home, member, commands, machine).await?;
     home::write_settings(&home, &beginning.settings)?;
     Ok(Founded { identity, operator: keys.operator.id().clone() })
 }
@@ -91,7 +91,7 @@ fn check(beginning: &Beginning) -> Result<Checked, DaemonError> {
     };
     let spiffe = |option: &'static str| move |source| DaemonError::Name { option, source };
     let region_name = word("--region", &settings.region)?;
-    // Without a list of countries, the name is that of a country or a built-in group, in either case.
+    // Without a list of countries, the name is that of a country or a built-in group, and is case-insensitive.
     let built_in =
         built_in_group(&beginning.jurisdiction.to_ascii_lowercase()).filter(|_| beginning.countries.is_empty());
     let jurisdiction = JurisdictionName::new(&match built_in {
@@ -132,7 +132,7 @@ fn check(beginning: &Beginning) -> Result<Checked, DaemonError> {
     })
 }
 
-/// What the group of one agrees on first.
+/// Returns the first commands that the new cluster commits.
 fn commands(checked: &Checked, member: MemberId, keys: &Keys) -> Result<Vec<Command>, DaemonError> {
     let subject = Subject::new(&keys.operator.id().to_string());
     let subject = subject.map_err(|_| HostError::Senseless { what: "the operator's name is too long" })?;
@@ -142,14 +142,14 @@ fn commands(checked: &Checked, member: MemberId, keys: &Keys) -> Result<Vec<Comm
         PutRegion { name: checked.region_name.clone(), jurisdiction: checked.jurisdiction.name.clone() }.into(),
         PutSite { name: checked.site.clone(), region: checked.region_name.clone() }.into(),
         PutMember { member, details: checked.details.clone() }.into(),
-        // Certificates are for those who are registered.
+        // A certificate can be recorded only for a registered subject.
         AddOperator { name: checked.operator.clone(), subject, roles }.into(),
     ];
     commands.extend(notes([&keys.own, &keys.operator])?);
     Ok(commands)
 }
 
-/// The members that a settings file may list, of those that are known.
+/// Converts member addresses to the form that the settings file stores.
 pub(super) fn known(members: &[(MemberId, String)]) -> BTreeMap<String, String> {
     members.iter().map(|(id, address)| (id.to_string(), address.clone())).collect()
 }

@@ -1,12 +1,12 @@
-//! Who is taken into the group, by the member that leads.
+//! The leader's task that adds registered members to the Raft group.
 //!
-//! Looks at registry and configuration, and does the next step that is missing. So a leader that ends half-way leaves
-//! nothing behind that the next one does not go on with. All that it owns is how long learners have been silent, which
-//! each leader counts anew, by a clock that nobody sets. Whoever is removed is denied by the state itself.
+//! The task compares the registry with the Raft configuration and performs the next missing step, so a new leader
+//! continues wherever the old one stopped. Its only state is how long each learner has been unresponsive, which each
+//! leader counts from zero on the monotonic clock. The state machine itself puts removed members on the deny-list.
 //!
 //! ```text
-//!   registered by a token ──► learner ──► caught up ──► voter
-//!                                 └──► silent for an hour ──► removed, and denied
+//! registered by a token ──► learner ──► caught up ──► voter
+//!                              └──► unresponsive for an hour ──► removed, and denied
 //! ```
 
 use std::collections::BTreeMap;
@@ -23,35 +23,35 @@ use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::registry::members::{MemberRow, MemberState};
 use crate::state::{Rows, query};
 
-/// How often it is looked.
-const LOOK: Duration = Duration::from_millis(500);
-/// How long a learner may be silent. Whoever joined starts the member by hand, and may be called away; but a seat that is
-/// never taken costs the leader a look for ever, and its certificate lies on some disk.
-const SILENCE_MAX: Duration = Duration::from_hours(1);
+/// Interval between checks for a pending membership change.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a learner may be unresponsive. It is generous because an operator starts the member by hand after joining.
+/// It is finite because a learner that never starts burdens the leader forever and leaves a valid certificate on disk.
+const LEARNER_TIMEOUT: Duration = Duration::from_hours(1);
 
-/// Since when a leader has heard nothing of each learner.
+/// The time since which each unresponsive learner has not responded.
 #[derive(Debug, Default)]
-struct Silence(BTreeMap<MemberId, MonotonicTime>);
+struct UnresponsiveLearners(BTreeMap<MemberId, MonotonicTime>);
 
-impl Silence {
-    /// Notes which learners there are, and who of them is heard of now. Gives one that has been silent for too long.
+impl UnresponsiveLearners {
+    /// Records the current learners and whether each is active. Returns a learner that has timed out, if any.
     fn note(&mut self, learners: &[(MemberId, bool)], now: MonotonicTime) -> Option<MemberId> {
         let silent = |id: &MemberId| learners.contains(&(*id, false));
         self.0.retain(|id, _| silent(id));
         for (id, _) in learners.iter().filter(|(_, is_heard)| !is_heard) {
             self.0.entry(*id).or_insert(now);
         }
-        self.0.iter().find(|(_, since)| now.since(**since) >= SILENCE_MAX).map(|(id, _)| *id)
+        self.0.iter().find(|(_, since)| now.since(**since) >= LEARNER_TIMEOUT).map(|(id, _)| *id)
     }
 }
 
-/// Brings the members in line with the registry; ends with the engine.
-pub(super) async fn grow(engine: Engine, clock: Arc<dyn Clock>) {
-    let mut silence = Silence::default();
+/// Reconciles the Raft configuration with the registry until the engine stops.
+pub(super) async fn reconcile_members(engine: Engine, clock: Arc<dyn Clock>) {
+    let mut silence = UnresponsiveLearners::default();
     loop {
-        pause(LOOK).await;
+        pause(CHECK_INTERVAL).await;
         if engine.standing().role != Role::Leader {
-            silence = Silence::default();
+            silence = UnresponsiveLearners::default();
             continue;
         }
         let (next, learners) = match engine.inspect(|member| (next_change(member), learners(member))).await {
@@ -76,7 +76,7 @@ pub(super) async fn grow(engine: Engine, clock: Arc<dyn Clock>) {
     }
 }
 
-/// The learners, and whether each is heard of. While the members change nobody is given up.
+/// Returns the learners and whether each is active. Empty during a membership change, so that none is removed then.
 fn learners(member: &Member) -> Vec<(MemberId, bool)> {
     let (configuration, progress) = (member.machine().configuration(), member.group().progress());
     if configuration.is_joint() {
@@ -86,8 +86,8 @@ fn learners(member: &Member) -> Vec<(MemberId, bool)> {
     configuration.learners.iter().map(|id| (*id, is_heard(*id))).collect()
 }
 
-/// The first change that is missing and can be made; one at a time, since the members change one step at a time. Who is
-/// close gets its vote before somebody else is taken in: each learner costs the leader a copy of the log.
+/// Returns the next membership change that is needed and possible; Raft makes one change at a time. A caught-up learner
+/// is promoted before another is added, because each learner costs the leader a copy of the log.
 pub fn next_change(member: &Member) -> Option<Change> {
     let (rows, configuration) = (member.machine().rows(), member.machine().configuration());
     if configuration.is_joint() {
@@ -95,7 +95,7 @@ pub fn next_change(member: &Member) -> Option<Change> {
     }
     let mut joining = None;
     for_each_row(rows, |id, row| {
-        if row.state == MemberState::Learner && is_close(member, id) {
+        if row.state == MemberState::Learner && is_replicating(member, id) {
             return Some(Change::Promote { learner: id, removes: None });
         }
         if row.state == MemberState::Registered && row.details.is_some() && !configuration.has(id) {
@@ -106,7 +106,7 @@ pub fn next_change(member: &Member) -> Option<Change> {
     .or(joining)
 }
 
-/// Looks at members until one look gives something.
+/// Visits the member rows until `look` returns a value.
 fn for_each_row<T>(rows: &Rows, mut look: impl FnMut(MemberId, &MemberRow) -> Option<T>) -> Option<T> {
     let mut after = None;
     loop {
@@ -121,8 +121,8 @@ fn for_each_row<T>(rows: &Rows, mut look: impl FnMut(MemberId, &MemberRow) -> Op
     }
 }
 
-/// Whether a learner has been heard of and has the log: one that was never started must not hold up the others.
-fn is_close(member: &Member, id: MemberId) -> bool {
+/// Whether a learner is active and has started to replicate the log. One that never started must not block the others.
+fn is_replicating(member: &Member, id: MemberId) -> bool {
     member.group().progress().iter().any(|it| it.member == id && it.is_active && it.matched.0 > 0)
 }
 
@@ -139,8 +139,8 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_that_is_silent_for_an_hour_is_given_up() {
-        let mut silence = Silence::default();
+    fn learner_times_out_after_an_hour_without_response() {
+        let mut silence = UnresponsiveLearners::default();
         assert_eq!(silence.note(&[(id(1), false), (id(2), true)], at(0)), None);
         assert_eq!(silence.note(&[(id(1), false), (id(2), false)], at(3_599)), None);
         assert_eq!(silence.note(&[(id(1), false), (id(2), false)], at(3_600)), Some(id(1)));
@@ -149,8 +149,8 @@ mod tests {
     }
 
     #[test]
-    fn one_sign_of_life_starts_the_hour_anew() {
-        let mut silence = Silence::default();
+    fn any_response_resets_the_learner_timeout() {
+        let mut silence = UnresponsiveLearners::default();
         for minute in 0..600_u64 {
             let is_heard = minute % 59 == 0;
             assert_eq!(silence.note(&[(id(1), is_heard)], at(minute * 60)), None, "{minute}");

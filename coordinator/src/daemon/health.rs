@@ -1,7 +1,7 @@
-//! What a member says of its health.
+//! A member's health and metrics endpoints.
 //!
-//! Owns when it is well: it answers as long as its thread does, and is ready while it belongs to a group that has a leader,
-//! and lets clients in.
+//! A member is alive while its thread responds. It is ready while it belongs to a cluster that has a leader, and
+//! accepts clients.
 
 mod liveness;
 mod metrics;
@@ -24,18 +24,18 @@ use crate::server::journals::Observation;
 use crate::server::liveness::HostLiveness;
 use crate::server::open::OpenConnections;
 use crate::server::{Engine, Running};
-use metrics::{Around, Reading};
-use sources::{PLACED_AT_ONCE, SOURCES_MAX, placed, told};
+use metrics::{MetricInputs, Metrics};
+use sources::{LOOKUP_BATCH, SOURCES_MAX, add_details, select_sources};
 use syncs::Syncs;
 
-/// How long a member may take to look at itself.
-const LOOK_TIME_MAX: Duration = Duration::from_secs(2);
-/// What is said of a member that does not look at itself in time.
+/// Timeout for inspecting the member on its thread.
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The response when that inspection times out.
 const STUCK: &str = "the member does not answer";
-/// Pages that are made at once: more readers are told to come again.
+/// Maximum number of concurrent inspections. Further requests fail and must be retried.
 const READERS_MAX: usize = 4;
 
-/// What the pages are made of.
+/// The data sources of the health and metrics pages.
 #[derive(Clone)]
 pub struct Pages {
     engine: Engine,
@@ -52,7 +52,7 @@ pub struct Pages {
 }
 
 impl Pages {
-    /// Those of a member that runs.
+    /// Creates the pages of a running member.
     pub fn of(running: &Running, clock: Arc<dyn Clock>) -> Self {
         Self {
             engine: running.engine().clone(),
@@ -69,30 +69,30 @@ impl Pages {
         }
     }
 
-    /// The same with how long its issuer lasts, if it has one.
+    /// Adds the remaining lifetime of the member's issuer, if it has one.
     pub(super) fn with_issuer(self, issuer: Option<Arc<Certifier>>) -> Self {
         Self { issuer, ..self }
     }
 
-    /// The same with what it knows of its machine's clock.
+    /// Adds the offset of the machine's clock.
     pub(super) fn with_member_clock(self, clock: Arc<MemberClock>) -> Self {
         Self { member_clock: Some(clock), ..self }
     }
 
-    /// The same with the certificate that it shows.
+    /// Adds the member's own certificate.
     pub(super) fn with_certificate(self, transport: Arc<Transport>) -> Self {
         Self { transport: Some(transport), ..self }
     }
 
-    /// The same with how long syncs of its log take.
+    /// Adds the latency of log syncs.
     pub(super) fn with_syncs(self, syncs: Syncs) -> Self {
         Self { syncs, ..self }
     }
 
-    /// Looks at the member, unless it is stuck or too many look at once.
+    /// Runs `look` on the member's thread. Returns `None` on a timeout or if there are too many concurrent readers.
     async fn look<T: Send + 'static>(&self, look: impl FnOnce(&Member) -> T + Send + 'static) -> Option<T> {
         let _reader = self.readers.try_acquire().ok()?;
-        tokio::time::timeout(LOOK_TIME_MAX, self.engine.inspect(look)).await.ok()?.ok()
+        tokio::time::timeout(INSPECT_TIMEOUT, self.engine.inspect(look)).await.ok()?.ok()
     }
 }
 
@@ -123,13 +123,13 @@ impl Health for Pages {
 
     async fn page(&self) -> Result<Page, &'static str> {
         let tally = self.engine.tally();
-        let told = told(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow(), self.clock.wall());
+        let selected = select_sources(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow(), self.clock.wall());
         let mut sources = Vec::new();
-        for some in told.chunks(PLACED_AT_ONCE).map(<[_]>::to_vec) {
+        for some in selected.chunks(LOOKUP_BATCH).map(<[_]>::to_vec) {
             let (depots, journals, wall) = (self.liveness.depots(), self.liveness.journals(), self.clock.wall());
             let read = move |member: &Member| {
                 let (rows, cluster_ms) = (member.machine().rows(), member.machine().stamp().accrued_ms);
-                placed(rows, some, Observation { cluster_ms, wall, depots: &depots, view: Some(&journals) })
+                add_details(rows, some, Observation { cluster_ms, wall, depots: &depots, view: Some(&journals) })
             };
             sources.extend(self.look(read).await.ok_or(STUCK)?);
             if sources.len() >= SOURCES_MAX {
@@ -137,7 +137,7 @@ impl Health for Pages {
             }
         }
         sources.truncate(SOURCES_MAX);
-        let around = Around {
+        let inputs = MetricInputs {
             queued: self.engine.queued(),
             connections: self.open.count(),
             proposals: tally.proposals(),
@@ -151,7 +151,7 @@ impl Health for Pages {
             outlook: Arc::clone(&self.outlook.borrow()),
             sources,
         };
-        let mut reading = self.look(move |member| Reading::of(member, &around)).await.ok_or(STUCK)?;
+        let mut reading = self.look(move |member| Metrics::of(member, &inputs)).await.ok_or(STUCK)?;
         reading.put_issuer(self.issuer.as_ref().map(|issuer| issuer.validity().left(self.clock.wall())));
         reading.put_clock_error(self.member_clock.as_ref().map(|clock| clock.error()));
         let (mut page, detectors) = (reading.into_page(), Arc::clone(&self.liveness));

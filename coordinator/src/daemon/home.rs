@@ -1,4 +1,4 @@
-//! What lies in a member's folder beside its identity.
+//! The files in a member's directory other than its identity.
 
 use std::path::Path;
 
@@ -9,26 +9,26 @@ use zeroize::Zeroizing;
 use super::DaemonError;
 use super::settings::Settings;
 
-/// The folder of a member's identity.
+/// The directory of the member's own identity.
 pub const OWN: &str = "identity";
-/// Certificate and key of a member's issuer, in the folder of its identity.
+/// The certificate and key of the member's issuer, in its identity directory.
 const ISSUER: &str = "identity/issuer.pem";
-/// The folder of the first operator's identity.
+/// The directory of the first operator's identity.
 pub const OPERATOR: &str = "operator";
-/// The root's key.
+/// The root key file.
 pub const ROOT_KEY: &str = "root/root-key.pem";
 
-/// What the member is called and where it listens.
+/// Reads the member's settings.
 pub fn settings(home: &Home) -> Result<Settings, DaemonError> {
     home.settings()?.ok_or_else(|| DaemonError::NoMember { path: home.path().to_owned() })
 }
 
-/// Writes the settings: the last step of making a member.
+/// Writes the settings. This is the last step of creating a member.
 pub fn write_settings(home: &Home, settings: &Settings) -> Result<(), DaemonError> {
     Ok(home.write_settings(settings)?)
 }
 
-/// Writes the root's certificate and key, which are to be taken to another place.
+/// Writes the root's certificate and key, which the operator should then move offline.
 pub fn write_root(home: &Home, root: &RootAuthority) -> Result<(), DaemonError> {
     Ok(home.write(ROOT_KEY, &root_file(root))?)
 }
@@ -50,7 +50,7 @@ pub fn write_issuer(home: &Home, issuer: &Issuer) -> Result<(), DaemonError> {
     Ok(home.write(ISSUER, &Zeroizing::new([&issuer.certificate_pem(), key.as_str()].concat()))?)
 }
 
-/// An empty folder, for what is made anew.
+/// Creates the directory for a new member. Fails if it exists and is not empty.
 pub fn create_empty(path: &Path) -> Result<Home, DaemonError> {
     let home = Home::create(path)?;
     if home.is_empty()? { Ok(home) } else { Err(DaemonError::MemberExists { path: path.to_owned() }) }

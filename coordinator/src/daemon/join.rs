@@ -1,9 +1,9 @@
-//! `coordinator join`: a member out of a folder and a token.
+//! `coordinator join`: creates a member from a directory and a join token.
 //!
-//! Owns the order: the root is believed because the token pins it; the member's id is minted with its folder; the key is
-//! made here and put aside; the token is spent with a request for that id's name. `config.toml` is written last. A join
-//! that broke off is run again in the same folder with the same token, as long as that is good: it goes on with the same
-//! id and key. Later, the group lets the id in no more; the folder is emptied, and joins as another member.
+//! The steps, in order: trust the root that the token pins; create the data directory and member id; generate the key
+//! and store it as pending; redeem the token with a certificate request for that id; write `config.toml`. An
+//! interrupted join can be repeated in the same directory while the token is valid, and reuses the id and key. After
+//! that the cluster no longer accepts the id, so the directory must be emptied to join as a new member.
 
 use std::path::Path;
 
@@ -20,17 +20,17 @@ use crate::id::{ClusterEpoch, ClusterId, GroupIdentity, MemberId};
 use crate::member::{Founding, Member, MemberIdentity};
 use crate::server::engine::subject_of;
 
-/// How a member joins.
+/// The parameters of a join.
 pub struct Joining {
-    /// What the operator carried here.
+    /// The join token.
     pub token: JoinToken,
-    /// Members that may be asked.
+    /// Addresses of existing members.
     pub endpoints: Vec<String>,
-    /// Names and addresses; the region is the token's.
+    /// Names and addresses. The region comes from the token.
     pub settings: Settings,
 }
 
-/// Makes a member in a folder, and has it let in.
+/// Creates a member in a directory and registers it with the cluster.
 pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<MemberIdentity, DaemonError> {
     let Joining { token, endpoints, mut settings } = joining;
     let home = Home::create(path)?;
@@ -68,7 +68,7 @@ pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<Me
     Ok(identity)
 }
 
-/// The member's folder, as one that a group will take in.
+/// Creates the data directory of a member that will join the described cluster.
 fn make(
     home: &Home,
     description: &Description,

@@ -1,9 +1,8 @@
-//! The daemon as a process: its runtime, its signals, and what it says when a verb is done.
+//! The daemon process: its runtime, its signals and the output of its commands.
 //!
-//! Owns the rule that a panic is never survived: whatever thread it happens on, the process ends at once, and the member
-//! is opened from its disk by the next one. The state's database panics on files that are damaged: that is a finding about
-//! a file, which whoever asked the database is told of, and no defect. A console in the same process catches the panics of
-//! its own threads, which reach the member only as its clients.
+//! A panic on any thread aborts the process, and the next process reopens the member from disk. There are two
+//! exceptions. redb panics on a corrupt state file; that is not a bug, and the caller receives it as an error. A
+//! console in the same process catches the panics of its own threads, which access the member only as clients.
 
 use std::path::Path;
 
@@ -21,20 +20,20 @@ use super::{DaemonError, Machine, ceremony, home, run};
 use crate::server::capacity::raise_descriptors;
 use crate::store;
 
-/// What a verb has done, for people.
+/// The result of a command, for display.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Done {
-    /// Sentences.
+    /// The lines to print.
     pub lines: Vec<String>,
-    /// The group that the member belongs to, where one was made or joined.
+    /// The member's cluster id, after `init` or `join`.
     pub cluster: Option<String>,
-    /// The member.
+    /// The member's id.
     pub member: Option<String>,
-    /// The first operator.
+    /// The first operator's id.
     pub operator: Option<String>,
 }
 
-/// Runs a verb to its end.
+/// Runs a command to completion.
 pub fn run_verb(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<Done, DaemonError> {
     match verb {
         Verb::Init(options) => runtime()?.block_on(init(options, machine)),
@@ -54,7 +53,7 @@ pub fn run_verb(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<Done,
     }
 }
 
-/// Makes this process one that a member may run in.
+/// Prepares this process to run a member: installs the panic hook and raises the file descriptor limit.
 pub fn prepare() {
     abort_on_panic();
     raise_descriptors();
@@ -69,7 +68,7 @@ pub fn abort_on_panic() {
             return;
         }
         if strongroom_host::console::is_worker() {
-            // With this target any role reports it, also on a host without a member.
+            // With this target, every role logs the panic, even on a host without a member.
             tracing::error!(target: "strongroom_console", %panic, "internal error in a page or job of the console");
             return;
         }

@@ -25,7 +25,7 @@ const MEMBER_COUNT: &str = "member-count";
 const UNCERTIFIED: &str = "uncertified";
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Keeps the saved number of members current. A failed write is repeated.
+/// Keeps the saved number of members current. A failed write is retried.
 pub(super) async fn save_member_count(home: Home, engine: Engine) {
     let mut saved = member_count(&home);
     loop {

@@ -1,18 +1,18 @@
-//! `coordinator recover`: the first folder of a new epoch, out of what is left of the old one.
+//! `coordinator recover`: creates the first member of a new epoch from the surviving state of the old one.
 //!
-//! Owns the order. Everything that can be refused is checked against the old state before anything is written; then the
-//! member is made, then its keys, with the root's at hand; then it runs for a moment, alone and without a socket, to have
-//! its certificates noted. `config.toml` is written last: a folder without it was never finished, and is emptied to begin
-//! again. The old state is only read.
+//! All validation against the old state happens before anything is written. The member is created next, then its keys,
+//! which needs the root key. It then runs briefly, alone and without a socket, to record its certificates.
+//! `config.toml` is written last: a directory without it is incomplete and must be emptied before a retry. The old
+//! state is only read.
 //!
-//! The operator who may ask the new group first is one that the old state knows: the same name, with a new certificate.
-//! Members of the old epoch are no part of the new one and never will be. They join again from empty folders.
+//! The first operator of the new cluster must be registered in the old state, and gets a new certificate for the same
+//! id. Members of the old epoch can never be part of the new one: their hosts join again from empty directories.
 
 use std::path::Path;
 
 use strongroom_platform::tls::{Region, RootAuthority, SpiffeId};
 
-use super::beginning::{Keys, agree, notes};
+use super::beginning::{Keys, commit_alone, notes};
 use super::{DaemonError, Machine, Settings, home};
 use crate::member::{Heritage, Member, MemberIdentity, RefoundError};
 use crate::state::base::rows::RawRows;
@@ -22,7 +22,7 @@ use crate::state::registry::members::MemberDetails;
 use crate::state::registry::operators::{OperatorRole, OperatorRow};
 use crate::state::{Rows, Unreadable, query};
 
-/// What was said of the first member of a new epoch, checked against the old state.
+/// The parameters of a new epoch's first member, validated against the old state.
 pub struct Successor {
     root: RootAuthority,
     settings: Settings,
@@ -30,18 +30,18 @@ pub struct Successor {
     operator: SpiffeId,
 }
 
-/// What was made.
+/// The result of a recovery.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// The group and its member.
+    /// The ids of the cluster and its member.
     pub identity: MemberIdentity,
-    /// The operator whose identity lies in the folder.
+    /// The operator whose identity is stored in the member's directory.
     pub operator: SpiffeId,
 }
 
 impl Successor {
-    /// Checks what the new member is to be called, who may operate the group, and that the root is that of the old one.
-    /// Without a name, the operator is the only one that there is. `root_pem` is the root's certificate and key.
+    /// Validates the new member's settings, the operator, and that the root is of the old cluster's trust domain. If
+    /// `operator` is `None`, the state must have exactly one operator. `root_pem` is the root's certificate and key.
     pub fn check(rows: &Rows, settings: Settings, operator: Option<&str>, root_pem: &str) -> Result<Self, DaemonError> {
         let root = RootAuthority::from_pem(root_pem, root_pem).map_err(DaemonError::Authority)?;
         let details = details(&settings)?;
@@ -61,17 +61,17 @@ impl Successor {
         Ok(Self { root, settings, details, operator })
     }
 
-    /// The certificate of the root that was given, in PEM.
+    /// The given root certificate, in PEM.
     pub fn root_certificate(&self) -> String {
         self.root.certificate_pem()
     }
 
-    /// The operator who will be able to ask the new group.
+    /// The operator who will have access to the new cluster.
     pub const fn operator(&self) -> &SpiffeId {
         &self.operator
     }
 
-    /// Makes the first member of the new epoch in an empty folder, from the rows of the old state.
+    /// Creates the first member of the new epoch in an empty directory, from the rows of the old state.
     pub async fn begin<E>(
         self,
         path: &Path,
@@ -93,13 +93,13 @@ impl Successor {
         let keys = Keys::make(&root, (identity.member, &region), operator, machine)?;
         keys.write(&home, &root)?;
         let member = Member::open(&disk, config, entropy).map_err(DaemonError::Open)?;
-        agree(&home, member, notes([&keys.own, &keys.operator])?, machine).await?;
+        commit_alone(&home, member, notes([&keys.own, &keys.operator])?, machine).await?;
         home::write_settings(&home, &settings)?;
         Ok(Recovered { identity, operator: keys.operator.id().clone() })
     }
 }
 
-/// What the group is told of a member with these settings.
+/// Returns the details to register for a member with these settings.
 pub(super) fn details(settings: &Settings) -> Result<MemberDetails, DaemonError> {
     let word = |named: &'static str, text: &str| Name::new(text).map_err(|error| option(named, error.to_string()));
     let peer_address = Address::new(&settings.advertise);
@@ -112,7 +112,7 @@ pub(super) fn details(settings: &Settings) -> Result<MemberDetails, DaemonError>
     })
 }
 
-/// The operator of a name, or the only one; it must be able to operate.
+/// Looks up the named operator, or else the only one. It must have the operator role.
 fn operator_of(rows: &Rows, wanted: Option<&str>) -> Result<(Name, OperatorRow), DaemonError> {
     let is_able = |row: &OperatorRow| row.roles.contains(&OperatorRole::Operator);
     if let Some(wanted) = wanted {

@@ -1,9 +1,10 @@
-//! The next certificate of this process, asked for when half of the life of the present one is over.
+//! Renews this member's certificate once half of its lifetime has passed.
 //!
-//! Owns the way to it: a member with an issuer signs for itself, and has it noted like any other; all others ask a member.
-//! A member whose issuer has ended asks too, and so does one whose issuer ends before a whole certificate would: it takes
-//! what its issuer has left only if nobody else gives it one. That an issuer ends is told weeks before (`issuer`).
-//! The new key is made here, and key and certificates are written together before they are used.
+//! A member with an issuer signs its own certificate, which is recorded like any other. A member without one sends a
+//! request to another member. So does a member whose issuer has expired or would not cover a full certificate lifetime;
+//! it falls back on the issuer's remaining lifetime only if no other member signs. An issuer's expiry is announced
+//! weeks ahead (`issuer`). The new key is generated locally, and the key and certificates are written together before
+//! use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +19,12 @@ use crate::server::certifier::{Certifier, serial_of};
 use crate::server::engine::subject_of;
 use crate::server::peers::Links;
 
-/// How often it is looked whether it is time.
-const LOOK: Duration = Duration::from_secs(30);
-/// How soon it is tried again while the present certificate opens nothing.
-const AGAIN_AFTER: Duration = Duration::from_secs(2);
+/// Interval between checks for a due renewal.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// Retry interval while the current certificate is invalid.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What renewing takes.
+/// The task that renews the member's certificate.
 pub(super) struct Renewal {
     pub(super) home: Home,
     pub(super) transport: Arc<Transport>,
@@ -33,12 +34,12 @@ pub(super) struct Renewal {
 }
 
 impl Renewal {
-    /// Renews when it is time, as long as the process runs.
-    pub(super) async fn keep(self) {
+    /// Renews the certificate whenever it is due, for as long as the process runs.
+    pub(super) async fn run(self) {
         let mut logged = None;
         loop {
             let standing = self.transport.own.current().standing(self.clock.wall());
-            let mut again_after = LOOK;
+            let mut again_after = CHECK_INTERVAL;
             if standing != Standing::Fresh {
                 match self.renew().await {
                     Ok(()) => {
@@ -58,7 +59,7 @@ impl Renewal {
                                 "this member's certificate has expired and was not renewed"
                             );
                         }
-                        again_after = AGAIN_AFTER;
+                        again_after = RETRY_INTERVAL;
                     }
                 }
             }
@@ -85,7 +86,7 @@ impl Renewal {
         Ok(take(pending, chain, (&self.home, home::OWN), &self.transport)?)
     }
 
-    /// Asks the other members, each by its name.
+    /// Requests a certificate from the other members, verifying the identity of each.
     async fn ask(&self, pending: &PendingIdentity) -> Result<CertificateChain, HostError> {
         let known = self.links.known().into_iter();
         let members = known.map(|(member, address)| (Some(SubjectId(subject_of(member))), address));

@@ -1,8 +1,8 @@
-//! `coordinator run`: a member from its folder until it is told to stop.
+//! `coordinator run`: runs a member from its directory until it is signalled to stop.
 //!
-//! Owns the order: settings and identity are read, the member opens, the socket is bound, the deny-list is fetched, and
-//! only then is the service manager told. On the way down leadership is handed over before anything stops. A member that
-//! ends by itself ends this with an error; nothing is started again in the same process.
+//! Startup reads the settings and identity, opens the member, binds the socket and fetches the deny-list, and only then
+//! notifies the service manager. Shutdown transfers leadership before anything stops. If the member fails, the command
+//! returns an error; it is never restarted in the same process.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use super::clock::MemberClock;
 use super::clock::watch::ClockWatch;
-use super::growth::grow;
+use super::growth::reconcile_members;
 use super::health::Pages;
 use super::health::syncs::Syncs;
 use super::issuer::store::IssuerStore;
@@ -35,16 +35,16 @@ use crate::state::cluster::membership::HandOver;
 use crate::state::registry::members::{MemberBooted, PutMember};
 use crate::state::{Actor, Outcome, Refusal, query};
 
-/// How often it is looked whether the member has ended by itself.
-const LOOK: Duration = Duration::from_millis(100);
-/// How long the group may take to hear of this start.
-const BOOT_PATIENCE: Duration = Duration::from_secs(30);
-/// How long a hand-over may take; then the member stops, and the others elect.
-const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(2);
-/// How long the member may take to look at itself before it counts as stuck.
-const ALIVE_TIME_MAX: Duration = Duration::from_secs(5);
+/// Interval between checks for a stopped member, and between retries of its startup requests.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout for one attempt to record this start in the cluster.
+const BOOT_RECORD_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for a leadership transfer. After it the member stops anyway, and the others hold an election.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for the watchdog's inspection of the member, after which the member counts as stuck.
+const WATCHDOG_INSPECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs the member of a folder until `stop` resolves, or until it ends.
+/// Runs the member in a directory until `stop` resolves or the member stops.
 pub async fn run(
     path: &Path,
     machine: &Machine,
@@ -74,9 +74,9 @@ pub async fn run(
     let pages = pages.with_member_clock(Arc::clone(&clock)).with_certificate(Arc::clone(&transport));
     tasks.spawn(notify.health().serve(pages, listener));
     let own = own_name(&transport)?;
-    accompany(&mut tasks, &home, &transport, &running, &clock)?;
+    spawn_background_tasks(&mut tasks, &home, &transport, &running, &clock)?;
     let store = issuer_store(&home, &transport, running.certifier());
-    tasks.spawn(once_asked(&clock, keeper::keep(store, Arc::clone(running.links()), machine.clone())));
+    tasks.spawn(after_clock_vote(&clock, keeper::maintain_issuers(store, Arc::clone(running.links()), machine.clone())));
     tracing::info!(member = %identity.member, boot = identity.boot, address = %running.address(), "coordinator member started");
     notify.ready();
     let forwarder = forwarder(&running, own, machine);
@@ -85,8 +85,8 @@ pub async fn run(
     let ended = tokio::select! {
         () = stop => None,
         () = has_ended(&running) => None,
-        refusal = not_taken(&forwarder, booted, put) => Some(DaemonError::NotTaken(refusal)),
-        () = watch_over(running.engine(), notify) => None,
+        refusal = record_boot(&forwarder, booted, put) => Some(DaemonError::NotTaken(refusal)),
+        () = ping_watchdog(running.engine(), notify) => None,
     };
     notify.stopping();
     tasks.shutdown().await;
@@ -142,8 +142,8 @@ async fn listen(address: &str) -> Result<TcpListener, DaemonError> {
     listener.map_err(|source| DaemonError::Listen { address: address.to_owned(), source })
 }
 
-/// Starts what a member does besides answering.
-fn accompany(
+/// Spawns the member's background tasks.
+fn spawn_background_tasks(
     tasks: &mut JoinSet<()>,
     home: &Home,
     transport: &Arc<Transport>,
@@ -159,19 +159,19 @@ fn accompany(
     };
     let (engine, links) = (running.engine().clone(), Arc::clone(running.links()));
     let watch = ClockWatch { clock: Arc::clone(clock), engine: engine.clone(), links, tls: transport.to_clocks()? };
-    tasks.spawn(watch.keep());
-    tasks.spawn(once_asked(clock, renewal.keep()));
+    tasks.spawn(watch.run());
+    tasks.spawn(after_clock_vote(clock, renewal.run()));
     tasks.spawn(super::rebuild::save_member_count(home.clone(), engine.clone()));
-    tasks.spawn(grow(engine, Arc::clone(clock) as Arc<dyn Clock>));
+    tasks.spawn(reconcile_members(engine, Arc::clone(clock) as Arc<dyn Clock>));
     Ok(())
 }
 
-/// What goes by the end of certificates begins when others were asked for the time: it would take those that are good for
-/// over.
-fn once_asked<T: Future<Output = ()>>(clock: &Arc<MemberClock>, task: T) -> impl Future<Output = ()> + use<T> {
+/// Delays a task that depends on certificate expiry until the first clock vote. With a wrong clock it would treat valid
+/// certificates as expired.
+fn after_clock_vote<T: Future<Output = ()>>(clock: &Arc<MemberClock>, task: T) -> impl Future<Output = ()> + use<T> {
     let clock = Arc::clone(clock);
     async move {
-        clock.has_asked().await;
+        clock.wait_for_first_vote().await;
         task.await;
     }
 }
@@ -181,7 +181,7 @@ fn forwarder(running: &Running, actor: Actor, machine: &Machine) -> Forwarder {
     Forwarder::new(engine, links, actor, Arc::clone(&machine.entropy))
 }
 
-/// This member, as it is named in the log.
+/// Returns this member's actor name in the log.
 fn own_name(transport: &Transport) -> Result<Actor, DaemonError> {
     let subject = Subject::new(&transport.own.current().id().to_string());
     let subject = subject.map_err(|_| HostError::Senseless { what: "the member's name is too long" })?;
@@ -190,17 +190,18 @@ fn own_name(transport: &Transport) -> Result<Actor, DaemonError> {
 
 async fn has_ended(running: &Running) {
     while !running.has_ended() {
-        pause(LOOK).await;
+        pause(POLL_INTERVAL).await;
     }
 }
 
-/// Tells the group that this member has started. Resolves only if the group does not take it; a group without a leader
-/// hears of it later.
-async fn not_taken(forwarder: &Forwarder, booted: MemberBooted, put: PutMember) -> Refusal {
+/// Records this member's start in the cluster, retrying while there is no leader. Resolves only if the cluster rejects
+/// the member.
+async fn record_boot(forwarder: &Forwarder, booted: MemberBooted, put: PutMember) -> Refusal {
     loop {
-        match forwarder.ask(booted.into(), BOOT_PATIENCE).await {
+        match forwarder.ask(booted.into(), BOOT_RECORD_TIMEOUT).await {
             Ok(Outcome::Rejected(refusal @ (Refusal::Retired(_) | Refusal::StaleBoot(_)))) => {
-                // Asked for twice, it is stale the second time: whose number is higher was started later.
+                // A retried request is rejected as stale with our own boot number. Only a higher one means a later
+                // start.
                 if refusal != Refusal::StaleBoot(booted.boot) {
                     return refusal;
                 }
@@ -209,16 +210,16 @@ async fn not_taken(forwarder: &Forwarder, booted: MemberBooted, put: PutMember) 
             Ok(_) => break,
             Err(error) => {
                 tracing::warn!(error = chain_of(&error), "the cluster has not recorded this member's start yet");
-                pause(LOOK).await;
+                pause(POLL_INTERVAL).await;
             }
         }
     }
-    tell_address(forwarder, put).await;
+    update_address(forwarder, put).await;
     std::future::pending().await
 }
 
-/// Tells the group where this member is reached, if its settings say something else than the registry.
-async fn tell_address(forwarder: &Forwarder, put: PutMember) {
+/// Updates this member's address in the registry if its settings differ.
+async fn update_address(forwarder: &Forwarder, put: PutMember) {
     loop {
         let (member, details) = (put.member, put.details.clone());
         let is_known = forwarder.engine().inspect(move |it| {
@@ -228,7 +229,7 @@ async fn tell_address(forwarder: &Forwarder, put: PutMember) {
         if is_known.await.unwrap_or(true) {
             return;
         }
-        match forwarder.ask(put.clone().into(), BOOT_PATIENCE).await {
+        match forwarder.ask(put.clone().into(), BOOT_RECORD_TIMEOUT).await {
             Ok(Outcome::Rejected(refusal)) => {
                 tracing::error!(%refusal, until_restart = true, "the cluster rejected the address in config.toml");
                 return;
@@ -236,17 +237,17 @@ async fn tell_address(forwarder: &Forwarder, put: PutMember) {
             Ok(Outcome::Done(_)) => return tracing::info!("the cluster has recorded this member's new address"),
             Err(error) => {
                 tracing::warn!(error = chain_of(&error), "the cluster has not recorded this member's address");
-                pause(LOOK).await;
+                pause(POLL_INTERVAL).await;
             }
         }
     }
 }
 
-/// Tells the service manager that the member answers. Without a watchdog this never resolves; nor does it with one.
-async fn watch_over(engine: &Engine, notify: &Notify) {
+/// Pings the service manager's watchdog, if there is one, while the member responds. Never resolves.
+async fn ping_watchdog(engine: &Engine, notify: &Notify) {
     let Some(beat) = notify.beat() else { return std::future::pending().await };
     loop {
-        let looked = tokio::time::timeout(ALIVE_TIME_MAX, engine.inspect(Member::standing)).await;
+        let looked = tokio::time::timeout(WATCHDOG_INSPECT_TIMEOUT, engine.inspect(Member::standing)).await;
         if matches!(looked, Ok(Ok(_))) {
             notify.alive();
         }
@@ -254,7 +255,7 @@ async fn watch_over(engine: &Engine, notify: &Notify) {
     }
 }
 
-/// Hands leadership to the voter that follows most closely, if this member leads and there is one.
+/// If this member is the leader, transfers leadership to the most up-to-date active voter, if there is one.
 async fn hand_over(engine: &Engine) {
     let next = engine.inspect(|member| {
         let (me, voters) = (member.identity().member, &member.machine().configuration().voters);
@@ -266,15 +267,15 @@ async fn hand_over(engine: &Engine) {
     if engine.standing().role != Role::Leader {
         return;
     }
-    // The audit log tells of it if the group agrees in time; it is handed over in any case.
+    // The transfer appears in the audit log if this entry commits in time, and goes ahead either way.
     let noted = engine.submit(server::of_the_group(HandOver { from, to }.into()));
-    let noted = tokio::time::timeout(HAND_OVER_TIME_MAX, noted).await;
+    let noted = tokio::time::timeout(TRANSFER_TIMEOUT, noted).await;
     tracing::debug!(?noted, "the hand-over is noted");
     if engine.standing().role != Role::Leader || engine.event(Event::Transfer { to }).is_err() {
         return;
     }
     let mut standing = engine.watch();
     let handed = standing.wait_for(|standing| standing.role != Role::Leader);
-    let is_done = matches!(tokio::time::timeout(HAND_OVER_TIME_MAX, handed).await, Ok(Ok(_)));
+    let is_done = matches!(tokio::time::timeout(TRANSFER_TIMEOUT, handed).await, Ok(Ok(_)));
     tracing::info!(%to, is_done, "leadership is handed over");
 }

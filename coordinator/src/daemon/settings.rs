@@ -62,7 +62,7 @@ pub enum Timing {
 }
 
 impl Timing {
-    /// The settings of a member in this rhythm.
+    /// Returns the member configuration for this timing.
     pub const fn member(self) -> MemberConfig {
         match self {
             Self::Lan => MemberConfig::LAN,
@@ -70,7 +70,7 @@ impl Timing {
         }
     }
 
-    /// The length of a tick.
+    /// The interval between ticks.
     pub const fn tick(self) -> Duration {
         match self {
             Self::Lan => Duration::from_millis(50),
@@ -80,7 +80,7 @@ impl Timing {
 }
 
 impl Settings {
-    /// Settings with all that is left to defaults.
+    /// Creates settings with defaults for all optional keys.
     pub fn new(name: &str, region: &str, listen: &str, advertise: &str) -> Self {
         Self {
             version: VERSION,
@@ -101,7 +101,7 @@ impl Settings {
         self.renewal_grace_days.map_or(ABSENCE_DEFAULT, |days| Duration::from_secs(days.saturating_mul(24 * 60 * 60)))
     }
 
-    /// Where other members listened when this one joined.
+    /// Returns the addresses of the other members at the time this one joined.
     pub fn members(&self) -> Result<BTreeMap<MemberId, String>, HostError> {
         self.read_members().map_err(|what| HostError::Settings { what })
     }
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read() {
+    fn settings_round_trip() {
         let mut settings = Settings::new("m1", "here", "0.0.0.0:7411", "m1.example:7411");
         settings.health = Some("127.0.0.1:7412".into());
         settings.known.insert("00000000000000ff".into(), "m2.example:7411".into());

@@ -1,34 +1,34 @@
-//! The group's own time, as its leader counts it.
+//! Cluster time, as counted by the leader.
 //!
-//! Owns the step from a monotonic clock of one machine to the time that the log accrues. It goes on from where the last
-//! entry left it, by what passes on the leader's clock while it leads; what passes without a leader is not counted. No
-//! wall clock has a part in it.
+//! Converts the leader's monotonic clock into the time stamped on log entries. Cluster time continues from the last
+//! entry's stamp and advances with the leader's clock during its term. Time without a leader is not counted, and no
+//! wall clock is involved.
 
 use crate::id::Term;
 use crate::state::Stamp;
 
-/// The count of one reign.
+/// Counts cluster time within one leader term.
 #[derive(Default)]
-pub(super) struct Accrual {
-    reign: Option<Reign>,
+pub(super) struct ClusterClock {
+    leader_term: Option<LeaderTerm>,
 }
 
-struct Reign {
+struct LeaderTerm {
     term: Term,
     reading_ms: u64,
     accrued_ms: u64,
 }
 
-impl Accrual {
-    /// The stamp for an entry that is proposed now. `now.accrued_ms` is the reading of the machine's monotonic clock.
+impl ClusterClock {
+    /// Returns the stamp for an entry proposed now. `now.accrued_ms` is the reading of the machine's monotonic clock.
     pub(super) fn stamp(&mut self, term: Term, last: Stamp, now: Stamp) -> Stamp {
-        let reign = match self.reign.take() {
-            Some(reign) if reign.term == term => reign,
-            _ => Reign { term, reading_ms: now.accrued_ms, accrued_ms: last.accrued_ms },
+        let leader_term = match self.leader_term.take() {
+            Some(leader_term) if leader_term.term == term => leader_term,
+            _ => LeaderTerm { term, reading_ms: now.accrued_ms, accrued_ms: last.accrued_ms },
         };
-        let elapsed = now.accrued_ms.saturating_sub(reign.reading_ms);
-        let accrued_ms = reign.accrued_ms.saturating_add(elapsed);
-        self.reign = Some(reign);
+        let elapsed = now.accrued_ms.saturating_sub(leader_term.reading_ms);
+        let accrued_ms = leader_term.accrued_ms.saturating_add(elapsed);
+        self.leader_term = Some(leader_term);
         last.advanced(Stamp { accrued_ms, wall: now.wall })
     }
 }
@@ -44,8 +44,8 @@ mod tests {
     }
 
     #[test]
-    fn time_goes_on_under_another_leader_whose_clock_began_elsewhere() {
-        let mut accrual = Accrual::default();
+    fn cluster_time_continues_under_a_leader_with_a_different_clock_origin() {
+        let mut accrual = ClusterClock::default();
         assert_eq!(accrual.stamp(Term(1), stamp(1_000), stamp(77)).accrued_ms, 1_000);
         assert_eq!(accrual.stamp(Term(1), stamp(1_000), stamp(177)).accrued_ms, 1_100);
         assert_eq!(accrual.stamp(Term(2), stamp(1_100), stamp(9_000_000)).accrued_ms, 1_100);

@@ -1,47 +1,47 @@
-//! The settings of a member, with their reasons.
+//! A member's tuning parameters.
 
 use crate::raft::{GroupConfig, Timing};
 
-/// How a member works. All of it may differ between members.
+/// A member's tuning parameters. All of them may differ between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberConfig {
-    /// The group's rhythm.
+    /// Raft heartbeat and election timing.
     pub timing: Timing,
-    /// Length of a segment of the log: larger means fewer files, smaller that the log is shed sooner.
+    /// Size of a log segment. Larger segments mean fewer files; smaller ones free disk space sooner.
     pub segment_bytes: u64,
-    /// Rows that may change before they are flushed: bounds memory and what is applied again after a crash.
+    /// Number of changed rows that triggers a flush. Bounds memory use and the replay after a crash.
     pub flush_rows_max: usize,
-    /// Entries that may be applied before the state is flushed, even if few rows changed.
+    /// Number of applied entries that triggers a flush, even if few rows changed.
     pub flush_entries_max: u64,
-    /// Ticks that changed rows may wait.
+    /// Maximum ticks for which changed rows stay unflushed.
     pub flush_ticks_max: u32,
-    /// Entries behind the newest flush that the log keeps, so that a member that was away for a moment needs no snapshot.
+    /// Entries that the log keeps before the last flush, so that a briefly absent member needs no snapshot.
     pub log_entries_kept: u64,
-    /// Bytes of entries above which the log keeps none of them.
+    /// Total size of log entries above which no flushed entries are kept.
     pub log_bytes_max: usize,
-    /// Bytes of entries that a leader holds without their being agreed on; more is refused, so that memory is bounded.
+    /// Maximum bytes of uncommitted entries on a leader. Further proposals are rejected, which bounds memory use.
     pub uncommitted_bytes_max: u64,
     /// Entries between two comparisons of the members' digests.
     pub digest_entries: u64,
-    /// Accrued time between two comparisons, for groups in which little happens.
+    /// Cluster time between two comparisons, for clusters with few entries.
     pub digest_ms: u64,
-    /// Ticks between two counts of some rows of the state: a thousand rows a second take an hour for a large one, and next
-    /// to nothing of the disk. The first count after a start goes twenty times as fast.
+    /// Ticks between two steps of the integrity scan. At a thousand rows a second, a large state takes an hour and
+    /// causes negligible disk load. The first scan after a start runs twenty times as fast.
     pub count_ticks: u32,
-    /// Rows of the state that are counted before the member says anything: what rotted while nobody ran is found at once in
-    /// all but large states, whose start must not take longer for it.
+    /// Rows that are scanned before the member sends any message. This finds corruption from downtime immediately in
+    /// all but large states, whose startup must not be delayed.
     pub rows_counted_at_start: usize,
-    /// Ticks after which the end of a joint configuration is proposed again.
+    /// Ticks after which leaving a joint configuration is proposed again.
     pub joint_ticks_max: u32,
-    /// Ticks for which a voter of a preferred region must have followed closely before leadership is handed over to it; a
-    /// reign lasts twice as long at least. Where a preferred region comes and goes it grows.
+    /// Ticks for which a voter in a preferred region must stay caught up before leadership is transferred to it. The
+    /// current leader leads for at least twice as long. The wait grows for a region that flaps.
     pub preference_ticks: u32,
-    /// Ticks for which a copy of the state is kept for others who may need it.
+    /// Ticks for which an unused copy of the state is kept for members that may need a snapshot.
     pub copy_ticks_max: u32,
 }
 
 impl MemberConfig {
-    /// For members that reach each other within a few milliseconds, at ticks of 50 ms.
+    /// For members with a few milliseconds of latency between them, and ticks of 50 ms.
     pub const LAN: Self = Self {
         timing: Timing::LAN,
         segment_bytes: 16 * 1024 * 1024,
@@ -59,14 +59,14 @@ impl MemberConfig {
         preference_ticks: 600,
         copy_ticks_max: 1_200,
     };
-    /// For the only member of a group, which is opened for moments and lets no tick pass: a small log, no entry kept for
-    /// others, and no rows counted, since nobody has better ones.
+    /// For a cluster's only member, which is opened briefly and never ticked: small log segments, no entries kept for
+    /// peers, and no row scan, since there is no other replica to repair from.
     pub const ALONE: Self =
         Self { segment_bytes: 1024 * 1024, log_entries_kept: 0, rows_counted_at_start: 0, ..Self::LAN };
-    /// For members that are up to 200 ms apart, at ticks of 100 ms.
+    /// For members with up to 200 ms of latency between them, and ticks of 100 ms.
     pub const WAN: Self = Self { timing: Timing::WAN, ..Self::LAN };
 
-    /// What of it is the log's.
+    /// Returns the parameters of the Raft node.
     pub(super) const fn group(&self) -> GroupConfig {
         GroupConfig { timing: self.timing, uncommitted_bytes_max: self.uncommitted_bytes_max }
     }

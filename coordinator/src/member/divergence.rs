@@ -1,44 +1,44 @@
-//! Whether the members' states are the same.
+//! Detects divergence between the members' states.
 //!
-//! Owns the comparison of digests at chosen places of the log. Not the leader but the majority says who is wrong: a
-//! member that finds most voters in agreement against it ends itself.
+//! Members compare state digests at selected log indexes. The majority decides, not the leader: a member stops itself
+//! if a majority of voters agrees on a different digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::id::{LogIndex, MemberId};
 use crate::state::{Configuration, StateDigest};
 
-/// Places whose digests are remembered of each member; members are rarely further apart.
-const PLACES_MAX: usize = 16;
+/// Number of digests kept per member. Members are rarely more comparisons apart than this.
+const DIGESTS_MAX: usize = 16;
 
-/// The digests that were heard of, by member: one that says too much forgets its own, and nobody else's.
+/// The reported digests, by member. A member that sends too many evicts only its own.
 #[derive(Default)]
 pub(super) struct Divergence {
     members: BTreeMap<MemberId, BTreeMap<LogIndex, StateDigest>>,
 }
 
 impl Divergence {
-    /// Notes a member's digest at a place, this one's own too.
+    /// Records a member's digest at an index, including this member's own.
     pub(super) fn heard(&mut self, member: MemberId, at: LogIndex, digest: StateDigest) {
         let places = self.members.entry(member).or_default();
         places.insert(at, digest);
-        while places.len() > PLACES_MAX {
+        while places.len() > DIGESTS_MAX {
             places.pop_first();
         }
     }
 
-    /// Whether a place is so near to where this member stands that it can be compared, with `apart` entries between two
+    /// Whether index `at` is close enough to this member's index to be compared, given `apart` entries between
     /// comparisons.
     pub(super) fn is_near(at: LogIndex, own: LogIndex, apart: u64) -> bool {
-        at.0.abs_diff(own.0) <= apart.saturating_mul(PLACES_MAX as u64)
+        at.0.abs_diff(own.0) <= apart.saturating_mul(DIGESTS_MAX as u64)
     }
 
-    /// Forgets those who are members no more.
-    pub(super) fn keep_to(&mut self, members: &Configuration) {
+    /// Drops the digests of former members.
+    pub(super) fn retain_members(&mut self, members: &Configuration) {
         self.members.retain(|member, _| members.has(*member));
     }
 
-    /// The first place at which most voters have one digest, and this member another.
+    /// Returns the first index at which a majority of voters agrees on a digest that differs from this member's.
     pub(super) fn minority(&self, me: MemberId, voters: &BTreeSet<MemberId>) -> Option<LogIndex> {
         let mine = self.members.get(&me)?;
         mine.iter().find(|(at, digest)| self.is_minority(**at, **digest, voters)).map(|(at, _)| *at)
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn the_majority_says_who_is_wrong() {
+    fn majority_decides_which_member_diverged() {
         let voters = (1..=3).map(id).collect();
         let mut heard = Divergence::default();
         heard.heard(id(1), LogIndex(10), digest(b"a"));
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn learners_do_not_count_and_old_places_are_forgotten() {
+    fn learners_do_not_count_and_old_digests_are_evicted() {
         let voters = (1..=3).map(id).collect();
         let mut heard = Divergence::default();
         heard.heard(id(1), LogIndex(10), digest(b"a"));
@@ -91,11 +91,11 @@ mod tests {
         for place in 11..40 {
             heard.heard(id(1), LogIndex(place), digest(b"a"));
         }
-        assert_eq!(heard.members[&id(1)].len(), PLACES_MAX);
+        assert_eq!(heard.members[&id(1)].len(), DIGESTS_MAX);
     }
 
     #[test]
-    fn a_member_that_says_too_much_forgets_its_own_digests_alone() {
+    fn flooding_member_evicts_only_its_own_digests() {
         let voters = (1..=3).map(id).collect();
         let mut heard = Divergence::default();
         heard.heard(id(1), LogIndex(10), digest(b"a"));
@@ -105,12 +105,12 @@ mod tests {
         }
         heard.heard(id(3), LogIndex(10), digest(b"b"));
         assert_eq!(heard.minority(id(1), &voters), Some(LogIndex(10)));
-        heard.keep_to(&Configuration { voters, ..Configuration::default() });
+        heard.retain_members(&Configuration { voters, ..Configuration::default() });
         assert_eq!(heard.members.len(), 3);
     }
 
     #[test]
-    fn only_places_nearby_are_compared() {
+    fn only_nearby_indexes_are_compared() {
         assert!(Divergence::is_near(LogIndex(1_000), LogIndex(1_160), 10));
         assert!(!Divergence::is_near(LogIndex(1_000), LogIndex(1_161), 10));
         assert!(!Divergence::is_near(LogIndex(u64::MAX), LogIndex(1), 10));

@@ -1,4 +1,4 @@
-//! What ends a member, and what keeps one from being opened.
+//! Errors that stop a member or prevent it from being opened.
 
 use strongroom_platform::disk::DiskError;
 
@@ -9,43 +9,43 @@ use crate::raft::log::LogError;
 use crate::state::Unreadable;
 use crate::store::StoreError;
 
-/// What ends a member. It is dropped, and may be opened anew unless it was quarantined.
+/// A fatal error. The member must be dropped, and may be reopened unless it was quarantined.
 #[derive(Debug, thiserror::Error)]
 pub enum MemberError {
     /// The log failed.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The state's database failed.
+    /// The state store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// A row of the state can't be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// The disk refused.
+    /// A disk operation failed.
     #[error("the member's directory can't be written")]
     Disk(#[source] DiskError),
-    /// The member has forgotten what it promised. It is quarantined.
+    /// The member has lost log entries that it acknowledged. It is quarantined.
     #[error("this member has lost log entries that it acknowledged")]
     Amnesia(#[source] Verdict),
-    /// Most of the others have another state at the same place of the log. It is quarantined.
+    /// A majority of voters has a different state at the same log index. The member is quarantined.
     #[error("this member's state differs from the majority's at entry {index}")]
     Diverged {
-        /// The place.
+        /// The log index.
         index: LogIndex,
     },
-    /// The rows of the state are not those that were written: its medium let them rot. It is quarantined.
+    /// The state's rows were corrupted on disk. The member is quarantined.
     #[error("the rows of this member's state are corrupt")]
     Rotten,
     /// The member, or a job of its worker, panicked.
     #[error("this member panicked")]
     Panicked,
-    /// The worker ended before the member did.
+    /// The worker thread stopped before the member did.
     #[error("this member's worker thread has stopped")]
     WorkerGone,
-    /// A snapshot could not be written, and neither can anything else: the volume takes no more from this process.
+    /// A snapshot could not be written, because the volume accepts no more writes from this process.
     #[error("the disk accepts no more writes from this process")]
     Unstaged(#[source] StageError),
-    /// A snapshot was agreed on that is not staged.
+    /// Raft accepted a snapshot that is not staged.
     #[error("the snapshot to install is not staged")]
     NotStaged,
 }
@@ -56,53 +56,53 @@ impl From<DiskError> for MemberError {
     }
 }
 
-/// Why a member is not opened.
+/// An error from opening or creating a member.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process has this folder, or this process has it open already.
+    /// Another process has locked the directory, or this process has already opened it.
     #[error("another process has locked this directory")]
     InUse,
-    /// The folder holds a member, and was to get a new one.
+    /// A member can't be created, because the directory already contains one.
     #[error("this directory already contains a member")]
     IsMember,
-    /// The folder holds no member.
+    /// The directory contains no member.
     #[error("there is no member in this directory")]
     Absent,
-    /// The member may not speak under its name any more.
+    /// The member is quarantined, and its id must not be used again.
     #[error("this member is quarantined: {reason}")]
     Quarantined {
-        /// What was found when it was.
+        /// The reason recorded in the quarantine marker.
         reason: String,
     },
-    /// The disk is full, so that this start can't be counted. Nothing is lost; with space it can be tried again.
+    /// The disk is full, so the new boot number can't be written. Nothing is lost; free some space and retry.
     #[error("failed to record this start: the disk is full")]
     NoSpace(#[source] DiskError),
-    /// The identity file can't be read as one.
+    /// The identity file is invalid.
     #[error("the member's identity file is invalid")]
     NoIdentity,
-    /// The folder belongs to a member that was open before, and its log is gone.
+    /// The directory's member has been opened before, but its log is missing.
     #[error("the log of member {member} is missing")]
     LogGone {
         /// The member.
         member: MemberId,
     },
-    /// The state stands at an entry that the log does not have: the log has lost what it acknowledged.
+    /// The state includes an entry that the log lacks, so the log has lost acknowledged entries.
     #[error("the state is at entry {state}, but the log ends at {log}")]
     LogBehindState {
-        /// Where the state stands.
+        /// The state's applied index.
         state: LogIndex,
-        /// Where the log ends.
+        /// The log's last index.
         log: LogIndex,
     },
     /// The state ends before the log begins.
     #[error("the state ends at entry {state}, but the log begins after {floor}")]
     StateBehindLog {
-        /// Where the state stands.
+        /// The state's applied index.
         state: LogIndex,
-        /// The log's floor.
+        /// The log's compaction index.
         floor: LogIndex,
     },
-    /// What would have ended the member.
+    /// An error that would also stop a running member.
     #[error(transparent)]
     Member(#[from] MemberError),
 }

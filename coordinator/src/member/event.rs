@@ -1,7 +1,7 @@
-//! What comes to a member, and what comes of it.
+//! A member's inputs and outputs.
 //!
-//! Owns the two vocabularies between the core and its shell. Work that takes long (a flush, a copy, a transfer) leaves
-//! as a job and comes back as an event.
+//! These types are the interface between the deterministic core and the code that drives it. Slow work (a flush, a
+//! copy, a transfer) is handed out as a job, and its result returns as an event.
 
 use strongroom_proto::peers::v1::Envelope;
 
@@ -15,146 +15,147 @@ use crate::state::request::RequestTooLong;
 use crate::state::{Outcome, Refusal, Request, Rows, Unreadable};
 use crate::store::{Counted, StoreError};
 
-/// The shell's name for somebody who waits for an answer.
+/// Identifies a pending request. Chosen by the caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// What comes to a member.
+/// An input to a member.
 pub enum Event {
-    /// Time has passed.
+    /// One tick has passed.
     Tick,
-    /// A message of a member whose identity was checked against the envelope's sender.
+    /// A message from a peer whose authenticated identity matches the envelope's sender.
     Envelope(Envelope),
-    /// A command that is to be agreed on.
+    /// A command to propose.
     Submit {
-        /// Who waits.
+        /// The request's ticket.
         ticket: Ticket,
-        /// What for. Its stamp holds the readings of this machine's clocks, monotonic and wall; the member makes the
-        /// group's time of it.
+        /// The request. Its stamp holds this machine's monotonic and wall clock readings, which the member converts to
+        /// cluster time.
         request: Request,
     },
-    /// A read that must see all that was acknowledged before it.
+    /// A linearizable read: it must see everything acknowledged before it.
     Read {
-        /// Who waits.
+        /// The request's ticket.
         ticket: Ticket,
     },
-    /// A change of the members.
+    /// A membership change.
     Change {
-        /// Who waits.
+        /// The request's ticket.
         ticket: Ticket,
         /// The change.
         change: Change,
-        /// What the state notes of it, if it is to.
+        /// A request that the state machine applies with the change, if any.
         request: Option<Request>,
     },
-    /// A copy of the state is wanted, to be kept elsewhere.
+    /// A request for a copy of the state, to be stored elsewhere.
     Copy {
-        /// Who waits.
+        /// The request's ticket.
         ticket: Ticket,
     },
-    /// Leadership is to be handed over.
+    /// A request to transfer leadership.
     Transfer {
-        /// To whom.
+        /// The new leader.
         to: MemberId,
     },
     /// A message could not be sent.
     Unreachable(MemberId),
-    /// The sending of a snapshot ended.
+    /// A snapshot transfer finished.
     SnapshotSent {
-        /// To whom it went.
+        /// The recipient.
         to: MemberId,
-        /// Whether it arrived whole.
+        /// Whether the whole snapshot arrived.
         is_done: bool,
     },
-    /// A flush ended.
+    /// A flush finished.
     Flushed {
-        /// The state's generation that was flushed.
+        /// The generation of the state that was flushed.
         generation: u64,
-        /// How it ended.
+        /// The job's result.
         result: Result<(), StoreError>,
     },
-    /// A copy of the state ended.
+    /// Copying the state finished.
     Copied {
-        /// How it ended.
+        /// The job's result.
         result: Result<PassingFile, StoreError>,
     },
-    /// The packing of a copy ended.
+    /// Packing a copy finished.
     Packed {
-        /// The state's generation that was copied.
+        /// The generation of the state that was copied.
         generation: u64,
-        /// How it ended.
+        /// The job's result.
         result: Result<Packed, PackError>,
     },
-    /// Some more rows of the state were counted.
+    /// A step of the integrity scan finished.
     Counted {
-        /// The state's generation whose rows they are.
+        /// The generation of the state that was scanned.
         generation: u64,
-        /// What all came to, if these were the last.
+        /// The result of the whole scan, if this was its last step.
         result: Result<Option<Counted>, Unreadable>,
     },
-    /// A snapshot from the leader lies on the disk, whole and verified.
+    /// A snapshot from the leader is on disk, complete and verified.
     Staged(Box<Staged>),
-    /// One was not taken. That ends the member if its disk takes nothing more: a newcomer writes nothing else, and would
-    /// never notice.
+    /// Staging a snapshot failed. This stops the member if its volume has failed, because a new member writes nothing
+    /// else and would never notice.
     Unstaged(StageError),
 }
 
-/// How a request ended for the one who waits.
+/// The result of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
-    /// It was agreed on and applied: done, or rejected by the rules.
+    /// The request was committed and applied. The state machine may have accepted or rejected it.
     Applied {
-        /// Where in the log.
+        /// The entry's position in the log.
         at: Position,
-        /// What came of it.
+        /// The state machine's result.
         outcome: Outcome,
     },
-    /// It may come to be agreed on, or not: leadership was lost meanwhile. Only a retry in the same session tells.
+    /// The request may or may not commit, for example because leadership was lost. Only a retry in the same session can
+    /// tell.
     Unknown,
-    /// It was not proposed: another member leads, or none.
+    /// Not proposed: this member is not the leader.
     NotLeader {
-        /// Who does, as far as is known.
+        /// The leader, if known.
         leader: Option<MemberId>,
     },
-    /// It was not proposed: too much is under way, or the disk is nearly full. Later may do.
+    /// Not proposed: too much is in progress, or the disk is nearly full. A later retry may succeed.
     Busy,
-    /// It was not proposed: the log takes no request of this size.
+    /// Not proposed: the request is too large for the log.
     TooLong(RequestTooLong),
-    /// The change of the members can't be made.
+    /// The membership change is not possible.
     Unchanged(Unchanged),
-    /// It was not proposed: the state would reject what it is to note of the change.
+    /// Not proposed: the state machine would reject the request.
     Refused(Refusal),
-    /// It was not proposed: it needs rows of the state that are damaged, and nobody has better ones.
+    /// Not proposed: the request needs corrupt rows, and no other member has a copy.
     Damaged,
 }
 
-/// Where effects go, in the order in which they happen.
+/// Receives a member's effects, in the order in which they occur.
 pub trait Outbox {
     /// Sends an envelope; it may be lost.
     fn send(&mut self, envelope: Envelope);
-    /// Answers somebody who waits. Each ticket is answered at most once; never, if the member ends before.
+    /// Answers a request. Each ticket is answered at most once, and not at all if the member stops first.
     fn answer(&mut self, ticket: Ticket, answer: Answer);
-    /// Lets a read happen now: the rows show all that was acknowledged before it was asked for.
+    /// Serves a read. `rows` reflects everything acknowledged before the read was requested.
     fn read_ready(&mut self, ticket: Ticket, rows: &Rows);
-    /// Does what takes long, elsewhere; its end comes back as an event.
+    /// Runs a slow job in the background. Its result returns as an event.
     fn work(&mut self, job: Job);
-    /// Gives the copy of the state that was asked for. It is removed when nobody has it any more, so at once if nobody
-    /// waits.
+    /// Delivers a requested copy of the state. The file is removed when `copy` is dropped, so immediately if no caller
+    /// is waiting.
     fn copy_ready(&mut self, ticket: Ticket, copy: PassingFile);
-    /// Sends a snapshot; the end comes back as [`Event::SnapshotSent`].
+    /// Sends a snapshot. The result returns as [`Event::SnapshotSent`].
     fn send_snapshot(&mut self, job: SnapshotJob);
-    /// Says that role, term or leader changed.
+    /// Reports a change of role, term or leader.
     fn standing(&mut self, standing: Standing);
-    /// Says that an entry was applied, for those who watch.
+    /// Reports an applied entry to observers.
     fn applied(&mut self, at: Position, outcome: &Outcome);
 }
 
-/// A snapshot to be sent: its envelope, and the file whose bytes follow.
+/// A snapshot to send: its envelope, and the file whose bytes follow it.
 #[derive(Clone, Debug)]
 pub struct SnapshotJob {
-    /// To whom.
+    /// The recipient.
     pub to: MemberId,
-    /// The message, with all facts.
+    /// The message with the snapshot's metadata.
     pub envelope: Envelope,
     /// The file.
     pub path: String,

@@ -1,8 +1,8 @@
-//! The state on its way to the database, and what the log may forget for it.
+//! Flushes the applied state to the state store, and compacts the log.
 //!
-//! Owns when a flush begins, what becomes of one for which the disk has no space (it waits, the rows stay readable, and
-//! it is tried again), and how much may wait before nothing new is taken on. The log knows that an entry is agreed on
-//! before the state is flushed past it, and forgets only what is flushed.
+//! Decides when a flush starts, and how large the backlog may grow before new proposals are rejected. If the disk is
+//! full, the flush is retried and its rows stay readable meanwhile. The commit index is durable in the log before the
+//! state is flushed up to it, and only flushed entries are compacted.
 
 use std::sync::Arc;
 
@@ -16,30 +16,30 @@ use crate::raft::log::Floor;
 use crate::state::Frozen;
 use crate::store::StoreError;
 
-/// How many flushes' worth of rows may wait for the database before nothing new is taken on.
+/// Limit on unflushed rows, as a multiple of `flush_rows_max`, above which new proposals are rejected.
 const BEHIND_MAX: usize = 16;
-/// How many times the bytes that the log keeps may wait for the database before nothing new is taken on.
+/// Limit on the log's size, as a multiple of `log_bytes_max`, above which new proposals are rejected.
 const LOG_BEHIND_MAX: usize = 2;
-/// Ticks between two attempts of a flush for which there is no space.
+/// Ticks between retries of a flush that failed on a full disk.
 pub(super) const RETRY_TICKS: u32 = 20;
 
-/// A flush that is not done.
+/// An unfinished flush.
 pub(super) struct Flushing {
     frozen: Frozen,
-    /// Whether nobody works on it: it waits for space on the disk.
+    /// Whether the flush is waiting for disk space, with no job running.
     is_waiting: bool,
 }
 
 impl Member {
-    /// Whether the database does not keep up: what waits for it must not grow without end.
+    /// Whether the backlog of unflushed state exceeds its limits.
     pub(super) fn is_behind(&self) -> bool {
         self.core.machine.changed_rows() > BEHIND_MAX.saturating_mul(self.config.flush_rows_max)
             || self.group.entry_bytes() > LOG_BEHIND_MAX.saturating_mul(self.config.log_bytes_max)
     }
 
-    /// Starts a flush when enough has changed, or enough time has passed. `is_forced` asks for it whatever has changed.
+    /// Starts a flush when enough has changed or enough time has passed. With `is_forced`, any change is enough.
     ///
-    /// A copy for another member goes first: it can only be made between two flushes.
+    /// A copy for another member takes priority, because it can be made only between two flushes.
     pub(super) fn flush_if_due(&mut self, is_forced: bool, out: &mut dyn Outbox) -> Result<(), MemberError> {
         if self.core.snapshots.is_copying() || (self.needs_copy() && !is_forced) {
             return Ok(());
@@ -63,7 +63,7 @@ impl Member {
         if !is_forced && !is_due && behind < self.config.flush_entries_max {
             return Ok(());
         }
-        // The log must know that all of this is agreed on before the state can stand there after a crash.
+        // The commit index must be durable first, or a crash could leave the state ahead of it.
         if !mutant::is_active(Mutant::CommitUnsettled) {
             self.group.settle_commit(core.machine.position().index)?;
         }
@@ -76,14 +76,14 @@ impl Member {
     fn begin_flush(&mut self, frozen: Frozen, out: &mut dyn Outbox) {
         self.flush_ticks = 0;
         let core = &self.core;
-        let quarantines = (!core.is_sole_voter()).then(|| Arc::clone(&core.disk));
+        let quarantine_disk = (!core.is_sole_voter()).then(|| Arc::clone(&core.disk));
         let (store, lock) = (Arc::clone(&core.store), core.lock.clone());
-        out.work(Job::Flush(FlushJob { quarantines, store, generation: core.generation, frozen, lock }));
+        out.work(Job::Flush(FlushJob { quarantine_disk, store, generation: core.generation, frozen, lock }));
     }
 
     pub(super) fn flushed(&mut self, generation: u64, result: Result<(), StoreError>) -> Result<(), MemberError> {
         if generation != self.core.generation {
-            // Of a state that was replaced while it was being flushed.
+            // The state was replaced during the flush.
             return Ok(());
         }
         if matches!(result, Err(StoreError::NoSpace))
@@ -105,13 +105,13 @@ impl Member {
         self.compact()
     }
 
-    /// Lets the log forget what is flushed and what no other member is about to ask for.
+    /// Compacts the entries that are flushed and that no other member is likely to need soon.
     fn compact(&mut self) -> Result<(), MemberError> {
         let is_past = mutant::is_active(Mutant::FloorPastFlush);
         let flushed = if is_past { self.core.machine.position() } else { self.core.flushed }.index.0;
         let is_full = self.group.entry_bytes() > self.config.log_bytes_max;
         let wanted = if is_full {
-            // Memory goes before those who are on their way with a snapshot: they will need another.
+            // The memory limit takes priority over members that are receiving a snapshot: they will need another.
             flushed
         } else {
             let kept = flushed.saturating_sub(self.config.log_entries_kept);

@@ -1,9 +1,8 @@
-//! What kept a folder from being read, apart from what was read in it.
+//! Distinguishes errors of the environment from corruption.
 //!
-//! Owns the line between the two. A right that is missing, a process that has no descriptor left, a medium that refuses:
-//! none of them says anything of what the member wrote, and a member that is whole must not be taken for a damaged one
-//! because of it. Nor must one that an earlier build wrote. Damage is what was read and found wrong: a file that is not
-//! there, that is too short, or that does not say what it should.
+//! A missing permission, a lack of file descriptors or an I/O error says nothing about the stored data, so it must not
+//! get an intact member treated as corrupt. Neither must a file written by an earlier build. Corruption means that the
+//! data itself is wrong: a file is missing, is too short or has invalid content.
 
 use std::error::Error;
 use std::io;
@@ -12,20 +11,20 @@ use strongroom_platform::disk::DiskError;
 
 use crate::store;
 
-/// Whether an error tells of a hindrance, and not of what was read.
-pub(crate) fn is_hindrance(error: &(dyn Error + 'static)) -> bool {
+/// Whether an error is caused by the environment, rather than by corrupt data.
+pub(crate) fn is_environment_error(error: &(dyn Error + 'static)) -> bool {
     let mut next = Some(error);
     while let Some(error) = next {
         if let Some(disk) = error.downcast_ref::<DiskError>() {
-            return is_of_disk(disk);
+            return is_environment_disk_error(disk);
         }
         if let Some(io) = error.downcast_ref::<io::Error>() {
-            return is_of_system(io);
+            return is_environment_io_error(io);
         }
         if error.is::<store::EarlierBuild>() {
             return true;
         }
-        if let Some(is_refused) = store::is_refused(error, is_of_system) {
+        if let Some(is_refused) = store::is_refused(error, is_environment_io_error) {
             return is_refused;
         }
         next = error.source();
@@ -33,8 +32,8 @@ pub(crate) fn is_hindrance(error: &(dyn Error + 'static)) -> bool {
     false
 }
 
-/// Whether an error tells that the volume takes no more writes from this process, whoever asks.
-pub(super) fn is_condemnation(error: &(dyn Error + 'static)) -> bool {
+/// Whether an error means that the volume accepts no more writes from any part of this process.
+pub(super) fn is_volume_failure(error: &(dyn Error + 'static)) -> bool {
     let of_disk = |error: &DiskError| {
         matches!(error, DiskError::SyncFailed { .. } | DiskError::Poisoned { .. } | DiskError::Killed)
     };
@@ -55,14 +54,14 @@ pub(super) fn is_condemnation(error: &(dyn Error + 'static)) -> bool {
     false
 }
 
-fn is_of_disk(error: &DiskError) -> bool {
+fn is_environment_disk_error(error: &DiskError) -> bool {
     match error {
         DiskError::NotFound { .. }
         | DiskError::AlreadyExists { .. }
         | DiskError::InvalidPath { .. }
         | DiskError::TooLarge { .. }
         | DiskError::UnexpectedEnd { .. } => false,
-        DiskError::Io { source, .. } => is_of_system(source),
+        DiskError::Io { source, .. } => is_environment_io_error(source),
         DiskError::NoSpace { .. }
         | DiskError::Locked { .. }
         | DiskError::SyncFailed { .. }
@@ -71,11 +70,11 @@ fn is_of_disk(error: &DiskError) -> bool {
     }
 }
 
-fn is_of_system(error: &io::Error) -> bool {
+fn is_environment_io_error(error: &io::Error) -> bool {
     if let Some(disk) = error.get_ref().and_then(|inner| inner.downcast_ref::<DiskError>()) {
-        return is_of_disk(disk);
+        return is_environment_disk_error(disk);
     }
-    let is_found_wrong = matches!(
+    let is_corruption = matches!(
         error.kind(),
         io::ErrorKind::NotFound
             | io::ErrorKind::UnexpectedEof
@@ -83,7 +82,7 @@ fn is_of_system(error: &io::Error) -> bool {
             | io::ErrorKind::IsADirectory
             | io::ErrorKind::NotADirectory
     );
-    !is_found_wrong
+    !is_corruption
 }
 
 #[cfg(test)]
@@ -101,18 +100,18 @@ mod tests {
     }
 
     #[test]
-    fn rights_and_moments_are_no_damage_however_deep_they_lie() {
+    fn permission_and_transient_errors_are_not_corruption_even_when_nested() {
         for kind in [io::ErrorKind::PermissionDenied, io::ErrorKind::Other, io::ErrorKind::TimedOut] {
-            assert!(is_hindrance(&refused(kind)));
-            assert!(is_hindrance(&OpenError::from(LogError::from(refused(kind)))));
-            assert!(is_hindrance(&MemberError::from(store::StoreError::from(refused(kind)))));
+            assert!(is_environment_error(&refused(kind)));
+            assert!(is_environment_error(&OpenError::from(LogError::from(refused(kind)))));
+            assert!(is_environment_error(&MemberError::from(store::StoreError::from(refused(kind)))));
         }
         let descriptors = io::Error::from_raw_os_error(24);
-        assert!(is_hindrance(&DiskError::Io { op: DiskOp::OpenRead, path: PathBuf::new(), source: descriptors }));
+        assert!(is_environment_error(&DiskError::Io { op: DiskOp::OpenRead, path: PathBuf::new(), source: descriptors }));
     }
 
     #[test]
-    fn a_sync_that_failed_condemns_the_volume_and_a_full_disk_does_not() {
+    fn failed_sync_is_a_volume_failure_but_full_disk_is_not() {
         let path = || PathBuf::from("state/new.staged");
         let below_the_engine = |error: DiskError| redb::Error::Io(io::Error::other(error));
         for (error, is_condemned) in [
@@ -121,19 +120,19 @@ mod tests {
             (DiskError::NoSpace { path: path() }, false),
         ] {
             let below = StageError::from(store::StoreError::Engine(Box::new(below_the_engine(error))));
-            assert_eq!(is_condemnation(&below), is_condemned, "{below:?}");
+            assert_eq!(is_volume_failure(&below), is_condemned, "{below:?}");
         }
-        assert!(!is_condemnation(&StageError::OtherBytes));
+        assert!(!is_volume_failure(&StageError::OtherBytes));
     }
 
     #[test]
-    fn what_was_read_and_found_wrong_is_damage() {
+    fn missing_short_or_invalid_files_are_corruption() {
         let gone = DiskError::NotFound { path: PathBuf::from("log/register") };
-        assert!(!is_hindrance(&OpenError::from(LogError::from(gone))));
+        assert!(!is_environment_error(&OpenError::from(LogError::from(gone))));
         let short = DiskError::UnexpectedEnd { path: PathBuf::from("log/register"), end: 16 };
-        assert!(!is_hindrance(&OpenError::from(LogError::from(short))));
+        assert!(!is_environment_error(&OpenError::from(LogError::from(short))));
         let damaged = LogError::Damaged { segment: 1, offset: 0, what: Damage::Meaning };
-        assert!(!is_hindrance(&OpenError::from(damaged)));
-        assert!(!is_hindrance(&OpenError::NoIdentity));
+        assert!(!is_environment_error(&OpenError::from(damaged)));
+        assert!(!is_environment_error(&OpenError::NoIdentity));
     }
 }

@@ -1,7 +1,7 @@
-//! Who a member is, in its own folder.
+//! A member's identity file.
 //!
-//! Owns the file `member.json`: the group, the member's id, and the number of its latest start. The id is minted with
-//! the folder. A folder whose log is gone does not get another one under the same id: it is a new member.
+//! `member.json` stores the cluster, the member's id and its latest boot number. The id is generated when the directory
+//! is created. If the log is lost, no new log is created under the same id: the directory must become a new member.
 
 use std::sync::Arc;
 
@@ -16,33 +16,33 @@ const PATH: &str = "member.json";
 const FILE_BYTES_MAX: u64 = 4_096;
 const VERSION: u32 = 1;
 
-/// A member, in one of its starts.
+/// A member's identity in one boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberIdentity {
-    /// The group.
+    /// The cluster's id.
     pub cluster: ClusterId,
-    /// How often the group was founded anew.
+    /// The cluster's epoch, which increases each time a new cluster is forced.
     pub epoch: ClusterEpoch,
-    /// The member that founded it the last time.
+    /// The member that started this epoch.
     pub founder: MemberId,
-    /// The member.
+    /// The member's id.
     pub member: MemberId,
-    /// Which start of the member this is, from 1.
+    /// The boot number: how many times the member has been opened.
     pub boot: u64,
 }
 
-/// How a new member comes to be.
+/// How a new member is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Founding {
-    /// As the first of a new group.
+    /// As the first member of a new cluster.
     Group,
-    /// As the first of a group that is founded anew: the group, and the epoch that begins.
+    /// As the first member of a forced new cluster, with the cluster's id and the new epoch.
     Anew(ClusterId, ClusterEpoch),
-    /// As one that a group will take in.
+    /// As a member that will join an existing cluster.
     Joining(GroupIdentity),
 }
 
-/// The file's form.
+/// The file format.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -55,7 +55,7 @@ struct File {
 }
 
 impl MemberIdentity {
-    /// Mints the identity of a new folder.
+    /// Generates the identity of a new member.
     pub(super) fn mint(founding: Founding, entropy: &dyn Entropy) -> Result<Self, EntropyError> {
         let (cluster, epoch, founder) = match founding {
             Founding::Group => (ClusterId::mint(entropy)?, ClusterEpoch(1), None),
@@ -66,12 +66,12 @@ impl MemberIdentity {
         Ok(Self { cluster, epoch, founder: founder.unwrap_or(member), member, boot: 0 })
     }
 
-    /// The group, as of the founding that this member belongs to.
+    /// Returns the cluster and epoch that this member belongs to.
     pub const fn group(&self) -> GroupIdentity {
         GroupIdentity { cluster: self.cluster, epoch: self.epoch, founder: self.founder }
     }
 
-    /// Mints the identity of a folder anew, in the place of one that never spoke.
+    /// Generates a new identity, and removes the stored one, which must never have been used.
     pub(super) fn renew(disk: &Arc<dyn Disk>, founding: Founding, entropy: &dyn Entropy) -> Result<Self, OpenError> {
         if Self::read(disk.as_ref())?.is_some() {
             disk.remove(PATH)?;
@@ -79,12 +79,12 @@ impl MemberIdentity {
         Self::mint(founding, entropy).map_err(|_| OpenError::NoIdentity)
     }
 
-    /// Writes the identity where there is none.
+    /// Writes the identity file, which must not exist yet.
     pub(super) fn write_new(&self, disk: &Arc<dyn Disk>) -> Result<(), DiskError> {
         durable_write(disk, PATH, &self.encode())
     }
 
-    /// Reads the identity, and counts this start before anything is said in its name.
+    /// Reads the identity and durably increments the boot number, before any message is sent.
     pub(super) fn start(disk: &Arc<dyn Disk>) -> Result<Self, OpenError> {
         let mut identity = Self::read(disk.as_ref())?.ok_or(OpenError::Absent)?;
         identity.boot += 1;
@@ -95,7 +95,7 @@ impl MemberIdentity {
         }
     }
 
-    /// Reads the identity, if the folder has one.
+    /// Reads the identity, if the directory has one.
     pub(crate) fn read(disk: &dyn Disk) -> Result<Option<Self>, OpenError> {
         let bytes = disk.read_if_there(PATH, FILE_BYTES_MAX)?;
         bytes.map(|bytes| Self::decode(&bytes).ok_or(OpenError::NoIdentity)).transpose()

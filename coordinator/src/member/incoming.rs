@@ -1,13 +1,13 @@
-//! A state that arrives from another member.
+//! Receives a state snapshot from another member.
 //!
 //! ```text
-//!   envelope ─ begin ─► bytes, counted as they come ─ stage ─► rows, one by one ─► a file of this member's own ─► Staged
+//! envelope ─ begin ─► bytes, hashed as they arrive ─ stage ─► rows, one by one ─► a new local database ─► Staged
 //! ```
 //!
-//! Owns the way from bytes that somebody sent to a state that can be installed. Nothing of the sender's is opened as a
-//! database: its rows are read in their portable form, bounded and in order, and written into a file that this member makes
-//! itself. They are counted on the way, and Raft hears of the state only when they come to what was announced. Whatever
-//! becomes of it, the files are removed with the values that name them; a refused state leaves nothing.
+//! Received data is never opened as a database. Its rows are read in the portable format, with size and order checks,
+//! and written to a file that this member creates. Their digest is computed along the way, and the snapshot reaches
+//! Raft only if that matches the announced one. The files are removed when their handles are dropped, so a rejected
+//! snapshot leaves nothing behind.
 
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -26,31 +26,31 @@ use crate::state::base::transfer::Carried;
 use crate::state::{Base, Layer, Machine, Unreadable};
 use crate::store::{self, Building, Store, StoreError};
 
-/// Bytes of a received file that are read at once.
+/// Size of each read from a received file.
 const PIECE_BYTES: usize = 256 * 1024;
-/// Bytes that stay free on the disk while rows are written: rows may unpack to any length, and the log needs space
+/// Disk space that must stay free while rows are written. Rows may decompress to any size, and the log needs space
 /// meanwhile.
 pub(crate) const SPARE_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Why received bytes are no state that can be installed.
+/// Why a received snapshot can't be installed.
 #[derive(Debug, thiserror::Error)]
 pub enum StageError {
-    /// The envelope holds no facts of a snapshot.
+    /// The envelope contains no snapshot metadata.
     #[error("the envelope does not describe a snapshot")]
     NoFacts,
-    /// More bytes came than were announced.
+    /// More bytes arrived than were announced.
     #[error("the snapshot is longer than its envelope declares")]
     TooLong,
-    /// The bytes are not those that were sent.
+    /// The length or hash of the received bytes does not match the envelope.
     #[error("the snapshot was corrupted in transit")]
     OtherBytes,
-    /// The bytes begin as no snapshot does.
+    /// The data does not start with a snapshot header.
     #[error("the data is not a snapshot")]
     Foreign,
-    /// The snapshot is of another version.
+    /// The snapshot's format version is not supported.
     #[error("the snapshot has unsupported version {version}")]
     Version {
-        /// Its version.
+        /// The snapshot's version.
         version: u8,
     },
     /// The rows can't be read.
@@ -59,13 +59,13 @@ pub enum StageError {
     /// The state is not the one that was announced.
     #[error("the snapshot's state does not match its envelope")]
     OtherState,
-    /// The member's own file can't be written.
+    /// The local database can't be written.
     #[error("the snapshot's rows can't be written")]
     Store(#[source] StoreError),
-    /// The machine's notes among the rows can't be read.
+    /// The state machine's metadata rows can't be read.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    /// The disk refused.
+    /// A disk operation failed.
     #[error("the snapshot's file can't be written or read")]
     Disk(#[source] DiskError),
 }
@@ -82,7 +82,7 @@ impl From<DiskError> for StageError {
     }
 }
 
-/// A state whose bytes are arriving.
+/// A snapshot that is being received.
 pub struct Incoming {
     envelope: Envelope,
     facts: SnapshotFacts,
@@ -93,7 +93,7 @@ pub struct Incoming {
     name: String,
 }
 
-/// A received state that was found to be what its facts say.
+/// A received snapshot that was verified against its metadata.
 pub struct Staged {
     pub(super) envelope: Envelope,
     pub(super) store: Arc<Store>,
@@ -102,7 +102,7 @@ pub struct Staged {
 }
 
 impl Incoming {
-    /// Begins to receive into the folder whose lock is shared. Each receipt has a number of its own.
+    /// Starts receiving into the directory that `lock` covers. `number` must be unique to this transfer.
     pub fn begin(disk: &Arc<dyn Disk>, lock: FolderLock, envelope: Envelope, number: u64) -> Result<Self, StageError> {
         let Some(Content::Log(LogMessage { snapshot: Some(facts), .. })) = &envelope.content else {
             return Err(StageError::NoFacts);
@@ -115,7 +115,7 @@ impl Incoming {
         Ok(Self { envelope, facts, file, to, bytes: 0, hasher: blake3::Hasher::new(), name })
     }
 
-    /// Takes the next bytes.
+    /// Appends the next received bytes.
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), StageError> {
         self.bytes = self.bytes.saturating_add(bytes.len() as u64);
         if self.bytes > self.facts.file_bytes {
@@ -125,7 +125,8 @@ impl Incoming {
         Ok(self.to.write_all(bytes)?)
     }
 
-    /// Verifies what has come, and makes a state of it; that goes to the member as an event. Another thread may do it.
+    /// Verifies the received bytes and builds a state from them, to be passed to the member as an event. May run on
+    /// another thread.
     pub fn stage(self) -> Result<Staged, StageError> {
         let Self { envelope, facts, file, to, bytes, hasher, name } = self;
         drop(to);
@@ -147,10 +148,10 @@ impl Incoming {
     }
 }
 
-/// Writes the rows of a received file into one of this member's own.
+/// Writes the rows of a received file into a new local database.
 fn build(file: &PassingFile, own: &PassingFile) -> Result<(Building, Carried), StageError> {
     let source = file.disk().open_read(file.path())?;
-    let mut from = Unread { pieces: Pieces::of(source.as_ref(), PIECE_BYTES)?, piece: Vec::new(), at: 0 };
+    let mut from = ChunkReader { pieces: Pieces::of(source.as_ref(), PIECE_BYTES)?, piece: Vec::new(), at: 0 };
     let mut start = [0; MAGIC.len() + 1];
     from.read_exact(&mut start).map_err(|_| StageError::Foreign)?;
     match start.split_last() {
@@ -174,7 +175,7 @@ fn build(file: &PassingFile, own: &PassingFile) -> Result<(Building, Carried), S
     Ok((building, counted))
 }
 
-/// Whether the state stands where it was said to, and its rows are all of that state's and no others.
+/// Whether the state's position, configuration and digest match the metadata, and its rows match that digest.
 fn is_announced(facts: &SnapshotFacts, machine: &Machine, counted: &Carried) -> bool {
     let position = Position { index: LogIndex(facts.index), term: Term(facts.term) };
     let configuration = facts.configuration.as_ref().and_then(|it| crate::raft::configuration_from_wire(it).ok());
@@ -184,14 +185,14 @@ fn is_announced(facts: &SnapshotFacts, machine: &Machine, counted: &Carried) -> 
         && machine.digest().to_bytes().as_slice() == facts.state_digest.as_ref()
 }
 
-/// A file that is read piece by piece.
-struct Unread<'a> {
+/// A `Read` adapter over a file that is read in chunks.
+struct ChunkReader<'a> {
     pieces: Pieces<'a>,
     piece: Vec<u8>,
     at: usize,
 }
 
-impl Read for Unread<'_> {
+impl Read for ChunkReader<'_> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         if self.at >= self.piece.len() {
             let Some(piece) = self.pieces.next() else { return Ok(0) };

@@ -1,7 +1,7 @@
-//! Work that takes long, and leaves the member's thread.
+//! Slow jobs that run outside the member's thread.
 //!
-//! Owns the kinds of it. A job has all that it needs, a share of the folder's lock among it, and comes back as an event. At
-//! most one of each kind is under way.
+//! A job owns everything that it needs, including a share of the directory lock, and its result returns as an event. At
+//! most one job of each kind runs at a time.
 
 use std::sync::Arc;
 
@@ -15,23 +15,23 @@ use super::quarantine;
 use crate::state::Frozen;
 use crate::store::{self, Store};
 
-/// Rows that are counted at once: a flush that comes meanwhile waits for them.
-pub(super) const ROWS_COUNTED: usize = 1_024;
+/// Rows per step of the integrity scan. A concurrent flush waits for the step to finish.
+pub(super) const SCAN_STEP_ROWS: usize = 1_024;
 
-/// Work that takes long.
+/// A slow job.
 pub enum Job {
-    /// Comes back as [`Event::Flushed`].
+    /// Results in [`Event::Flushed`].
     Flush(FlushJob),
-    /// Comes back as [`Event::Copied`].
+    /// Results in [`Event::Copied`].
     Copy(CopyJob),
-    /// Comes back as [`Event::Packed`].
+    /// Results in [`Event::Packed`].
     Pack(PackJob),
-    /// Comes back as [`Event::Counted`].
+    /// Results in [`Event::Counted`].
     Count(CountJob),
 }
 
 impl Job {
-    /// Does the work. Another thread may.
+    /// Runs the job, on any thread.
     pub fn run(self) -> Event {
         match self {
             Self::Flush(job) => job.run(),
@@ -41,7 +41,7 @@ impl Job {
         }
     }
 
-    /// Whether it takes so long that no flush may wait behind it.
+    /// Whether the job is so slow that a flush must not queue behind it.
     pub const fn is_aside(&self) -> bool {
         matches!(self, Self::Pack(_))
     }
@@ -49,8 +49,8 @@ impl Job {
 
 /// A flush.
 pub struct FlushJob {
-    /// The member's folder, if the member is to be quarantined for a damaged state.
-    pub(super) quarantines: Option<Arc<dyn Disk>>,
+    /// The member's disk, if corruption of the state should quarantine the member.
+    pub(super) quarantine_disk: Option<Arc<dyn Disk>>,
     pub(super) store: Arc<Store>,
     pub(super) generation: u64,
     pub(super) frozen: Frozen,
@@ -58,12 +58,12 @@ pub struct FlushJob {
 }
 
 impl FlushJob {
-    /// Does the work.
+    /// Runs the job.
     pub fn run(self) -> Event {
-        let Self { quarantines, store, generation, frozen, lock } = self;
+        let Self { quarantine_disk, store, generation, frozen, lock } = self;
         let flush = || store.flush(&frozen.layer);
-        let result = match quarantines {
-            Some(disk) => store::with_will(quarantine::will(disk), flush),
+        let result = match quarantine_disk {
+            Some(disk) => store::with_panic_callback(quarantine::on_store_panic(disk), flush),
             None => flush(),
         };
         drop((store, lock));
@@ -71,14 +71,14 @@ impl FlushJob {
     }
 }
 
-/// A copy of the state's file. Nothing is flushed before it is there.
+/// Copies the state's file. No flush runs until the copy is complete.
 pub struct CopyJob {
     pub(super) from: String,
     pub(super) to: PassingFile,
 }
 
 impl CopyJob {
-    /// Does the work.
+    /// Runs the job.
     pub fn run(self) -> Event {
         let Self { from, to } = self;
         let copied = store::copy(to.disk(), &from, to.path());
@@ -86,23 +86,23 @@ impl CopyJob {
     }
 }
 
-/// A few rows that are counted anew.
+/// One step of the integrity scan.
 pub struct CountJob {
     pub(super) store: Arc<Store>,
     pub(super) generation: u64,
-    /// Whether what was counted before counts no more.
-    pub(super) is_anew: bool,
+    /// Whether to restart the scan from the first row.
+    pub(super) is_restart: bool,
     pub(super) lock: FolderLock,
 }
 
 impl CountJob {
-    /// Does the work.
+    /// Runs the job.
     pub fn run(self) -> Event {
-        let Self { store, generation, is_anew, lock } = self;
-        if is_anew {
+        let Self { store, generation, is_restart, lock } = self;
+        if is_restart {
             store.count_anew();
         }
-        let result = store.count_on(ROWS_COUNTED);
+        let result = store.count_on(SCAN_STEP_ROWS);
         drop((store, lock));
         Event::Counted { generation, result }
     }

@@ -1,8 +1,8 @@
-//! The lock on a member's folder.
+//! The lock on a member's directory.
 //!
-//! Owns the rule that one process at a time writes there: two that were open on one folder could both vote under one id.
-//! The lock is taken before anything is read or removed, and every job that may write in the folder holds a share of it,
-//! so that it is given back only when the last of them is done. It ends with its process, however that ends.
+//! Only one process may write there at a time, because two processes could both vote under the same id. The lock is
+//! taken before anything is read or removed. Every job that may write to the directory holds a share, so the lock is
+//! released only after the last job finishes. It is also released when the process exits, for any reason.
 
 use std::sync::{Arc, Weak};
 
@@ -10,23 +10,23 @@ use strongroom_platform::disk::{Disk, DiskError, DiskLock};
 
 use super::error::OpenError;
 
-/// The file that carries the lock. It says nothing by being there.
+/// The lock file. Its mere existence means nothing.
 const PATH: &str = "member.lock";
 
-/// A share of the right to write in a member's folder.
+/// A share of the lock on a member's directory.
 #[derive(Clone, Debug)]
 pub struct FolderLock {
     held: Arc<DiskLock>,
 }
 
-/// The way to a share of the lock, for as long as the member has it.
+/// A weak handle that yields shares of the lock for as long as the lock is held.
 #[derive(Clone, Debug)]
 pub struct FolderShares {
     held: Weak<DiskLock>,
 }
 
 impl FolderLock {
-    /// Takes the lock, or says that another process has it.
+    /// Takes the lock, or fails if another process holds it.
     pub(crate) fn take(disk: &dyn Disk) -> Result<Self, OpenError> {
         match disk.lock(PATH) {
             Ok(held) => Ok(Self { held: Arc::new(held) }),
@@ -35,7 +35,7 @@ impl FolderLock {
         }
     }
 
-    /// Takes the lock's name away, on a disk that forgets what is changed.
+    /// Removes the lock file. For use on an overlay disk that discards its changes.
     pub(crate) fn forget(disk: &dyn Disk) -> Result<(), OpenError> {
         match disk.remove(PATH) {
             Ok(()) | Err(DiskError::NotFound { .. }) => Ok(()),
@@ -43,14 +43,14 @@ impl FolderLock {
         }
     }
 
-    /// A way to shares that does not keep the lock by itself.
+    /// Returns a weak handle, which does not keep the lock held.
     pub(super) fn shares(&self) -> FolderShares {
         FolderShares { held: Arc::downgrade(&self.held) }
     }
 }
 
 impl FolderShares {
-    /// A share, to be held while something is written; nothing once the member and its jobs are gone.
+    /// Returns a share to hold while writing, or `None` once the member and its jobs are dropped.
     pub fn take(&self) -> Option<FolderLock> {
         self.held.upgrade().map(|held| FolderLock { held })
     }

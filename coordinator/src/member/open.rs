@@ -1,7 +1,7 @@
-//! Making a member, and opening one after whatever happened.
+//! Creates a member, and opens one after a clean stop or a crash.
 //!
-//! Owns the order in which a folder becomes a member (state, then identity, then log: a folder without a log is none),
-//! and the checks between the three when it is opened.
+//! Creation writes the state, then the identity, then the log; a directory without a log contains no member. Opening
+//! checks that the three are consistent.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use strongroom_platform::mutant::{self, Mutant};
 use super::config::MemberConfig;
 use super::error::{MemberError, OpenError};
 use super::identity::{Founding, MemberIdentity};
-use super::job::ROWS_COUNTED;
+use super::job::SCAN_STEP_ROWS;
 use super::rot::is_damage;
 use super::{Core, FolderLock, Member, quarantine};
 use crate::id::{LogIndex, Position, Term};
@@ -22,11 +22,11 @@ use crate::raft::{Group, OpenedLog};
 use crate::state::{Base, Configuration, Layer, Machine};
 use crate::store::{self, Store};
 
-/// Where the log of a new group begins: behind the entry that made its first member.
-const FOUNDED: Position = Position { index: LogIndex(1), term: Term(1) };
+/// The initial log position of a new cluster. It stands for the entry that added the first member.
+const BOOTSTRAP_POSITION: Position = Position { index: LogIndex(1), term: Term(1) };
 
 impl Member {
-    /// Makes a member in a folder that has none. What a crash leaves of an earlier attempt is removed.
+    /// Creates a member in a directory that has none. Files left by an interrupted attempt are removed.
     pub fn create(
         disk: &Arc<dyn Disk>,
         founding: Founding,
@@ -41,7 +41,7 @@ impl Member {
         clear_temporaries(disk.as_ref(), "")?;
         clear_temporaries(disk.as_ref(), store::DIR)?;
         let (identity, is_new) = match MemberIdentity::read(disk.as_ref())? {
-            // It has spoken already, and what it promised is gone: nobody may go on under its name.
+            // This id has been used and its votes and acknowledgements are lost, so it must not be reused.
             Some(identity) if identity.boot > 0 && !mutant::is_active(Mutant::IdReused) => {
                 return Err(OpenError::LogGone { member: identity.member });
             }
@@ -49,7 +49,7 @@ impl Member {
             None => (MemberIdentity::mint(founding, entropy).map_err(|_| OpenError::NoIdentity)?, true),
         };
         let (position, configuration) = match founding {
-            Founding::Group => (FOUNDED, Configuration::single(identity.member)),
+            Founding::Group => (BOOTSTRAP_POSITION, Configuration::single(identity.member)),
             Founding::Anew(..) | Founding::Joining(..) => (Position::default(), Configuration::default()),
         };
         for entry in disk.list(store::DIR)? {
@@ -66,14 +66,14 @@ impl Member {
         Ok(identity)
     }
 
-    /// Says whether a folder holds a member.
+    /// Whether a directory contains a member.
     pub fn exists(disk: &dyn Disk) -> Result<bool, OpenError> {
         Ok(MemberIdentity::read(disk)?.is_some() && Log::exists(disk)?)
     }
 
-    /// Opens a member: its log, the state that belongs to it, and what was agreed on since.
+    /// Opens a member: its log, the matching state, and the entries committed since the last flush.
     ///
-    /// The folder is this process's alone from here on, until the member and all of its jobs are gone.
+    /// The directory stays locked by this process until the member and all its jobs are dropped.
     pub fn open(disk: &Arc<dyn Disk>, config: MemberConfig, entropy: &dyn Entropy) -> Result<Self, OpenError> {
         let lock = FolderLock::take(disk.as_ref())?;
         clear_temporaries(disk.as_ref(), "")?;
@@ -83,13 +83,13 @@ impl Member {
         let identity = MemberIdentity::start(disk)?;
         let log = match OpenedLog::open(disk, log_identity(&identity), config.segment_bytes) {
             Ok(log) => log,
-            Err(error @ LogError::Damaged { .. }) => return Err(forget(disk, error.into())),
+            Err(error @ LogError::Damaged { .. }) => return Err(quarantine_on_open(disk, error.into())),
             Err(error) => return Err(error.into()),
         };
         let generation = log.floor().generation;
-        let opened = store::with_will(quarantine::will(Arc::clone(disk)), || open_state(disk, generation));
+        let opened = store::with_panic_callback(quarantine::on_store_panic(Arc::clone(disk)), || open_state(disk, generation));
         let (store, machine) = match opened {
-            Err(OpenError::Member(error)) if is_damage(&error) => return Err(forget(disk, error)),
+            Err(OpenError::Member(error)) if is_damage(&error) => return Err(quarantine_on_open(disk, error)),
             opened => opened?,
         };
         let applied = machine.position();
@@ -97,7 +97,7 @@ impl Member {
         if !machine.configuration().has_no_voter_but(identity.member)
             && let Err(error) = count_rows(&store, config.rows_counted_at_start)
         {
-            return Err(if is_damage(&error) { forget(disk, error) } else { error.into() });
+            return Err(if is_damage(&error) { quarantine_on_open(disk, error) } else { error.into() });
         }
         let seed = u64::from_be_bytes(random_array(entropy).map_err(|_| OpenError::NoIdentity)?);
         let mut group = Group::resume(log, identity.member, applied, machine.configuration(), config.group(), seed)?;
@@ -112,16 +112,16 @@ impl Member {
             reads: super::Reads::default(),
             snapshots: super::Snapshots::default(),
             divergence: super::Divergence::default(),
-            accrual: super::Accrual::default(),
+            accrual: super::ClusterClock::default(),
             boots: std::collections::BTreeMap::new(),
             flushing: None,
             flushed: applied,
-            is_counting: false,
-            trust: super::Trust::default(),
+            is_scanning: false,
+            integrity: super::Integrity::default(),
         };
         let standing = group.standing();
-        // An election timeout protects a leader that others hear. A sole voter has no others: only it can lead, and it
-        // wins by its own vote, which its disk has before it says or agrees on anything. The first turn does the rest.
+        // The election timeout only protects an existing leader, so a sole voter can campaign immediately. It wins with
+        // its own vote, which is on disk before it sends or commits anything. The first Ready iteration does the rest.
         if *core.machine.configuration() == Configuration::single(core.identity.member) {
             group.campaign();
         }
@@ -129,18 +129,18 @@ impl Member {
             config,
             group,
             core,
-            spread: super::Spread::default(),
+            region_rules: super::RegionRules::default(),
             preference: super::Preference::default(),
             standing,
             flush_ticks: 0,
             joint_ticks: 0,
             count_ticks: 0,
-            counting: super::rot::Counting::First,
+            scan_phase: super::rot::ScanPhase::First,
         })
     }
 }
 
-/// Opens the state of a generation, and removes all others: they were replaced, or never came to be.
+/// Opens the state of one generation, and removes all others, which are superseded or incomplete.
 fn open_state(disk: &Arc<dyn Disk>, generation: u64) -> Result<(Arc<Store>, Machine), OpenError> {
     clear_temporaries(disk.as_ref(), store::DIR)?;
     let ours = store::path(generation);
@@ -151,18 +151,18 @@ fn open_state(disk: &Arc<dyn Disk>, generation: u64) -> Result<(Arc<Store>, Mach
         }
     }
     let store = Store::open(disk.as_ref(), &ours)?;
-    // An empty flush writes the file's head again: the one that was read may be shown and have been given up, while the
-    // log is about to rely on it. What the head points to was durable before it was written.
+    // An empty flush rewrites the file's header. The header just read may be visible without being durable, and the log
+    // is about to rely on it. The data that it points to was durable before it was written.
     store.flush(&Layer::default())?;
     let store = Arc::new(store);
     let machine = Machine::open(Arc::clone(&store) as Arc<dyn Base>)?;
     Ok((store, machine))
 }
 
-/// Counts rows of the state until all are counted, or as many as this.
+/// Runs the integrity scan until it is complete or has covered `most` rows.
 fn count_rows(store: &Store, most: usize) -> Result<(), MemberError> {
-    for _ in 0..most.div_ceil(ROWS_COUNTED) {
-        match store.count_on(ROWS_COUNTED)? {
+    for _ in 0..most.div_ceil(SCAN_STEP_ROWS) {
+        match store.count_on(SCAN_STEP_ROWS)? {
             None => {}
             Some(counted) if counted.is_right() => return Ok(()),
             Some(_) => return Err(MemberError::Rotten),
@@ -171,7 +171,7 @@ fn count_rows(store: &Store, most: usize) -> Result<(), MemberError> {
     Ok(())
 }
 
-/// The state must stand within the log, and not past what the log knows to be agreed on.
+/// Checks that the state's position is within the log and not past the commit index.
 fn check(log: &OpenedLog, applied: Position, disk: &Arc<dyn Disk>) -> Result<(), OpenError> {
     let floor = log.floor().position;
     if applied.index < floor.index {
@@ -187,7 +187,7 @@ fn check(log: &OpenedLog, applied: Position, disk: &Arc<dyn Disk>) -> Result<(),
     Err(error)
 }
 
-fn forget(disk: &Arc<dyn Disk>, error: MemberError) -> OpenError {
+fn quarantine_on_open(disk: &Arc<dyn Disk>, error: MemberError) -> OpenError {
     match quarantine::note(disk, &error) {
         Ok(()) => OpenError::Member(error),
         Err(disk) => disk.into(),

@@ -1,13 +1,13 @@
-//! A copy of the state in the form in which other members get it.
+//! Packs a copy of the state into the snapshot format that is sent to other members.
 //!
 //! ```text
-//!   magic      16   "strongroom-moved"
-//!   version    1    1
-//!   rows            to the end, in their portable form
+//! magic      16   "strongroom-moved"
+//! version    1    1
+//! rows            to the end, in the portable format
 //! ```
 //!
-//! Owns the form, and the proof that goes before it: the rows of the copy are counted as they are written, and one whose
-//! count is not the digest that was kept is never offered. Whoever is told so may have a damaged state.
+//! The rows' digest is computed as they are written. A copy that does not match the stored digest is never offered, and
+//! the resulting error means that this member's state may be corrupt.
 
 use std::io::{self, Write};
 use std::sync::Weak;
@@ -15,7 +15,7 @@ use std::sync::Weak;
 use strongroom_platform::disk::{DiskError, DiskFile};
 
 use super::event::Event;
-use super::hindrance::is_hindrance;
+use super::hindrance::is_environment_error;
 use super::passing::PassingFile;
 use crate::portable::{PortableError, RowsWriter};
 use crate::state::{StateDigest, Unreadable};
@@ -24,7 +24,7 @@ use crate::store::{Store, StoreError};
 pub(super) const MAGIC: &[u8; 16] = b"strongroom-moved";
 pub(super) const VERSION: u8 = 1;
 
-/// The packing of a copy. It ends early when the member is gone.
+/// A job that packs a copy. It is cancelled when the member is dropped.
 pub struct PackJob {
     pub(super) copy: PassingFile,
     pub(super) to: PassingFile,
@@ -33,7 +33,7 @@ pub struct PackJob {
     pub(super) wanted: Weak<()>,
 }
 
-/// A copy that can be sent.
+/// A packed copy that is ready to send.
 pub struct Packed {
     pub(super) file: PassingFile,
     pub(super) bytes: u64,
@@ -52,13 +52,13 @@ pub enum PackError {
     /// The rows can't be written.
     #[error(transparent)]
     Rows(#[from] PortableError),
-    /// The disk refused the file.
+    /// A disk operation on the packed file failed.
     #[error("the packed copy can't be written")]
     Disk(#[source] DiskError),
-    /// The rows are not those that were written.
+    /// The rows do not match the state's digest.
     #[error("the rows of the state do not match its digest")]
     OtherRows,
-    /// The member is gone.
+    /// The member was dropped.
     #[error("the copy was cancelled")]
     Unwanted,
 }
@@ -70,18 +70,18 @@ impl From<DiskError> for PackError {
 }
 
 impl PackError {
-    /// Whether the copy is damaged, or the state that it was made of.
+    /// Whether the error means that the copy, or the state that it came from, is corrupt.
     pub(super) fn is_damage(&self) -> bool {
         match self {
             Self::OtherRows => true,
-            Self::Store(_) | Self::Unreadable(Unreadable::Base(_)) => !is_hindrance(self),
+            Self::Store(_) | Self::Unreadable(Unreadable::Base(_)) => !is_environment_error(self),
             Self::Unreadable(_) | Self::Rows(_) | Self::Disk(_) | Self::Unwanted => false,
         }
     }
 }
 
 impl PackJob {
-    /// Does the work.
+    /// Runs the job.
     pub fn run(self) -> Event {
         Event::Packed { generation: self.generation, result: self.pack() }
     }
@@ -89,7 +89,7 @@ impl PackJob {
     fn pack(self) -> Result<Packed, PackError> {
         let Self { copy, to, digest, wanted, .. } = self;
         let store = Store::open(copy.disk(), copy.path())?;
-        let mut out = Measured { file: to.disk().create_new(to.path())?, bytes: 0, hasher: blake3::Hasher::new() };
+        let mut out = HashingWriter { file: to.disk().create_new(to.path())?, bytes: 0, hasher: blake3::Hasher::new() };
         out.write_all(MAGIC).and_then(|()| out.write_all(&[VERSION])).map_err(PortableError::from)?;
         let mut rows = RowsWriter::new(&mut out)?;
         for page in store.pages() {
@@ -102,19 +102,19 @@ impl PackJob {
             return Err(PackError::OtherRows);
         }
         rows.finish()?;
-        let Measured { bytes, hasher, .. } = out;
+        let HashingWriter { bytes, hasher, .. } = out;
         Ok(Packed { file: to, bytes, digest: *hasher.finalize().as_bytes() })
     }
 }
 
-/// A file whose bytes are counted as they are written. It need not outlive the process, so it is not synced.
-struct Measured {
+/// A file whose bytes are counted and hashed as they are written. It need not outlive the process, so it is not synced.
+struct HashingWriter {
     file: Box<dyn DiskFile>,
     bytes: u64,
     hasher: blake3::Hasher,
 }
 
-impl Write for Measured {
+impl Write for HashingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.write_all(bytes).map_err(io::Error::other)?;
         self.hasher.update(bytes);

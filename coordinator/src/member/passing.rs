@@ -1,8 +1,7 @@
-//! A file of the member's folder that nobody needs for long: a copy of the state, or what another member sent.
+//! A temporary file in the member's directory: a copy of the state, or a received snapshot.
 //!
-//! Owns its end. It is removed with the value that names it, on whichever way that ends; what a process that was killed
-//! leaves of it is removed when the member is opened. The folder stays locked until then, so that no later start meets the
-//! removal.
+//! The file is removed when its handle is dropped. Files left by a killed process are removed when the member is
+//! opened. The handle keeps the directory locked, so that the removal can't race with a later start.
 
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use strongroom_platform::disk::Disk;
 use super::lock::FolderLock;
 use crate::store;
 
-/// A file that is removed with this value. One that got another name meanwhile stays.
+/// A file that is removed on drop, unless it has been renamed.
 pub struct PassingFile {
     disk: Arc<dyn Disk>,
     path: String,
@@ -19,27 +18,27 @@ pub struct PassingFile {
 }
 
 impl PassingFile {
-    /// A file of this name, which may be yet to be written.
+    /// Creates a handle for `path`, which need not exist yet.
     pub(super) fn new(disk: &Arc<dyn Disk>, path: String, lock: FolderLock) -> Self {
         Self { disk: Arc::clone(disk), path, lock }
     }
 
-    /// Another one beside it.
+    /// Creates a handle for another file on the same disk.
     pub(super) fn beside(&self, path: String) -> Self {
         Self { disk: Arc::clone(&self.disk), path, lock: self.lock.clone() }
     }
 
-    /// The disk that it lies on.
+    /// The disk that stores the file.
     pub fn disk(&self) -> &dyn Disk {
         self.disk.as_ref()
     }
 
-    /// The same, for those who go on writing there.
+    /// The same disk as a shared handle, for callers that keep writing to it.
     pub(super) const fn shared_disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }
 
-    /// Where it lies.
+    /// The file's path.
     pub fn path(&self) -> &str {
         &self.path
     }

@@ -1,21 +1,21 @@
-//! Which member is to lead, if operators prefer some regions to others.
+//! Chooses the leader when operators have configured preferred regions.
 //!
-//! Owns the choice and its patience, and nothing that acts. A leader hands over to a voter of a more preferred region that
-//! answers and follows closely, once that was so without a real break for a while and the leader has led for twice as long.
-//! Each hand-over begins another reign, and a hand-over that came to nothing begins the count anew; so two of them are
-//! never closer than a reign's least length, whatever the members do. The count is of the leader's ticks, as accrued time
-//! is; while nobody leads, nothing is counted. While the members change there is none.
+//! This module only decides; the caller performs the transfer. A leader transfers to a voter in a more preferred region
+//! once that voter has been active and caught up for the waiting period, apart from brief lapses, and the leader has
+//! led for twice that period. A transfer starts a new leader term, and a failed one restarts the count, so two
+//! transfers are always at least that minimum tenure apart. Time is counted in the leader's ticks, so like cluster time
+//! it stops while there is no leader. No transfer happens during a membership change.
 //!
-//! **A region that comes and goes** is trusted less each time: the wait for it doubles, up to `DOUBLINGS_MAX` times, when
-//! leadership falls from it to a region that is preferred less before it has led for `STEADY_LEAST` times as long as it was
-//! waited for, or when it does not come to lead after a hand-over. Each such length that it leads halves the wait again.
-//! Every member that is up sees who leads, and keeps this count, so it does not matter which of them leads next. It is kept
-//! in memory: a member that was started anew trusts all again.
+//! **A flapping region** is subject to exponential backoff. Its waiting period doubles, up to `DOUBLINGS_MAX` times,
+//! when a transfer to it fails, or when it loses leadership to a less preferred region before it has led for
+//! `STABLE_FACTOR` times the minimum tenure. Each such period of leadership halves the wait again. Every running member
+//! observes the leader and tracks the backoff, so it does not matter which one leads next. The backoff is kept in
+//! memory, and a restart resets it.
 //!
 //! ```text
-//!   better voter follows closely ──(patience)──► and the reign is old enough ──► hand over
-//!             ▲                 │                                               │
-//!             └── it lags ◄─────┘                        counted anew ◄─────────┘
+//! better voter is caught up ──(waiting period)──► and the minimum tenure has passed ──► transfer
+//!       ▲                 │                                                                │
+//!       └── it lags ◄─────┘                                        count restarts ◄────────┘
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,45 +25,45 @@ use strongroom_platform::mutant::{self, Mutant};
 use crate::id::{MemberId, Term};
 use crate::state::base::text::Name;
 
-/// Ticks for which a voter may seem to be away: at each check of its quorum a leader forgets who answered, until the next
-/// heartbeats are.
+/// Ticks for which a candidate may appear inactive. Each quorum check clears the leader's activity flags until the next
+/// heartbeat responses arrive.
 const LAPSE_TICKS: u32 = 5;
-/// A reign lasts so many times the patience before it is handed over.
-const REIGN_LEAST: u32 = 2;
+/// A leader's minimum tenure before a transfer, as a multiple of the waiting period.
+const MIN_TENURE_FACTOR: u32 = 2;
 
-/// How often the wait for a region doubles at most: from a minute to about an hour, with the settings of a near group.
+/// Maximum number of times that a region's wait doubles: from a minute to about an hour with the LAN settings.
 const DOUBLINGS_MAX: u32 = 6;
-/// A region is steady that leads for so many times as long as a reign had to last before it was handed over to it.
-const STEADY_LEAST: u32 = 8;
+/// A region is stable once it has led for this multiple of the minimum tenure that preceded a transfer to it.
+const STABLE_FACTOR: u32 = 8;
 
-/// Ticks after which whoever was handed to should have been seen to lead.
-const HANDING_TICKS: u32 = 2 * LAPSE_TICKS;
+/// Ticks after which a transfer counts as failed if its target has not become the leader.
+const TRANSFER_TIMEOUT_TICKS: u32 = 2 * LAPSE_TICKS;
 
-/// What the choice is made from.
+/// The inputs to the choice of leader.
 pub(super) struct View<'a> {
-    /// Who leads.
+    /// This member.
     pub(super) me: MemberId,
-    /// Who may.
+    /// The voters, which are eligible to lead.
     pub(super) voters: &'a BTreeSet<MemberId>,
-    /// Where they lie.
+    /// The region of each member.
     pub(super) regions: &'a BTreeMap<MemberId, Name>,
     /// The most preferred region first.
     pub(super) preferred: &'a [Name],
 }
 
 impl View<'_> {
-    /// How far a member is from the most preferred region; those that lie in none of them are all as far.
+    /// Returns a member's rank in the preference order; lower is better. All unlisted regions rank last.
     fn rank(&self, member: MemberId) -> usize {
         self.place(self.regions.get(&member))
     }
 
-    /// The same of a region.
+    /// Returns a region's rank.
     fn place(&self, region: Option<&Name>) -> usize {
         let place = region.and_then(|region| self.preferred.iter().position(|it| it == region));
         place.unwrap_or(self.preferred.len())
     }
 
-    /// The best of those that could take over; nothing if none is better than the one that leads.
+    /// Returns the best-ranked voter in `ready`, or `None` if none ranks better than this member.
     fn best(&self, ready: &BTreeSet<MemberId>) -> Option<MemberId> {
         let others = self.voters.intersection(ready).filter(|voter| **voter != self.me);
         let (rank, best) = others.map(|voter| (self.rank(*voter), *voter)).min()?;
@@ -71,77 +71,78 @@ impl View<'_> {
     }
 }
 
-/// Who ought to lead.
+/// The voter that should become the leader.
 #[derive(Clone, Copy, Debug)]
 struct Candidate {
     member: MemberId,
-    /// For how many ticks it could have.
+    /// Ticks for which it has been eligible.
     ticks: u32,
-    /// For how many it has seemed to be away since.
+    /// Consecutive ticks for which it has not appeared eligible.
     away_ticks: u32,
 }
 
-/// How often a region has disappointed, and for how long it has led since that was last counted.
+/// A region's backoff, and how long it has led since the backoff was last evaluated.
 #[derive(Clone, Copy, Debug, Default)]
-struct Trust {
+struct RegionBackoff {
     doublings: u32,
     led_ticks: u32,
-    /// Whether it was steady since it came to lead.
+    /// Whether the region has been stable since it gained leadership.
     is_steady: bool,
 }
 
-/// The patience of one reign, and what was seen of all.
+/// The transfer timers of the current leader term, and the backoff of all regions.
 #[derive(Debug, Default)]
 pub(super) struct Preference {
-    reign: Option<Term>,
-    /// Ticks since the reign began, or since it was to be handed over last.
-    reign_ticks: u32,
+    leader_term: Option<Term>,
+    /// Ticks since the leader term began or since the last transfer attempt.
+    tenure_ticks: u32,
     candidate: Option<Candidate>,
-    /// The region that led last, as far as this member saw.
-    led_from: Option<Name>,
-    /// The region that was handed to last, until it is seen to lead.
-    handed_to: Option<Name>,
-    /// What is thought of the regions in which members lie.
-    trust: BTreeMap<Name, Trust>,
-    /// Hand-overs since this member was opened.
+    /// The region of the last leader that this member saw.
+    leader_region: Option<Name>,
+    /// The target region of the last transfer, until it is seen to lead.
+    transfer_region: Option<Name>,
+    /// The backoff of each region that has members.
+    backoff: BTreeMap<Name, RegionBackoff>,
+    /// Transfer attempts since this member was opened.
     count: u64,
 }
 
 impl Preference {
-    /// How often leadership was to be handed over since the member was opened.
+    /// Number of transfer attempts since the member was opened.
     pub(super) const fn count(&self) -> u64 {
         self.count
     }
 
-    /// Lets a leader's tick pass. `view` is nothing while it is all the same or the members change; `ready` are members
-    /// that follow closely. Gives the member that is to lead now.
+    /// Advances one tick on the leader, and returns the member to transfer to now, if any. `view` is `None` if there is
+    /// no preference or a membership change is in progress. `ready` contains the members that are caught up.
     pub(super) fn tick(
         &mut self,
         term: Term,
         view: Option<&View<'_>>,
         ready: &BTreeSet<MemberId>,
-        patience_ticks: u32,
+        wait_ticks: u32,
     ) -> Option<MemberId> {
-        if self.reign != Some(term) {
-            (self.reign, self.reign_ticks, self.candidate) = (Some(term), 0, None);
+        if self.leader_term != Some(term) {
+            (self.leader_term, self.tenure_ticks, self.candidate) = (Some(term), 0, None);
         }
-        self.reign_ticks = self.reign_ticks.saturating_add(1);
-        // Before the next hand-over can be due, whatever the patience: it would be forgotten that this one came to nothing.
-        if self.reign_ticks >= HANDING_TICKS.min(patience_ticks.saturating_mul(REIGN_LEAST))
-            && let Some(region) = self.handed_to.take()
+        self.tenure_ticks = self.tenure_ticks.saturating_add(1);
+        // Record a failed transfer before the next one can be due, however short the wait, or the failure would be
+        // lost.
+        if self.tenure_ticks >= TRANSFER_TIMEOUT_TICKS.min(wait_ticks.saturating_mul(MIN_TENURE_FACTOR))
+            && let Some(region) = self.transfer_region.take()
         {
-            self.distrust(region);
+            self.increase_backoff(region);
         }
-        let patience_ticks = if mutant::is_active(Mutant::PreferenceImpatient) { 1 } else { patience_ticks };
+        let wait_ticks = if mutant::is_active(Mutant::PreferenceImpatient) { 1 } else { wait_ticks };
         self.candidate = view.and_then(|view| self.next_candidate(view.best(ready)));
         let Candidate { member, ticks, away_ticks } = self.candidate?;
         let region = view.and_then(|view| view.regions.get(&member));
-        let patience_ticks = patience_ticks.saturating_mul(1 << region.map_or(0, |region| self.doublings(region)));
-        let is_old = self.reign_ticks >= patience_ticks.saturating_mul(REIGN_LEAST);
-        if away_ticks > 0 || ticks < patience_ticks || !is_old {
+        let wait_ticks = wait_ticks.saturating_mul(1 << region.map_or(0, |region| self.doublings(region)));
+        let is_old = self.tenure_ticks >= wait_ticks.saturating_mul(MIN_TENURE_FACTOR);
+        if away_ticks > 0 || ticks < wait_ticks || !is_old {
             return None;
         }
-        (self.reign_ticks, self.candidate, self.handed_to) = (0, None, region.cloned());
+        (self.tenure_ticks, self.candidate, self.transfer_region) = (0, None, region.cloned());
         self.count += 1;
         Some(member)
     }
@@ -158,48 +159,48 @@ impl Preference {
         }
     }
 
-    /// Lets a tick of any member pass, which sees who leads.
-    pub(super) fn watch(&mut self, leader: MemberId, view: &View<'_>, patience_ticks: u32) {
-        self.trust.retain(|region, _| view.regions.values().any(|it| it == region));
+    /// Advances one tick on any member that knows the current leader.
+    pub(super) fn watch(&mut self, leader: MemberId, view: &View<'_>, wait_ticks: u32) {
+        self.backoff.retain(|region, _| view.regions.values().any(|it| it == region));
         let Some(region) = view.regions.get(&leader) else { return };
-        self.handed_to.take_if(|handed_to| handed_to == region);
-        if self.led_from.as_ref() != Some(region) {
-            self.falls_to(region, view);
-            self.led_from = Some(region.clone());
+        self.transfer_region.take_if(|transfer_region| transfer_region == region);
+        if self.leader_region.as_ref() != Some(region) {
+            self.on_leader_region_change(region, view);
+            self.leader_region = Some(region.clone());
         }
-        let trust = self.trust.entry(region.clone()).or_default();
-        trust.led_ticks = trust.led_ticks.saturating_add(1);
-        let steady_ticks = patience_ticks.saturating_mul((REIGN_LEAST * STEADY_LEAST) << trust.doublings);
-        if trust.led_ticks >= steady_ticks {
-            *trust = Trust { doublings: trust.doublings.saturating_sub(1), led_ticks: 0, is_steady: true };
+        let backoff = self.backoff.entry(region.clone()).or_default();
+        backoff.led_ticks = backoff.led_ticks.saturating_add(1);
+        let steady_ticks = wait_ticks.saturating_mul((MIN_TENURE_FACTOR * STABLE_FACTOR) << backoff.doublings);
+        if backoff.led_ticks >= steady_ticks {
+            *backoff = RegionBackoff { doublings: backoff.doublings.saturating_sub(1), led_ticks: 0, is_steady: true };
         }
     }
 
-    /// Leadership comes to a region.
-    fn falls_to(&mut self, region: &Name, view: &View<'_>) {
-        if let Some(before) = self.led_from.take()
+    /// Records that leadership moved to `region`.
+    fn on_leader_region_change(&mut self, region: &Name, view: &View<'_>) {
+        if let Some(before) = self.leader_region.take()
             && view.place(Some(&before)) < view.place(Some(region))
-            && self.trust.get(&before).is_some_and(|trust| !trust.is_steady)
+            && self.backoff.get(&before).is_some_and(|backoff| !backoff.is_steady)
         {
-            // It was in front, and another had to step in.
-            self.distrust(before);
+            // A more preferred region lost leadership before it was stable.
+            self.increase_backoff(before);
         }
-        let trust = self.trust.entry(region.clone()).or_default();
-        (trust.led_ticks, trust.is_steady) = (0, false);
+        let backoff = self.backoff.entry(region.clone()).or_default();
+        (backoff.led_ticks, backoff.is_steady) = (0, false);
     }
 
-    fn distrust(&mut self, region: Name) {
-        let trust = self.trust.entry(region).or_default();
-        trust.doublings = DOUBLINGS_MAX.min(trust.doublings + 1);
+    fn increase_backoff(&mut self, region: Name) {
+        let backoff = self.backoff.entry(region).or_default();
+        backoff.doublings = DOUBLINGS_MAX.min(backoff.doublings + 1);
     }
 
     fn doublings(&self, region: &Name) -> u32 {
-        self.trust.get(region).map_or(0, |trust| trust.doublings)
+        self.backoff.get(region).map_or(0, |backoff| backoff.doublings)
     }
 
-    /// This member does not lead.
-    pub(super) fn rest(&mut self) {
-        (self.reign, self.candidate) = (None, None);
+    /// Resets the timers while this member is not the leader or can't transfer.
+    pub(super) fn reset(&mut self) {
+        (self.leader_term, self.candidate) = (None, None);
     }
 }
 
@@ -209,7 +210,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: u32 = 5;
+    const WAIT_TICKS: u32 = 5;
 
     fn id(number: u64) -> MemberId {
         MemberId::from_number(number).unwrap()
@@ -226,7 +227,7 @@ mod tests {
     }
 
     impl Group {
-        /// Members 1 to 3, in south, north and west; north is preferred, then west.
+        /// Members 1 to 3, in south, north and west. North is preferred, then west.
         fn new() -> Self {
             let regions: BTreeMap<MemberId, Name> =
                 [(id(1), name("south")), (id(2), name("north")), (id(3), name("west"))].into();
@@ -247,23 +248,23 @@ mod tests {
         view: &View<'_>,
         ready: &BTreeSet<MemberId>,
     ) -> Option<u32> {
-        (1..100).find(|_| preference.tick(Term(1), Some(view), ready, PATIENCE).is_some())
+        (1..100).find(|_| preference.tick(Term(1), Some(view), ready, WAIT_TICKS).is_some())
     }
 
     #[test]
-    fn a_reign_is_handed_over_to_the_most_preferred_voter_when_it_is_old_enough() {
+    fn leadership_moves_to_most_preferred_voter_after_minimum_tenure() {
         let group = Group::new();
         let mut preference = Preference::default();
         let view = group.seen_by(1);
-        for _ in 1..PATIENCE * REIGN_LEAST {
-            assert_eq!(preference.tick(Term(1), Some(&view), &group.all(), PATIENCE), None);
+        for _ in 1..WAIT_TICKS * MIN_TENURE_FACTOR {
+            assert_eq!(preference.tick(Term(1), Some(&view), &group.all(), WAIT_TICKS), None);
         }
-        assert_eq!(preference.tick(Term(1), Some(&view), &group.all(), PATIENCE), Some(id(2)));
+        assert_eq!(preference.tick(Term(1), Some(&view), &group.all(), WAIT_TICKS), Some(id(2)));
         assert_eq!(preference.count(), 1);
     }
 
     #[test]
-    fn the_next_best_leads_while_the_best_is_away_and_nobody_worse_ever_does() {
+    fn leadership_moves_to_best_available_region_and_never_to_a_worse_one() {
         let group = Group::new();
         let without_north = BTreeSet::from([id(1), id(3)]);
         let mut preference = Preference::default();
@@ -274,29 +275,29 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_is_often_away_is_never_handed_to() {
+    fn frequently_inactive_voter_never_gets_leadership() {
         let group = Group::new();
         let mut preference = Preference::default();
         for tick in 0..200 {
-            let is_away = tick % (PATIENCE + LAPSE_TICKS) < LAPSE_TICKS + 1;
+            let is_away = tick % (WAIT_TICKS + LAPSE_TICKS) < LAPSE_TICKS + 1;
             let ready = if is_away { BTreeSet::from([id(1)]) } else { BTreeSet::from([id(1), id(2)]) };
-            assert_eq!(preference.tick(Term(1), Some(&group.seen_by(1)), &ready, PATIENCE), None);
+            assert_eq!(preference.tick(Term(1), Some(&group.seen_by(1)), &ready, WAIT_TICKS), None);
         }
     }
 
     #[test]
-    fn a_voter_that_seems_to_be_away_for_a_moment_is_not_forgotten() {
+    fn briefly_inactive_voter_stays_a_candidate() {
         let group = Group::new();
         let mut preference = Preference::default();
         let handed = (1..100).find(|tick| {
             let ready = if tick % 4 == 0 { BTreeSet::from([id(1)]) } else { group.all() };
-            preference.tick(Term(1), Some(&group.seen_by(1)), &ready, PATIENCE).is_some()
+            preference.tick(Term(1), Some(&group.seen_by(1)), &ready, WAIT_TICKS).is_some()
         });
         assert_eq!(handed, Some(10));
     }
 
-    /// Lets a preferred region come and go for a while, and counts how often it is handed to.
-    fn hand_overs_to_one_that_flaps(up_ticks: u32, down_ticks: u32, ticks: u32) -> u32 {
+    /// Simulates a flapping preferred region, and returns the number of transfers to it.
+    fn transfers_to_flapping_region(up_ticks: u32, down_ticks: u32, ticks: u32) -> u32 {
         let group = Group::new();
         let mut preference = Preference::default();
         let (mut leads, mut term, mut count) = (1, 1, 0);
@@ -306,13 +307,13 @@ mod tests {
                 (leads, term) = (1, term + 1);
             }
             let view = group.seen_by(1);
-            preference.watch(id(leads), &view, PATIENCE);
+            preference.watch(id(leads), &view, WAIT_TICKS);
             if leads != 1 {
-                preference.rest();
+                preference.reset();
                 continue;
             }
             let ready = if is_up { BTreeSet::from([id(1), id(2)]) } else { BTreeSet::from([id(1)]) };
-            if preference.tick(Term(term), Some(&view), &ready, PATIENCE).is_some() {
+            if preference.tick(Term(term), Some(&view), &ready, WAIT_TICKS).is_some() {
                 (leads, term, count) = (2, term + 1, count + 1);
             }
         }
@@ -320,31 +321,31 @@ mod tests {
     }
 
     #[test]
-    fn a_region_that_comes_and_goes_is_soon_waited_for_in_vain() {
-        // Long enough for a hand-over each time, if it were trusted each time.
-        let (up_ticks, down_ticks) = (8 * PATIENCE, 2 * LAPSE_TICKS);
-        let count = hand_overs_to_one_that_flaps(up_ticks, down_ticks, 20_000);
+    fn backoff_stops_transfers_to_a_flapping_region() {
+        // Each up period would be long enough for a transfer if there were no backoff.
+        let (up_ticks, down_ticks) = (8 * WAIT_TICKS, 2 * LAPSE_TICKS);
+        let count = transfers_to_flapping_region(up_ticks, down_ticks, 20_000);
         assert!((1..=5).contains(&count), "{count}");
     }
 
     #[test]
-    fn a_region_that_stays_is_trusted_again() {
+    fn backoff_decays_while_a_region_is_stable() {
         let group = Group::new();
         let (mut preference, view) = (Preference::default(), group.seen_by(1));
         for _ in 0..3 {
-            preference.watch(id(2), &view, PATIENCE);
-            preference.watch(id(1), &view, PATIENCE);
+            preference.watch(id(2), &view, WAIT_TICKS);
+            preference.watch(id(1), &view, WAIT_TICKS);
         }
         assert_eq!(preference.doublings(&name("north")), 3);
-        let handed = (1..1_000).find(|_| preference.tick(Term(9), Some(&view), &group.all(), PATIENCE).is_some());
-        assert_eq!(handed, Some((REIGN_LEAST * PATIENCE) << 3));
-        for _ in 0..(REIGN_LEAST * STEADY_LEAST * PATIENCE) << 4 {
-            preference.watch(id(2), &view, PATIENCE);
+        let handed = (1..1_000).find(|_| preference.tick(Term(9), Some(&view), &group.all(), WAIT_TICKS).is_some());
+        assert_eq!(handed, Some((MIN_TENURE_FACTOR * WAIT_TICKS) << 3));
+        for _ in 0..(MIN_TENURE_FACTOR * STABLE_FACTOR * WAIT_TICKS) << 4 {
+            preference.watch(id(2), &view, WAIT_TICKS);
         }
         assert_eq!(preference.doublings(&name("north")), 0);
-        // One that hands on to a better one has not fallen.
-        preference.watch(id(3), &view, PATIENCE);
-        preference.watch(id(2), &view, PATIENCE);
+        // Losing leadership to a more preferred region causes no backoff.
+        preference.watch(id(3), &view, WAIT_TICKS);
+        preference.watch(id(2), &view, WAIT_TICKS);
         assert_eq!(preference.doublings(&name("west")), 0);
     }
 
@@ -352,12 +353,12 @@ mod tests {
         #[test]
         fn slow_hand_overs_are_few_however_a_region_flaps(up_ticks in 1_u32..300, down_ticks in 1_u32..100) {
             let ticks = 20_000;
-            let count = hand_overs_to_one_that_flaps(up_ticks, down_ticks, ticks);
-            prop_assert!(count <= 1 + DOUBLINGS_MAX + ticks / (REIGN_LEAST * STEADY_LEAST * PATIENCE), "{count}");
+            let count = transfers_to_flapping_region(up_ticks, down_ticks, ticks);
+            prop_assert!(count <= 1 + DOUBLINGS_MAX + ticks / (MIN_TENURE_FACTOR * STABLE_FACTOR * WAIT_TICKS), "{count}");
         }
 
         #[test]
-        fn two_hand_overs_are_never_close(steps in proptest::collection::vec((0u8..4, any::<bool>(), any::<bool>()), 1..400)) {
+        fn transfers_are_at_least_the_minimum_tenure_apart(steps in proptest::collection::vec((0u8..4, any::<bool>(), any::<bool>()), 1..400)) {
             let group = Group::new();
             let mut preference = Preference::default();
             let (mut term, mut since) = (1, u32::MAX);
@@ -370,7 +371,7 @@ mod tests {
                 ready.extend(has_west.then_some(id(3)));
                 since = since.saturating_add(1);
                 if preference.tick(Term(term), Some(&group.seen_by(1)), &ready, 2).is_some() {
-                    prop_assert!(since >= 2 * REIGN_LEAST);
+                    prop_assert!(since >= 2 * MIN_TENURE_FACTOR);
                     since = 0;
                 }
             }

@@ -1,6 +1,6 @@
-//! Who waits for which entry.
+//! Tracks the requests that wait for their log entries.
 //!
-//! Owns the rule that a proposal whose fate is not known is answered "unknown", and never "failed".
+//! A proposal whose outcome is not known is always answered "unknown", never "failed".
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub(super) struct Proposals {
     waiting: BTreeMap<LogIndex, Waiting>,
 }
 
-/// Somebody who waits for an entry.
+/// A request that waits for its entry.
 struct Waiting {
     term: Term,
     ticket: Ticket,
@@ -25,7 +25,7 @@ struct Waiting {
 }
 
 impl Proposals {
-    /// Notes what became of a proposal.
+    /// Tracks an accepted proposal, or answers a refused one.
     pub(super) fn note(&mut self, proposed: Result<Position, Unproposed>, ticket: Ticket, out: &mut dyn Outbox) {
         match proposed {
             Ok(at) => {
@@ -38,21 +38,21 @@ impl Proposals {
         }
     }
 
-    /// An entry was applied: whoever waits for it is answered.
+    /// Answers the request that waits for an applied entry, if any.
     pub(super) fn applied(&mut self, at: Position, outcome: &Outcome, out: &mut dyn Outbox) {
         let Some(Waiting { term, ticket, .. }) = self.waiting.remove(&at.index) else { return };
         let answer = if term == at.term { Answer::Applied { at, outcome: outcome.clone() } } else { unknown() };
         out.answer(ticket, answer);
     }
 
-    /// Leadership is lost: what was proposed may still come to be agreed on.
-    pub(super) fn give_up(&mut self, out: &mut dyn Outbox) {
+    /// Answers all requests as unknown after a loss of leadership, since their entries may still commit.
+    pub(super) fn fail_all(&mut self, out: &mut dyn Outbox) {
         for (_, waiting) in std::mem::take(&mut self.waiting) {
             out.answer(waiting.ticket, unknown());
         }
     }
 
-    /// Lets a tick pass, and calls unknown what has waited for too long.
+    /// Advances one tick, and answers timed-out requests as unknown.
     pub(super) fn tick(&mut self, ticks_max: u32, out: &mut dyn Outbox) {
         for waiting in self.waiting.values_mut() {
             waiting.ticks += 1;
@@ -63,7 +63,7 @@ impl Proposals {
     }
 }
 
-/// The answer to a proposal whose fate is not known.
+/// The answer to a proposal whose outcome is not known.
 fn unknown() -> Answer {
     if mutant::is_active(Mutant::LossTakenForRefusal) { Answer::Busy } else { Answer::Unknown }
 }

@@ -1,7 +1,7 @@
-//! The note that keeps a member from speaking under its name again.
+//! The quarantine marker, which prevents a member's id from being used again.
 //!
-//! Owns the file `quarantine`. It is written when a member finds that it has forgotten what it promised, or that its
-//! state is not that of the others. Whoever reads it makes a new member of an empty folder.
+//! The file `quarantine` is written when a member finds that it has lost acknowledged entries, or that its state is
+//! corrupt or differs from the majority's. The operator then creates a new member in an empty directory.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::store::{Contradiction, StoreError};
 const PATH: &str = "quarantine";
 const NOTE_BYTES_MAX: u64 = 64 * 1024;
 
-/// Notes why the member ends.
+/// Writes the marker with the reason for the quarantine.
 pub(super) fn note(disk: &Arc<dyn Disk>, why: &dyn Error) -> Result<(), DiskError> {
     if mutant::is_active(Mutant::QuarantineUnnoted) {
         return Ok(());
@@ -29,9 +29,9 @@ pub(super) fn note(disk: &Arc<dyn Disk>, why: &dyn Error) -> Result<(), DiskErro
     durable_replace(disk, PATH, text.as_bytes())
 }
 
-/// What is left to be done when the state's engine panics: the member would find the same, but its process may end with the
-/// engine.
-pub(super) fn will(disk: Arc<dyn Disk>) -> impl FnOnce() + 'static {
+/// Returns a callback that writes the marker when redb panics. The member would write it too, but the panic may abort
+/// the process first.
+pub(super) fn on_store_panic(disk: Arc<dyn Disk>) -> impl FnOnce() + 'static {
     move || {
         if let Err(error) = note(&disk, &StoreError::from(Contradiction)) {
             tracing::error!(%error, "failed to record the corruption");
@@ -39,7 +39,8 @@ pub(super) fn will(disk: Arc<dyn Disk>) -> impl FnOnce() + 'static {
     }
 }
 
-/// The note, if there is one. It is written again, since whoever wrote it may have died before it was durable.
+/// Returns the marker's text, if it exists. The marker is rewritten, because its writer may have died before it was
+/// durable.
 pub(crate) fn read(disk: &Arc<dyn Disk>) -> Result<Option<String>, DiskError> {
     let bytes = disk.read_if_there(PATH, NOTE_BYTES_MAX)?;
     if let Some(bytes) = &bytes

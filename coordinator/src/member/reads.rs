@@ -1,9 +1,8 @@
-//! Reads that must see all that was acknowledged before them.
+//! Linearizable reads, which must see everything acknowledged before them.
 //!
-//! Owns their way: they wait, are asked about together (one question to the others for all that wait), and are served
-//! once the state stands where the answer says. A question that was asked in another term is forgotten, whatever comes
-//! of it: leadership may have changed hands in between. The crate drops questions without a word, so they also end with
-//! time.
+//! Waiting reads are batched into one Raft read-index request, and served once the state has applied the returned
+//! index. A request from another term is dropped regardless of its result, because leadership may have changed in
+//! between. The `raft` crate drops requests silently, so they also time out.
 
 use std::collections::BTreeMap;
 
@@ -14,37 +13,37 @@ use crate::id::{LogIndex, MemberId, Term};
 use crate::raft::{Group, Role, Unproposed};
 use crate::state::Machine;
 
-/// Questions that may be open at once; more wait for the next.
-const QUESTIONS_MAX: usize = 16;
+/// Maximum number of read-index requests in flight. Further reads wait for the next one.
+const IN_FLIGHT_MAX: usize = 16;
 
-/// Reads on their way.
+/// The pending reads.
 #[derive(Default)]
 pub(super) struct Reads {
     waiting: Vec<Ticket>,
     waiting_ticks: u32,
-    asked: BTreeMap<u64, Question>,
+    in_flight: BTreeMap<u64, ReadIndexRequest>,
     answered: Vec<(LogIndex, Vec<Ticket>)>,
     counter: u64,
 }
 
-struct Question {
+struct ReadIndexRequest {
     term: Term,
     ticks: u32,
     tickets: Vec<Ticket>,
 }
 
 impl Reads {
-    /// A read comes in.
+    /// Queues a read.
     pub(super) fn wait(&mut self, ticket: Ticket) {
         self.waiting.push(ticket);
     }
 
-    /// Whether reads wait that could be asked about.
+    /// Whether reads are queued and another read-index request is allowed.
     fn has_waiting(&self) -> bool {
-        !self.waiting.is_empty() && self.asked.len() < QUESTIONS_MAX
+        !self.waiting.is_empty() && self.in_flight.len() < IN_FLIGHT_MAX
     }
 
-    /// Asks about all that wait, if the member may; says whether it did.
+    /// Sends one read-index request for all queued reads, if possible. Returns whether it did.
     pub(super) fn ask(&mut self, group: &mut Group, boot: u64, out: &mut dyn Outbox) -> bool {
         if !self.has_waiting() {
             return false;
@@ -59,24 +58,24 @@ impl Reads {
             Ok(()) => {
                 let tickets = std::mem::take(&mut self.waiting);
                 self.waiting_ticks = 0;
-                self.asked.insert(self.counter, Question { term: group.standing().term, ticks: 0, tickets });
+                self.in_flight.insert(self.counter, ReadIndexRequest { term: group.standing().term, ticks: 0, tickets });
                 return true;
             }
-            Err(Unproposed::NotLeader { leader }) => self.give_up(leader, out),
-            // A new leader that has not agreed on anything in its term yet: they wait until it has.
+            Err(Unproposed::NotLeader { leader }) => self.fail_all(leader, out),
+            // A new leader has not committed an entry in its term yet. The reads wait until it has.
             Err(Unproposed::Busy) => {}
         }
         false
     }
 
-    /// An answer came: reads of this question see all up to `index`.
+    /// Handles a read-index response: the request's reads may be served once `index` is applied.
     pub(super) fn answered(&mut self, token: &[u8], index: LogIndex) {
         let counter = token.last_chunk().map(|bytes| u64::from_be_bytes(*bytes));
-        let question = counter.and_then(|counter| self.asked.remove(&counter));
-        self.answered.extend(question.map(|question| (index, question.tickets)));
+        let request = counter.and_then(|counter| self.in_flight.remove(&counter));
+        self.answered.extend(request.map(|request| (index, request.tickets)));
     }
 
-    /// Serves the reads whose place the state has reached.
+    /// Serves the reads whose index has been applied.
     pub(super) fn serve(&mut self, machine: &Machine, out: &mut dyn Outbox) {
         let applied = machine.position().index;
         for (_, tickets) in self.answered.extract_if(.., |(index, _)| *index <= applied) {
@@ -86,33 +85,33 @@ impl Reads {
         }
     }
 
-    /// Drops the questions of other terms and roles.
-    pub(super) fn keep_to(&mut self, role: Role, term: Term, out: &mut dyn Outbox) {
-        for (_, question) in self.asked.extract_if(.., |_, question| role != Role::Leader || question.term != term) {
-            refuse(question.tickets, &Answer::NotLeader { leader: None }, out);
+    /// Fails the read-index requests of other terms, or all of them if this member is not the leader.
+    pub(super) fn fail_stale(&mut self, role: Role, term: Term, out: &mut dyn Outbox) {
+        for (_, request) in self.in_flight.extract_if(.., |_, request| role != Role::Leader || request.term != term) {
+            refuse(request.tickets, &Answer::NotLeader { leader: None }, out);
         }
     }
 
-    /// Ends everything that waits: another member leads.
-    pub(super) fn give_up(&mut self, leader: Option<MemberId>, out: &mut dyn Outbox) {
-        let asked = std::mem::take(&mut self.asked).into_values().flat_map(|question| question.tickets);
+    /// Fails all pending reads, because this member is not the leader.
+    pub(super) fn fail_all(&mut self, leader: Option<MemberId>, out: &mut dyn Outbox) {
+        let in_flight = std::mem::take(&mut self.in_flight).into_values().flat_map(|request| request.tickets);
         let answered = std::mem::take(&mut self.answered).into_iter().flat_map(|(_, tickets)| tickets);
-        let all = std::mem::take(&mut self.waiting).into_iter().chain(asked).chain(answered);
+        let all = std::mem::take(&mut self.waiting).into_iter().chain(in_flight).chain(answered);
         refuse(all.collect(), &Answer::NotLeader { leader }, out);
     }
 
-    /// Lets a tick pass, and ends what has waited for too long.
+    /// Advances one tick, and fails the reads that have timed out.
     pub(super) fn tick(&mut self, ticks_max: u32, out: &mut dyn Outbox) {
         self.waiting_ticks = if self.waiting.is_empty() { 0 } else { self.waiting_ticks + 1 };
         if self.waiting_ticks > ticks_max {
             self.waiting_ticks = 0;
             refuse(std::mem::take(&mut self.waiting), &Answer::Busy, out);
         }
-        for question in self.asked.values_mut() {
-            question.ticks += 1;
+        for request in self.in_flight.values_mut() {
+            request.ticks += 1;
         }
-        for (_, question) in self.asked.extract_if(.., |_, question| question.ticks > ticks_max) {
-            refuse(question.tickets, &Answer::Busy, out);
+        for (_, request) in self.in_flight.extract_if(.., |_, request| request.ticks > ticks_max) {
+            refuse(request.tickets, &Answer::Busy, out);
         }
     }
 }

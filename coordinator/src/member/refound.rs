@@ -1,8 +1,9 @@
-//! The first folder of a new epoch: a group that lost its quorum, or all of its disks, begun anew by one member.
+//! Forces a new cluster: creates the first member of a new epoch after the loss of the quorum or of all disks.
 //!
-//! Owns the order: state, identity, log, as when a group is founded, so that a crash leaves a folder that holds no member
-//! yet and may be used again. What the state is made of is only read. The member gets an id of its own, since the old ones
-//! made promises, and the epoch counts up, so that nobody of the old group is listened to any more.
+//! As in a bootstrap, the state is written first, then the identity, then the log, so a crash leaves a reusable
+//! directory without a member. The source of the state is only read. The member gets a new id, because the old ids have
+//! cast votes and acknowledged entries. The epoch is incremented, so that all messages from the old cluster are
+//! ignored.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,45 +30,45 @@ use crate::state::{
 };
 use crate::store::{self, Building, StoreError};
 
-/// What a new epoch begins with.
+/// Describes the old state from which a new epoch starts.
 #[derive(Clone, Debug)]
 pub struct Heritage {
-    /// The group.
+    /// The cluster's id.
     pub cluster: ClusterId,
-    /// The epoch that is over.
+    /// The previous epoch.
     pub epoch: ClusterEpoch,
-    /// What the state is taken from.
+    /// Where the state comes from.
     pub from: RefoundedFrom,
-    /// Where the state stands.
+    /// The state's log position.
     pub last: Position,
-    /// Up to where it was known to be agreed on.
+    /// The last position known to be committed.
     pub committed: Position,
     /// The highest term that was seen.
     pub term: Term,
     /// The state's digest.
     pub digest: StateDigest,
-    /// The digest of the machine's own notes beside it: place, time and configuration.
+    /// The digest of the state machine's metadata: position, time and configuration.
     pub notes: NotesDigest,
-    /// Members that could elect a leader by themselves and are given up, if somebody ordered that.
+    /// Members that could elect a leader on their own, but that the operator has explicitly given up.
     pub forsaken: BTreeSet<MemberId>,
 }
 
-/// Why a group is not begun anew.
+/// An error from forcing a new cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum RefoundError {
-    /// The folder holds a member already.
+    /// The directory already contains a member.
     #[error("the directory already contains a member")]
     Occupied,
-    /// The rows are not those of the state that was promised.
+    /// The rows do not match the expected state.
     #[error("the rows that were read do not match the expected state")]
     OtherState,
-    /// The rules refused the founding.
+    /// The state machine rejected the new epoch.
     #[error("bootstrapping the cluster was rejected: {0}")]
     Refused(Refusal),
-    /// Where the rows come from, they can't be read.
+    /// The old rows can't be read.
     #[error("the old state can't be read")]
     Rows(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The new folder can't be written.
+    /// The new directory can't be written.
     #[error(transparent)]
     Open(#[from] OpenError),
 }
@@ -85,7 +86,8 @@ impl From<StoreError> for RefoundError {
 }
 
 impl Member {
-    /// Makes the first member of a new epoch in a folder that holds none, from the rows of the old state in key order.
+    /// Creates the first member of a new epoch from the old state's rows, in key order. The directory must not contain
+    /// a member.
     pub fn refound<E>(
         disk: &Arc<dyn Disk>,
         heritage: &Heritage,
@@ -112,7 +114,7 @@ impl Member {
     }
 }
 
-/// Clears what an attempt left that did not come to its end, and mints the new member.
+/// Removes the files of an interrupted attempt, and generates the new member's identity.
 fn prepare(disk: &Arc<dyn Disk>, heritage: &Heritage, entropy: &dyn Entropy) -> Result<MemberIdentity, RefoundError> {
     let write = || -> Result<(), MemberError> {
         disk.create_dir_all(store::DIR)?;
@@ -133,7 +135,7 @@ fn prepare(disk: &Arc<dyn Disk>, heritage: &Heritage, entropy: &dyn Entropy) -> 
     MemberIdentity::renew(disk, founding, entropy).map_err(RefoundError::from)
 }
 
-/// Takes the founding into the state, as the first entry of the new epoch, and gives its place.
+/// Applies the `Refound` command as the first entry of the new epoch, and returns its position.
 fn begin(
     building: &Building,
     heritage: &Heritage,
@@ -169,7 +171,7 @@ fn begin(
         stamp: Stamp { accrued_ms: machine.stamp().accrued_ms, wall },
         command: refound.into(),
     };
-    // A founding is a few ids and a name or two.
+    // The command has only a few ids and names, so it can't be too long.
     let bytes = request.encode().map_err(|_| RefoundError::Refused(Refusal::Malformed))?;
     let configuration = Configuration::single(identity.member);
     if let Outcome::Rejected(refusal) = machine.apply_configuration(at, configuration, &bytes).map_err(unreadable)? {

@@ -1,105 +1,105 @@
-//! What a member does about a state that is damaged.
+//! Detects and handles corruption of a member's state.
 //!
 //! ```text
-//!   a row is read that is not as it was written ──┐
-//!   the engine finds its file damaged ────────────┼─► quarantine: the others have the state, and this member says no more
-//!   rows are counted, and are not those kept ─────┘
+//! a row fails its checksum when it is read ─────┐
+//! redb finds its file corrupt ──────────────────┼─► quarantine: the member stops, and the others still have the state
+//! a scan of the rows does not match the digest ─┘
 //! ```
 //!
-//! Owns the rule that a damaged state is never gone on with, nor sent, nor opened again and again; and the count of its
-//! rows, a few at a time, which finds what nobody reads. What only hinders (a right, a full disk, a medium that refuses at
-//! the moment) is no damage, and ends the member as ever.
+//! A corrupt state is never used further, sent to a peer or reopened in a crash loop. An incremental integrity scan
+//! finds corruption in rows that are never read. An error of the environment (a permission, a full disk, a transient
+//! I/O error) is not corruption, and stops the member without quarantine.
 //!
-//! **A copy** that was damaged says nothing certain of the state: it may have rotted by itself. All rows are counted anew
-//! then, without a pause. If that finds nothing, the next copy decides: the engine holds what it has read in memory, and
-//! the count may never have seen the file.
+//! **A corrupt copy** does not prove that the state is corrupt, since the copy alone may be. It triggers a full scan
+//! without pauses. If the scan finds nothing, the next copy decides, because redb caches pages and the scan may never
+//! have read the file.
 //!
-//! **A sole voter** is not quarantined for rows that it can still live with: nobody has better ones. It says so in its log
-//! once, counts no more, sends its state to nobody, gives nobody a vote, and takes no request that needs such a row: once in
-//! the log, that would end each start.
+//! **A sole voter** is not quarantined for corruption that it can work around, since no other replica exists. It logs
+//! the corruption once, stops scanning, sends no snapshots and promotes no learner. It also rejects any request that
+//! needs a corrupt row, because that log entry would make every start fail.
 
 use std::sync::Arc;
 
 use super::event::Outbox;
-use super::hindrance::is_hindrance;
+use super::hindrance::is_environment_error;
 use super::job::{CountJob, Job};
 use super::{Core, Member, MemberError};
 use crate::state::Unreadable;
 use crate::store::{Counted, StoreError};
 
-/// How much longer than between two steps of a count it takes until the next one begins: a minute where a step is due each
-/// second, so that small states are not read over and over.
-const REST: u32 = 60;
+/// The pause between two scans, as a multiple of the pause between steps. At one step a second that is a minute, so
+/// that small states are not read constantly.
+const IDLE_FACTOR: u32 = 60;
 
-/// How much shorter than usual the pauses of a member's first count are: what rotted while nobody ran is found within
-/// minutes in a state of millions of rows, and until then hides whoever needs it.
-const HASTE: u32 = 20;
+/// How much faster a member's first scan runs. Corruption from downtime is then found within minutes, even in millions
+/// of rows; until then it can hide a row from readers.
+const FIRST_SCAN_SPEEDUP: u32 = 20;
 
-/// How far the rows of a member have been counted since it was opened.
+/// The progress of the integrity scan since the member was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Counting {
-    /// Not all of them yet.
+pub(super) enum ScanPhase {
+    /// The first scan is running.
     First,
-    /// All, and now once more.
-    Again,
-    /// All, a moment ago.
-    Resting,
+    /// A later scan is running.
+    Repeat,
+    /// A scan has finished, and the next has not started.
+    Idle,
 }
 
-/// What is thought of the rows of the state.
+/// What is known about the integrity of the state's rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Trust {
-    /// They are as they were written, as far as is known.
+pub(super) enum Integrity {
+    /// No corruption is known.
     #[default]
-    Sound,
-    /// A copy of them was not. Whether they are counted anew already.
-    Doubted { is_counted: bool },
-    /// A copy of them was not, and counting them found nothing.
-    Vouched,
-    /// They are not, and nobody has better ones.
-    Lost,
+    Intact,
+    /// A copy was corrupt. `is_counted` is set once the resulting scan has started.
+    Suspect { is_counted: bool },
+    /// A copy was corrupt, but the resulting scan found nothing.
+    Rescanned,
+    /// The rows are corrupt, and no other voter has a replica.
+    Corrupt,
 }
 
-/// Whether an error tells that the state's file is damaged.
+/// Whether an error means that the state's file is corrupt.
 pub(super) fn is_damage(error: &MemberError) -> bool {
     match error {
         MemberError::Rotten => true,
         MemberError::Store(StoreError::NoSpace) => false,
-        MemberError::Store(_) | MemberError::Unreadable(Unreadable::Base(_)) => !is_hindrance(error),
-        // A row that is as it was written and can't be read is another version's.
+        MemberError::Store(_) | MemberError::Unreadable(Unreadable::Base(_)) => !is_environment_error(error),
+        // An intact row that can't be decoded was written by another version.
         _ => false,
     }
 }
 
 impl Member {
-    /// Has some more rows counted, when it is time.
-    pub(super) fn watch_rows(&mut self, out: &mut dyn Outbox) {
+    /// Starts the next step of the integrity scan if it is due.
+    pub(super) fn scan_rows_if_due(&mut self, out: &mut dyn Outbox) {
         self.count_ticks = self.count_ticks.saturating_add(1);
-        let pause = match self.counting {
-            Counting::First => self.config.count_ticks / HASTE,
-            Counting::Again => self.config.count_ticks,
-            Counting::Resting => self.config.count_ticks.saturating_mul(REST),
+        let pause = match self.scan_phase {
+            ScanPhase::First => self.config.count_ticks / FIRST_SCAN_SPEEDUP,
+            ScanPhase::Repeat => self.config.count_ticks,
+            ScanPhase::Idle => self.config.count_ticks.saturating_mul(IDLE_FACTOR),
         };
-        let is_due = match self.core.trust {
-            Trust::Sound | Trust::Vouched => self.count_ticks >= pause,
-            Trust::Doubted { .. } => true,
-            // Whoever votes by now may have better ones.
-            Trust::Lost => self.count_ticks >= self.config.count_ticks && !self.core.is_sole_voter(),
+        let is_due = match self.core.integrity {
+            Integrity::Intact | Integrity::Rescanned => self.count_ticks >= pause,
+            Integrity::Suspect { .. } => true,
+            // Scan again once there is another voter, which may have intact rows.
+            Integrity::Corrupt => self.count_ticks >= self.config.count_ticks && !self.core.is_sole_voter(),
         };
-        if self.core.is_counting || !is_due {
+        if self.core.is_scanning || !is_due {
             return;
         }
-        if self.counting == Counting::Resting {
-            self.counting = Counting::Again;
+        if self.scan_phase == ScanPhase::Idle {
+            self.scan_phase = ScanPhase::Repeat;
         }
-        (self.core.is_counting, self.count_ticks) = (true, 0);
+        (self.core.is_scanning, self.count_ticks) = (true, 0);
         let core = &mut self.core;
-        let is_anew = core.trust == Trust::Doubted { is_counted: false };
-        if is_anew {
-            core.trust = Trust::Doubted { is_counted: true };
+        let is_restart = core.integrity == Integrity::Suspect { is_counted: false };
+        if is_restart {
+            core.integrity = Integrity::Suspect { is_counted: true };
         }
         let (store, lock) = (Arc::clone(&core.store), core.lock.clone());
-        out.work(Job::Count(CountJob { store, generation: core.generation, is_anew, lock }));
+        out.work(Job::Count(CountJob { store, generation: core.generation, is_restart, lock }));
     }
 
     pub(super) fn counted(
@@ -107,60 +107,60 @@ impl Member {
         generation: u64,
         result: Result<Option<Counted>, Unreadable>,
     ) -> Result<(), MemberError> {
-        self.core.is_counting = false;
+        self.core.is_scanning = false;
         if generation != self.core.generation {
             return Ok(());
         }
         match result.map_err(MemberError::from) {
             Ok(None) => Ok(()),
             Ok(Some(counted)) if counted.is_right() => {
-                self.counting = Counting::Resting;
-                self.core.trust = match self.core.trust {
-                    // A count that began before the doubt does not end it.
-                    doubted @ Trust::Doubted { is_counted: false } => doubted,
-                    Trust::Doubted { is_counted: true } | Trust::Vouched => Trust::Vouched,
-                    Trust::Sound | Trust::Lost => Trust::Sound,
+                self.scan_phase = ScanPhase::Idle;
+                self.core.integrity = match self.core.integrity {
+                    // A scan that started before the corrupt copy does not clear the suspicion.
+                    doubted @ Integrity::Suspect { is_counted: false } => doubted,
+                    Integrity::Suspect { is_counted: true } | Integrity::Rescanned => Integrity::Rescanned,
+                    Integrity::Intact | Integrity::Corrupt => Integrity::Intact,
                 };
                 Ok(())
             }
-            Ok(Some(_)) => self.core.give_rows_up(MemberError::Rotten),
-            Err(error) if is_damage(&error) => self.core.give_rows_up(error),
+            Ok(Some(_)) => self.core.handle_corruption(MemberError::Rotten),
+            Err(error) if is_damage(&error) => self.core.handle_corruption(error),
             Err(error) => Err(error),
         }
     }
 }
 
 impl Core {
-    /// The rows are not those that were written.
-    fn give_rows_up(&mut self, error: MemberError) -> Result<(), MemberError> {
+    /// Handles corrupt rows: quarantines the member, unless it is the sole voter.
+    fn handle_corruption(&mut self, error: MemberError) -> Result<(), MemberError> {
         if !self.is_sole_voter() {
             return Err(self.quarantine(error));
         }
-        if self.trust != Trust::Lost {
+        if self.integrity != Integrity::Corrupt {
             tracing::error!(
                 %error,
                 until_restart = true,
                 "rows of this member's state are corrupt, and no other member has them: recover the \
                  cluster from a backup"
             );
-            self.trust = Trust::Lost;
+            self.integrity = Integrity::Corrupt;
         }
         Ok(())
     }
 
-    /// A copy of the rows was what was written, or was not.
-    pub(super) fn judge_copy(&mut self, is_sound: bool) -> Result<(), MemberError> {
-        self.trust = match self.trust {
-            Trust::Vouched if !is_sound => return self.give_rows_up(MemberError::Rotten),
-            Trust::Vouched => Trust::Sound,
-            Trust::Sound if !is_sound => Trust::Doubted { is_counted: false },
-            trust => trust,
+    /// Records whether a copy of the rows was intact.
+    pub(super) fn record_copy_result(&mut self, is_sound: bool) -> Result<(), MemberError> {
+        self.integrity = match self.integrity {
+            Integrity::Rescanned if !is_sound => return self.handle_corruption(MemberError::Rotten),
+            Integrity::Rescanned => Integrity::Intact,
+            Integrity::Intact if !is_sound => Integrity::Suspect { is_counted: false },
+            integrity => integrity,
         };
         Ok(())
     }
 
-    /// What ends the member, which is quarantined if it is damage.
-    pub(super) fn judge(&self, error: MemberError) -> MemberError {
+    /// Quarantines the member if a fatal error is corruption and it is not the sole voter. Returns the error to report.
+    pub(super) fn quarantine_if_corrupt(&self, error: MemberError) -> MemberError {
         if is_damage(&error) && !self.is_sole_voter() { self.quarantine(error) } else { error }
     }
 

@@ -1,12 +1,12 @@
-//! Snapshots on their way out and in.
+//! Outgoing and incoming Raft snapshots.
 //!
 //! ```text
-//!   wanted ─► copied between two flushes ─► packed, and its rows counted, while flushes go on ─► offered ─► sent
+//! needed ─► copied between two flushes ─► packed and verified, while flushes continue ─► offered ─► sent
 //! ```
 //!
-//! Owns the copy of the state that is offered to members which the log can't reach any more, and the staged state of a
-//! leader. A copy is made between two flushes, since the engine changes its file in place. What comes in was verified
-//! before Raft hears of it; it takes the place of the state in one frame of the log.
+//! Manages the copy of the state for members that are behind the compacted log, and the staged snapshot received from a
+//! leader. A copy is made between two flushes, because redb modifies its file in place. An incoming snapshot is
+//! verified before Raft sees it, and replaces the state atomically with one log frame.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,17 +20,17 @@ use super::incoming::Staged;
 use super::job::{CopyJob, Job};
 use super::packing::{PackError, PackJob, Packed};
 use super::passing::PassingFile;
-use super::rot::Trust;
+use super::rot::Integrity;
 use super::{Core, Member, MemberError};
 use crate::id::{MemberId, Position};
 use crate::raft::Role;
 use crate::state::{Base, Machine, StateDigest};
 use crate::store::{self, StoreError};
 
-/// Copies that may be waited for by those who keep them elsewhere.
-const ASKED_MAX: usize = 4;
+/// Maximum number of queued requests for a copy to store elsewhere.
+const COPY_REQUESTS_MAX: usize = 4;
 
-/// What is prepared, and what is staged.
+/// The outgoing snapshot and the staged incoming one.
 #[derive(Default)]
 pub(super) struct Snapshots {
     copying: Option<Copying>,
@@ -38,29 +38,29 @@ pub(super) struct Snapshots {
     prepared: Option<Prepared>,
     pub(super) staged: Option<Box<Staged>>,
     counter: u64,
-    /// Those who asked for a copy of their own.
+    /// Queued requests for a copy to store elsewhere.
     asked: VecDeque<Ticket>,
-    /// Ticks until a copy is tried again that could not be made: flushes have their turn meanwhile.
+    /// Ticks until a failed copy is retried. Flushes run in the meantime.
     pause_ticks: u32,
-    /// Copies that are being sent: the prepared one does not grow old meanwhile.
+    /// Number of transfers in progress. The prepared copy does not expire while there are any.
     being_sent: u32,
-    /// Members that were to get a copy which is not there any more; Raft must hear of it.
+    /// Members whose snapshot was withdrawn before it was sent. Raft must be notified.
     unsent: Vec<MemberId>,
 }
 
-/// A copy under way: what the state is while it is made.
+/// A copy in progress, with the metadata of the state being copied.
 struct Copying {
     facts: SnapshotFacts,
     generation: u64,
     digest: StateDigest,
-    /// Who asked for it; nobody, if it is to be offered to other members.
+    /// The request for the copy, or `None` if the copy is a snapshot for other members.
     asked: Option<Ticket>,
 }
 
 /// A copy that is being packed.
 struct Packing {
     facts: SnapshotFacts,
-    /// Gone with the member: the job ends then.
+    /// Dropped with the member, which cancels the job.
     _wanted: Arc<()>,
 }
 
@@ -76,7 +76,7 @@ impl Snapshots {
         self.copying.is_some()
     }
 
-    /// From which entry on the log is needed by those who get the prepared copy.
+    /// Returns the index after which recipients of the current copy need the log, or `otherwise` if there is no copy.
     pub(super) fn needed_from(&self, otherwise: u64) -> u64 {
         let facts = self.prepared.as_ref().map(|prepared| &prepared.facts);
         let facts = facts.or(self.packing.as_ref().map(|packing| &packing.facts));
@@ -84,7 +84,7 @@ impl Snapshots {
         facts.map_or(otherwise, |facts| facts.index)
     }
 
-    /// The job that sends the prepared copy, if the message asks for this one.
+    /// Returns the job that sends the prepared copy, if the message refers to that copy.
     pub(super) fn job(&mut self, to: MemberId, envelope: Envelope) -> Option<SnapshotJob> {
         let Some(Content::Log(LogMessage { snapshot: Some(facts), .. })) = &envelope.content else { return None };
         let index = facts.index;
@@ -97,25 +97,25 @@ impl Snapshots {
         Some(SnapshotJob { to, path: prepared.file.path().to_owned(), envelope })
     }
 
-    /// The sending of a copy ended, well or not.
+    /// Records that a transfer finished, successfully or not.
     pub(super) fn sent(&mut self) {
         self.being_sent = self.being_sent.saturating_sub(1);
     }
 
-    /// Those who were to get a copy that is not there.
+    /// Takes the members whose snapshot was withdrawn before it was sent.
     pub(super) fn take_unsent(&mut self) -> Vec<MemberId> {
         std::mem::take(&mut self.unsent)
     }
 
-    /// Gives up a staged state that Raft did not want.
+    /// Drops a staged snapshot that Raft did not accept.
     pub(super) fn forget_unused(&mut self) {
         self.staged = None;
     }
 }
 
 impl Member {
-    /// Prepares a copy when somebody needs one, and drops one that nobody has asked for in a while.
-    pub(super) fn watch_snapshots(&mut self, out: &mut dyn Outbox) -> Result<(), MemberError> {
+    /// Starts a copy if one is needed, and drops a prepared copy that has been idle for too long.
+    pub(super) fn tick_snapshots(&mut self, out: &mut dyn Outbox) -> Result<(), MemberError> {
         self.core.snapshots.pause_ticks = self.core.snapshots.pause_ticks.saturating_sub(1);
         let is_asked = !self.core.snapshots.asked.is_empty();
         if (self.needs_copy() || is_asked) && !self.core.snapshots.is_copying() {
@@ -129,12 +129,12 @@ impl Member {
         Ok(())
     }
 
-    /// Whether another member needs a copy that is neither there nor on its way.
+    /// Whether another member needs a snapshot and a copy for it may start.
     pub(super) fn needs_copy(&self) -> bool {
         let snapshots = &self.core.snapshots;
         let is_leader = self.standing.role == Role::Leader;
-        // Rows that are lost would be found so again by each copy.
-        let is_sound = matches!(self.core.trust, Trust::Sound | Trust::Vouched);
+        // Every copy of corrupt rows would fail verification again.
+        let is_sound = matches!(self.core.integrity, Integrity::Intact | Integrity::Rescanned);
         let is_free = snapshots.pause_ticks == 0 && snapshots.packing.is_none();
         self.group.is_snapshot_wanted() && is_leader && is_sound && is_free
     }
@@ -143,10 +143,10 @@ impl Member {
         if self.core.flushing.is_some() && !self.core.is_waiting() {
             return Ok(());
         }
-        // The database stands where it was flushed last, whatever has been applied since. A member that is not in its
-        // configuration yet could not use it.
-        let below = Machine::open(Arc::clone(&self.core.store) as Arc<dyn Base>)?;
-        if below.configuration() != self.core.machine.configuration() {
+        // The state store is at the last flush, not at the last applied entry. A member that is missing from the
+        // flushed configuration could not use the copy.
+        let flushed = Machine::open(Arc::clone(&self.core.store) as Arc<dyn Base>)?;
+        if flushed.configuration() != self.core.machine.configuration() {
             return self.flush_if_due(true, out);
         }
         let asked = self.core.snapshots.asked.pop_front();
@@ -154,24 +154,24 @@ impl Member {
             self.withdraw_copy();
         }
         let core = &mut self.core;
-        let to = core.passing_file("copy");
-        let position = below.position();
+        let to = core.new_temporary_file("copy");
+        let position = flushed.position();
         let facts = SnapshotFacts {
             index: position.index.0,
             term: position.term.0,
-            configuration: Some(crate::raft::configuration_to_wire(below.configuration())),
-            state_digest: below.digest().to_bytes().to_vec().into(),
+            configuration: Some(crate::raft::configuration_to_wire(flushed.configuration())),
+            state_digest: flushed.digest().to_bytes().to_vec().into(),
             ..SnapshotFacts::default()
         };
-        core.snapshots.copying = Some(Copying { facts, generation: core.generation, digest: below.digest(), asked });
+        core.snapshots.copying = Some(Copying { facts, generation: core.generation, digest: flushed.digest(), asked });
         out.work(Job::Copy(CopyJob { from: store::path(core.generation), to }));
         Ok(())
     }
 
-    /// Somebody asks for a copy of the state, to keep it elsewhere.
-    pub(super) fn ask_copy(&mut self, ticket: Ticket, out: &mut dyn Outbox) {
+    /// Queues a request for a copy of the state to store elsewhere.
+    pub(super) fn request_copy(&mut self, ticket: Ticket, out: &mut dyn Outbox) {
         let asked = &mut self.core.snapshots.asked;
-        if asked.len() >= ASKED_MAX {
+        if asked.len() >= COPY_REQUESTS_MAX {
             out.answer(ticket, Answer::Busy);
         } else {
             asked.push_back(ticket);
@@ -183,11 +183,11 @@ impl Member {
         match (result, asked) {
             (Ok(copy), Some(ticket)) => out.copy_ready(ticket, copy),
             (Ok(copy), None) => {
-                let (to, wanted) = (self.core.passing_file("packed"), Arc::new(()));
+                let (to, wanted) = (self.core.new_temporary_file("packed"), Arc::new(()));
                 out.work(Job::Pack(PackJob { copy, to, generation, digest, wanted: Arc::downgrade(&wanted) }));
                 self.core.snapshots.packing = Some(Packing { facts, _wanted: wanted });
             }
-            // A full disk must not end a leader: whoever needs the copy waits.
+            // A full disk must not stop a leader. The member or caller that needs the copy waits.
             (Err(error), asked) => {
                 tracing::warn!(%error, "the state could not be copied");
                 match asked {
@@ -201,7 +201,7 @@ impl Member {
     pub(super) fn packed(&mut self, generation: u64, result: Result<Packed, PackError>) -> Result<(), MemberError> {
         let packing = self.core.snapshots.packing.take();
         if generation != self.core.generation {
-            // Of a state that was replaced while it was being packed.
+            // The state was replaced during packing.
             return Ok(());
         }
         match (result, packing) {
@@ -210,13 +210,13 @@ impl Member {
                 facts.file_digest = digest.to_vec().into();
                 self.group.offer(Some(&facts)).ok();
                 self.core.snapshots.prepared = Some(Prepared { facts, file, idle_ticks: 0 });
-                self.core.judge_copy(true)
+                self.core.record_copy_result(true)
             }
             (Ok(_), None) => Ok(()),
             (Err(error), _) => {
                 tracing::warn!(%error, "the state could not be packed for another member");
                 self.core.snapshots.pause_ticks = RETRY_TICKS;
-                if error.is_damage() { self.core.judge_copy(false) } else { Ok(()) }
+                if error.is_damage() { self.core.record_copy_result(false) } else { Ok(()) }
             }
         }
     }
@@ -227,10 +227,10 @@ impl Member {
         }
     }
 
-    /// Takes a staged state: Raft hears of it, and may install it in the turn that follows.
+    /// Passes a staged snapshot to Raft, which may install it in the next Ready iteration.
     pub(super) fn staged(&mut self, staged: Box<Staged>) -> Result<(), MemberError> {
         if self.core.snapshots.staged.is_some() {
-            // Raft may have said yes to the one before: it keeps its place until the turn is over.
+            // Raft may have accepted the previous snapshot, which must stay staged until the iteration ends.
             return Ok(());
         }
         let envelope = staged.envelope.clone();
@@ -244,13 +244,13 @@ impl Member {
 }
 
 impl Core {
-    /// Takes the staged state of this place, if it is the one.
+    /// Takes the staged snapshot if it is at position `at`.
     pub(super) fn take_staged(&mut self, at: Position) -> Option<Box<Staged>> {
         self.snapshots.staged.take_if(|staged| staged.machine.position() == at)
     }
 
-    /// A file for a copy, under a name that no other one has.
-    fn passing_file(&mut self, kind: &str) -> PassingFile {
+    /// Returns a temporary file with a unique name.
+    fn new_temporary_file(&mut self, kind: &str) -> PassingFile {
         self.snapshots.counter += 1;
         let name = format!("{kind}-{:016x}-{}", self.identity.boot, self.snapshots.counter);
         PassingFile::new(&self.disk, store::staged_path(&name), self.lock.clone())

@@ -1,4 +1,4 @@
-//! One member alone, driven by hand: what it does with its folder, its disk and its neighbours.
+//! Tests that drive a single member directly, covering its directory, its disk and its peers.
 
 mod folder;
 mod neighbours;

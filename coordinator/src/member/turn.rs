@@ -1,7 +1,7 @@
-//! What a turn of the log does to the member.
+//! Applies one iteration of the Raft Ready loop to the member.
 //!
-//! Owns the handler that the group calls while it turns: messages leave at once, entries reach the state in their order,
-//! and whoever waits for one is answered.
+//! The Raft node calls this handler, which sends messages immediately, applies entries to the state in order, and
+//! answers the requests that wait for them.
 
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::durable::clear_temporaries;
@@ -11,7 +11,7 @@ use strongroom_proto::peers::v1::{DigestReport, LogMessage};
 
 use super::event::Outbox;
 use super::incoming::Staged;
-use super::rot::Trust;
+use super::rot::Integrity;
 use super::{Core, MemberConfig, MemberError};
 use crate::id::{LogIndex, MemberId, Position};
 use crate::raft::Handler;
@@ -19,7 +19,7 @@ use crate::raft::log::Floor;
 use crate::state::{Configuration, Outcome, Request, Stamp};
 use crate::store;
 
-/// One turn.
+/// The handler for one Ready iteration.
 pub(super) struct Turn<'a> {
     pub(super) core: &'a mut Core,
     pub(super) config: &'a MemberConfig,
@@ -41,7 +41,7 @@ impl Handler for Turn<'_> {
 
     fn command(&mut self, at: Position, bytes: &[u8]) -> Result<(), MemberError> {
         let before = self.core.machine.stamp();
-        let own = mutant::is_active(Mutant::ApplyReadsClock).then(|| self.in_own_time(bytes)).flatten();
+        let own = mutant::is_active(Mutant::ApplyReadsClock).then(|| self.with_local_time(bytes)).flatten();
         let outcome = self.core.machine.apply(at, own.as_deref().unwrap_or(bytes))?;
         self.applied(at, &outcome, before)
     }
@@ -50,7 +50,7 @@ impl Handler for Turn<'_> {
         tracing::info!(index = %at.index, ?new, "the members changed");
         let before = self.core.machine.stamp();
         let outcome = self.core.machine.apply_configuration(at, new, context)?;
-        self.core.divergence.keep_to(self.core.machine.configuration());
+        self.core.divergence.retain_members(self.core.machine.configuration());
         self.applied(at, &outcome, before)
     }
 
@@ -63,7 +63,7 @@ impl Handler for Turn<'_> {
         let generation = self.core.generation + 1;
         let disk = &self.core.disk;
         let path = store::path(generation);
-        // A file of this generation was never named by the log: an installation died before that.
+        // Any existing file of this generation is from an interrupted installation. The log never referred to it.
         store::discard(disk, &path)?;
         disk.rename_no_replace(staged.file.path(), &path)?;
         disk.sync_dir(store::DIR)?;
@@ -77,7 +77,7 @@ impl Handler for Turn<'_> {
         self.core.generation += 1;
         self.core.flushed = staged.machine.position();
         self.core.flushing = None;
-        self.core.trust = Trust::default();
+        self.core.integrity = Integrity::default();
         let Staged { store, machine, .. } = *staged;
         (self.core.machine, self.core.store) = (machine, store);
         tracing::info!(index = %self.core.flushed.index, "a snapshot was installed");
@@ -88,8 +88,8 @@ impl Handler for Turn<'_> {
 }
 
 impl Turn<'_> {
-    /// Answers whoever waits for the entry, and compares the state behind it with the others' where all of them do: after
-    /// so many entries, and after so much accrued time. Both are the same on every member.
+    /// Answers the request that waits for the entry. Also compares state digests with the peers at fixed intervals of
+    /// entries and of cluster time, which fall on the same entries on every member.
     fn applied(&mut self, at: Position, outcome: &Outcome, before: Stamp) -> Result<(), MemberError> {
         self.core.proposals.applied(at, outcome, self.out);
         self.out.applied(at, outcome);
@@ -102,14 +102,14 @@ impl Turn<'_> {
         Ok(())
     }
 
-    /// A request as if it had been made now and here, which no two members agree on: what a mutant applies.
-    fn in_own_time(&self, bytes: &[u8]) -> Option<Vec<u8>> {
+    /// Restamps a request with a time that differs on every member. Used only by a mutant.
+    fn with_local_time(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let (mut request, _) = Request::decode(bytes).ok()?;
         request.stamp.wall = WallTime(i64::from_be_bytes(self.core.identity.member.number().to_be_bytes()));
         request.encode().ok()
     }
 
-    /// Tells the others what the state is here, and compares.
+    /// Sends the state's digest at `index` to the peers, and checks for divergence.
     fn report(&mut self, index: LogIndex) -> Result<(), MemberError> {
         let digest = self.core.machine.digest();
         for to in self.core.others(self.core.machine.configuration()) {

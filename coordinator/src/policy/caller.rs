@@ -1,7 +1,7 @@
-//! Who asks, as far as policies look at it.
+//! The attributes of a caller that the policies use.
 //!
-//! Owns the way from a certificate and the rows to the few facts that count. The name in a certificate says what its
-//! holder may be at most; what an operator may do, and whether a member is one, is said by the rows alone.
+//! They are derived from the caller's certificate and the state. The name in a certificate only limits what its holder
+//! can be; an operator's roles and a member's membership come from the state alone.
 
 use std::collections::BTreeSet;
 
@@ -16,31 +16,31 @@ use crate::state::registry::operators::OperatorRole;
 use crate::state::registry::subjects::is_member;
 use crate::state::{Rows, Unreadable, query};
 
-/// What somebody is.
+/// The kind of a caller.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CallerKind {
-    /// A person; without roles if it is not registered.
+    /// A person. The set of roles is empty if the operator is not registered.
     Operator(BTreeSet<OperatorRole>),
-    /// A member of the group.
+    /// A member of the cluster.
     Member,
     /// An agent.
     Agent,
     /// A depot.
     Depot,
-    /// Nobody who may ask for anything.
+    /// A caller without any permissions.
     Nobody,
 }
 
-/// Somebody who asks, and the circumstances.
+/// A caller and the context of its request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Caller {
-    /// What it is.
+    /// The kind of caller.
     pub kind: CallerKind,
-    /// Nobody who can operate is registered yet.
+    /// Whether no operator who can administer the cluster is registered yet.
     pub is_founding: bool,
-    /// Its identity is on the deny-list.
+    /// Whether the caller's identity is on the deny-list.
     pub is_denied: bool,
-    /// Its roles hold for what the request is about.
+    /// Whether the request is within the scope of the caller's roles.
     pub is_in_scope: bool,
 }
 
@@ -78,7 +78,7 @@ impl Caller {
 }
 
 impl Caller {
-    /// Whoever asks as a member of the group, by the name that its connection has proven.
+    /// A caller that acts as a member of the cluster, identified by its connection's authenticated subject.
     pub fn member(rows: &Rows, subject: &Subject) -> Result<Self, Unreadable> {
         let is_founding = count(rows, Counter::OperatorsInCharge)? == 0;
         let is_denied = query::denied_since(rows, &Denial::Identity(subject.clone()))?.is_some();
@@ -86,13 +86,13 @@ impl Caller {
     }
 }
 
-/// A member, if these rows have it and it was not removed.
+/// Returns `Member` if the subject is a registered member that has not been removed, otherwise `Nobody`.
 fn member_kind(rows: &Rows, subject: &Subject) -> Result<CallerKind, Unreadable> {
     Ok(if is_member(rows, subject)? { CallerKind::Member } else { CallerKind::Nobody })
 }
 
 impl CallerKind {
-    /// The type that the schema gives it.
+    /// The caller's entity type in the schema.
     pub(super) const fn entity(&self) -> Option<&'static str> {
         match self {
             Self::Operator(_) => Some("Operator"),
@@ -103,7 +103,7 @@ impl CallerKind {
         }
     }
 
-    /// The roles that the registry gives it.
+    /// The caller's registered roles.
     pub(super) fn roles(&self) -> Vec<OperatorRole> {
         match self {
             Self::Operator(roles) => roles.iter().copied().collect(),
@@ -112,7 +112,7 @@ impl CallerKind {
     }
 }
 
-/// The word for a role, in policies and in the API.
+/// The name of a role in policies and in the API.
 pub const fn role_name(role: OperatorRole) -> &'static str {
     role.name()
 }

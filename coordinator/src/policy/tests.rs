@@ -1,12 +1,12 @@
-//! Every action against every kind of caller.
+//! Tests every action against every kind of caller.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::state::registry::operators::OperatorRole;
 
-/// Who may do what: o an operator, a an auditor, v a viewer, b a backup operator, r a restore operator, s a security
-/// officer, m a member, g an agent, d a depot.
+/// The callers that may perform each action: o operator, a auditor, v viewer, b backup operator, r restore operator, s
+/// security officer, m member, g agent, d depot.
 const TABLE: &[(&str, &[&str])] = &[
     ("oavbrsmgd", &["session.open"]),
     ("oavbrs", &["totp.verify"]),
@@ -186,20 +186,20 @@ fn roles_add_up() {
 }
 
 #[test]
-fn whoever_is_not_registered_may_nothing() {
+fn unregistered_caller_is_denied_everything() {
     let policy = policy();
     for action in table().into_keys() {
         for is_founding in [false, true] {
             for kind in [CallerKind::Operator(BTreeSet::new()), CallerKind::Nobody] {
-                let stranger = Caller { is_founding, ..caller(kind) };
-                assert!(!is_allowed(&policy, &stranger, action), "{action}");
+                let unregistered = Caller { is_founding, ..caller(kind) };
+                assert!(!is_allowed(&policy, &unregistered, action), "{action}");
             }
         }
     }
 }
 
 #[test]
-fn a_member_adds_the_first_operator_and_no_other() {
+fn member_may_add_only_the_first_operator() {
     let policy = policy();
     let member = caller(CallerKind::Member);
     let founding = Caller { is_founding: true, ..member.clone() };
@@ -221,7 +221,7 @@ fn the_deny_list_wins_over_every_role() {
 }
 
 #[test]
-fn an_action_that_nobody_declared_is_denied() {
+fn undeclared_action_is_denied() {
     let policy = policy();
     for (_, kind) in kinds() {
         for action in ["", "unnamed", "source.forget", "Action::\"read\""] {
@@ -231,7 +231,7 @@ fn an_action_that_nobody_declared_is_denied() {
 }
 
 #[test]
-fn the_hash_is_over_all_texts_and_goes_into_the_decision() {
+fn decision_includes_the_policy_hash() {
     let policy = policy();
     assert_ne!(policy.hash(), PolicyHash([0; PolicyHash::LEN]));
     assert_eq!(policy.decide(&caller(CallerKind::Nobody), "source.list").policy_hash, policy.hash());
@@ -246,7 +246,7 @@ fn every_command_has_an_action_that_the_policies_know() {
     let policy = policy();
     let declared: BTreeSet<&str> = policy.actions().collect();
     for command in crate::state::sample_commands() {
-        // What has no name of its own is permitted to nobody.
+        // A command without a named action is denied to every caller.
         let is_known = declared.contains(command.action()) || command.action() == "unnamed";
         assert!(is_known, "{command:?}");
     }

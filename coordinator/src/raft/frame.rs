@@ -1,23 +1,23 @@
-//! One frame of the log: what a turn must make durable, in one write.
+//! The format of a log frame, which holds what one Ready iteration must make durable in a single write.
 //!
-//! Owns the bytes. A frame starts at a sector and fills whole sectors, so that an append never touches a sector that
-//! holds acknowledged bytes. All numbers are big-endian, or varints where it says so.
+//! A frame starts at a sector boundary and fills whole sectors, so an append never touches a sector that holds
+//! acknowledged data. All numbers are big-endian, unless marked as varints.
 //!
 //! ```text
 //!  0        4        8                16       20       24               payload_len
-//!  ┌────────┬────────┬────────────────┬────────┬────────┬────────────────────────┬─────────┐
-//!  │ "SRL1" │ length │    sequence    │  prev  │  crc   │        payload         │ zeros … │
-//!  └────────┴────────┴────────────────┴────────┴────────┴────────────────────────┴─────────┘
+//! ┌────────┬────────┬────────────────┬────────┬────────┬────────────────────────┬─────────┐
+//! │ "SRL1" │ length │    sequence    │  prev  │  crc   │        payload         │ zeros … │
+//! └────────┴────────┴────────────────┴────────┴────────┴────────────────────────┴─────────┘
 //!
-//!  payload   flags ‖ [hard state] ‖ [floor] ‖ [entries]
-//!  hard      varint term ‖ varint vote (0 for none) ‖ varint commit
-//!  floor     varint index ‖ varint term ‖ varint generation       entries up to the index are in the state
-//!  entries   varint first index ‖ varint count ‖ count × (varint term ‖ kind ‖ context ‖ data)
+//! payload   flags ‖ [hard state] ‖ [floor] ‖ [entries]
+//! hard      varint term ‖ varint vote (0 for none) ‖ varint commit
+//! floor     varint index ‖ varint term ‖ varint generation       entries up to the index are in the state
+//! entries   varint first index ‖ varint count ‖ count × (varint term ‖ kind ‖ context ‖ data)
 //! ```
 //!
-//! `crc` is CRC-32C over the log's identity, the frame's address (segment and offset), the header's other fields and the
-//! payload: a frame that lies where it was not written, or that belongs to another member, does not verify. `prev` is the
-//! `crc` of the frame before, so the frames form a chain.
+//! `crc` is CRC-32C over the log's identity, the frame's address (segment and offset), the header's other fields and
+//! the payload, so a misplaced frame or another member's frame fails verification. `prev` is the previous frame's
+//! `crc`, so the frames form a chain.
 
 use raft::eraftpb::{Entry, EntryType};
 use strongroom_core::codec::{Malformed, Reader, put_bytes, put_varint};
@@ -26,17 +26,17 @@ use strongroom_platform::mutant::{self, Mutant};
 use crate::id::{LogIndex, MemberId, Position, Term};
 use crate::raft::log::LogIdentity;
 
-/// The unit in which a device writes. Frames start and end at its multiples.
+/// The device's write unit. Frames start and end at multiples of it.
 pub(super) const SECTOR_BYTES: u64 = 512;
-/// Bytes before the payload.
+/// Size of the frame header.
 pub(super) const HEADER_BYTES: usize = 24;
-/// The highest term, index or number of a frame that is believed, read from a disk or heard from a peer. No group reaches
-/// it, and counting up from it does not overflow.
+/// The highest term, index or frame sequence number accepted from disk or from a peer. No cluster reaches it, and
+/// incrementing from it does not overflow.
 pub(super) const NUMBER_MAX: u64 = 1 << 62;
-/// Bytes of a payload: a turn of full batches (`limits`), and room for what surrounds them.
+/// Maximum payload size: one iteration of full batches (`limits`), plus overhead.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 12 * 1024 * 1024;
 
-/// Entries that memory is set aside for before they are read; more grow as they come.
+/// Maximum number of entries preallocated while decoding. The vector grows beyond that as needed.
 const ENTRIES_RESERVED_MAX: usize = 4_096;
 const MAGIC: [u8; 4] = *b"SRL1";
 const HARD: u8 = 1;
@@ -45,23 +45,23 @@ const RESET: u8 = 4;
 const ENTRIES: u8 = 8;
 const KNOWN_FLAGS: u8 = HARD | FLOOR | RESET | ENTRIES;
 
-/// What a member must never forget: the reign it is in, whom it chose, and how far it knows the log to be agreed.
+/// Raft's hard state, which must survive a crash: the current term, the vote and the commit index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hard {
     /// The newest term that the member has seen.
     pub term: Term,
-    /// Whom it voted for in that term.
+    /// The member that it voted for in that term.
     pub vote: Option<MemberId>,
     /// Entries up to here are committed.
     pub commit: LogIndex,
 }
 
-/// Where the log begins: all up to `position` is in the state of this generation.
+/// The compaction point: all entries up to `position` are in the state of `generation`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Floor {
-    /// The last entry that the log no longer needs.
+    /// The last compacted entry.
     pub position: Position,
-    /// Which of the state's files holds it.
+    /// The generation of the state file that contains it.
     pub generation: u64,
 }
 
@@ -70,26 +70,26 @@ pub struct Floor {
 pub(super) struct Payload {
     pub(super) hard: Option<Hard>,
     pub(super) floor: Option<Floor>,
-    /// Whether all entries are forgotten at this frame, since the state was replaced as a whole.
+    /// Whether this frame discards all earlier entries, because the whole state was replaced.
     pub(super) is_reset: bool,
     pub(super) entries: Vec<Entry>,
 }
 
-/// Where a frame lies.
+/// The location of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Address {
     pub(super) segment: u64,
     pub(super) offset: u64,
 }
 
-/// A frame's place in the chain.
+/// A frame's position in the checksum chain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Link {
     pub(super) sequence: u64,
     pub(super) crc: u32,
 }
 
-/// A header whose magic and length hold; whether the frame verifies is not known yet.
+/// A header with a valid magic and length. The frame's checksum is not verified yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Header {
     pub(super) payload_len: usize,
@@ -99,7 +99,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// Reads a header; nothing if these bytes are none.
+    /// Parses a header. Returns `None` if the bytes are not a valid header.
     pub(super) fn parse(bytes: &[u8; HEADER_BYTES]) -> Option<Self> {
         let mut reader = Reader::new(bytes, "frame header");
         let magic: [u8; 4] = reader.array().ok()?;
@@ -109,14 +109,14 @@ impl Header {
         is_one.then_some(Self { payload_len, sequence, prev, crc })
     }
 
-    /// Says whether the frame is the one that was written here.
+    /// Whether the checksum proves that this frame was written at `address` of this log.
     pub(super) fn verifies(&self, identity: &LogIdentity, address: Address, payload: &[u8]) -> bool {
         let link = Link { sequence: self.sequence, crc: self.prev };
         let is_whole = || checksum(identity, address, link, payload) == self.crc;
         payload.len() == self.payload_len && (mutant::is_active(Mutant::FramesUnverified) || is_whole())
     }
 
-    /// The frame's own place in the chain.
+    /// The frame's own position in the chain.
     pub(super) const fn link(&self) -> Link {
         Link { sequence: self.sequence, crc: self.crc }
     }
@@ -127,13 +127,13 @@ impl Header {
     }
 }
 
-/// Bytes that a frame of this payload takes.
+/// Size on disk of a frame with this payload length.
 pub(super) const fn stride(payload_len: usize) -> u64 {
     ((HEADER_BYTES + payload_len) as u64).div_ceil(SECTOR_BYTES) * SECTOR_BYTES
 }
 
-/// The bytes of a frame that follows `before`, and its place in the chain.
-pub(super) fn seal(identity: &LogIdentity, address: Address, before: Link, payload: &[u8]) -> (Vec<u8>, Link) {
+/// Encodes the frame that follows `before`. Returns its bytes and its position in the chain.
+pub(super) fn encode_frame(identity: &LogIdentity, address: Address, before: Link, payload: &[u8]) -> (Vec<u8>, Link) {
     let sequence = before.sequence + 1;
     let crc = checksum(identity, address, Link { sequence, crc: before.crc }, payload);
     let total = usize::try_from(stride(payload.len())).unwrap_or(usize::MAX);
@@ -230,7 +230,7 @@ fn decode_entries(reader: &mut Reader<'_>) -> Result<Vec<Entry>, Malformed> {
     Ok(entries)
 }
 
-/// The kind of an entry as one byte, here and on the wire.
+/// Encodes an entry type as one byte, for the log and the wire.
 pub(super) const fn kind_to_byte(kind: EntryType) -> u8 {
     match kind {
         EntryType::EntryNormal => 0,
@@ -239,7 +239,7 @@ pub(super) const fn kind_to_byte(kind: EntryType) -> u8 {
     }
 }
 
-/// Undoes [`kind_to_byte`].
+/// The inverse of [`kind_to_byte`].
 pub(super) const fn kind_from_byte(byte: u8) -> Option<EntryType> {
     match byte {
         0 => Some(EntryType::EntryNormal),

@@ -1,9 +1,9 @@
-//! One member of the replicated log: the node of the crate `raft`, its log on disk, and the turn that joins them.
+//! One member of the Raft group: the `raft` crate's node, its log on disk, and the Ready loop that connects them.
 //!
-//! Owns both, and the only loop in which a turn is taken. What a turn brings about goes to a [`Handler`] as it happens,
-//! so that a leader's messages are on their way before its own disk is asked. It knows nothing of what entries mean.
+//! Effects go to a [`Handler`] as they occur, so a leader sends its messages before it writes to its own disk. The
+//! content of entries is opaque to this module.
 //!
-//! After an error nothing more may be asked of the group: the member must stop, and start anew from its disk.
+//! After an error the `Group` must not be used again: the member must stop and be reopened from disk.
 
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
@@ -16,60 +16,61 @@ use super::log::{Floor, Hard, Log, LogError};
 use super::opened::OpenedLog;
 #[cfg(feature = "mutants")]
 use super::ready::Writable;
-use super::ready::{Begun, Stage};
-use super::shelf::Shelf;
+use super::ready::{Started, Stage};
+use super::shelf::LogCache;
 use super::timing::{Jitter, Timing};
 use super::wire::{self, Meaningless};
 use crate::id::{LogIndex, MemberId, Position, Term};
 use crate::state::Configuration;
 use crate::state::request::REQUEST_BYTES_MAX;
 
-/// Bytes of entries in one message, and of committed entries in one turn.
+/// Maximum bytes of entries in one message.
 const BATCH_BYTES_MAX: u64 = 1024 * 1024;
-/// Bytes of committed entries that one turn gives to the state machine.
+/// Maximum bytes of committed entries passed to the state machine in one Ready iteration.
 const COMMITTED_BYTES_MAX: u64 = 8 * 1024 * 1024;
-/// Messages that may be on their way to a member without an answer.
+/// Maximum number of unacknowledged messages to one member.
 const IN_FLIGHT_MAX: usize = 128;
-/// Bytes of entries that a leader takes on top of what its settings allow, for the one order without which nothing that
-/// waits would ever be agreed on. A request is not longer.
+/// Bytes that a leader accepts above its uncommitted limit, for the one command that unblocks all pending entries.
+/// Equal to the maximum request size.
 const URGENT_BYTES_MAX: u64 = REQUEST_BYTES_MAX as u64;
 
-/// What a turn brings about, in the order in which it happens.
+/// Receives the effects of the Ready loop, in the order in which they occur.
 pub trait Handler {
-    /// What ends the member.
+    /// A fatal error.
     type Error: From<LogError>;
 
     /// Sends a message to another member. It may be lost.
     fn send(&mut self, to: MemberId, message: LogMessage);
 
-    /// Applies an agreed command; empty bytes are a leader's first entry.
+    /// Applies a committed command. Empty bytes are a new leader's no-op entry.
     fn command(&mut self, at: Position, bytes: &[u8]) -> Result<(), Self::Error>;
 
-    /// Applies an agreed change of the configuration.
+    /// Applies a committed configuration change.
     fn configuration(&mut self, at: Position, new: Configuration, context: &[u8]) -> Result<(), Self::Error>;
 
-    /// A read that was asked for sees all up to this index.
+    /// Reports a read index: the read with this token may be served once `index` is applied.
     fn read(&mut self, token: &[u8], index: LogIndex);
 
-    /// Puts the staged state of this place behind the floor that it gives. It must be durable, and not in use yet.
+    /// Makes the snapshot staged at `at` durable as a new generation, and returns the new compaction point. The
+    /// snapshot must not be used yet.
     fn install(&mut self, at: Position) -> Result<Floor, Self::Error>;
 
-    /// The log has switched to the installed state: what was before is gone.
+    /// The log has switched to the installed snapshot, so the previous state is obsolete.
     fn installed(&mut self) -> Result<(), Self::Error>;
 }
 
-/// Who a member is in its group.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// Follows a leader, if it knows one.
     Follower,
-    /// Asks for votes, or whether it would get them.
+    /// Requests votes or pre-votes.
     Candidate,
-    /// Leads.
+    /// Leads the Raft group.
     Leader,
 }
 
-/// What a group is at a moment.
+/// A member's current Raft status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// Its role.
@@ -78,60 +79,60 @@ pub struct Standing {
     pub term: Term,
     /// The leader it knows.
     pub leader: Option<MemberId>,
-    /// Entries up to here are agreed on, as far as it knows.
+    /// The commit index that it knows.
     pub committed: LogIndex,
-    /// The last entry that it has.
+    /// The index of its last entry.
     pub last: LogIndex,
 }
 
-/// Why nothing was proposed.
+/// Why a proposal was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unproposed {
-    /// Another member leads, or none does.
+    /// This member is not the leader.
     #[error("this member is not the leader")]
     NotLeader {
-        /// Who does, as far as is known.
+        /// The leader, if known.
         leader: Option<MemberId>,
     },
-    /// Too much is under way, leadership is being handed over, or another change of the members is.
+    /// Too much is uncommitted, or a leadership transfer or another membership change is in progress.
     #[error("the leader is temporarily not accepting requests")]
     Busy,
 }
 
-/// How far another member has come, as its leader sees it.
+/// A member's replication progress, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// The member.
     pub member: MemberId,
     /// Entries up to here are known to be on its disk.
     pub matched: LogIndex,
-    /// Whether it answered since the leader last looked.
+    /// Whether it has responded since the leader's last quorum check.
     pub is_active: bool,
     /// Whether it waits for a snapshot.
     pub needs_snapshot: bool,
 }
 
-/// A member's part in the log.
+/// A member's Raft node and log.
 pub struct Group {
     me: MemberId,
-    pub(super) node: RawNode<Shelf>,
+    pub(super) node: RawNode<LogCache>,
     log: Log,
     jitter: Jitter,
     quiet_ticks: u32,
     uncommitted_bytes_max: u64,
 }
 
-/// How a group works: its rhythm, and what it takes on.
+/// The timing and limits of a Raft node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupConfig {
-    /// The rhythm.
+    /// Heartbeat and election timing.
     pub timing: Timing,
-    /// Bytes of entries that a leader holds without their being agreed on; more is refused, so that memory is bounded.
+    /// Maximum bytes of uncommitted entries on a leader. Further proposals are rejected, which bounds memory use.
     pub uncommitted_bytes_max: u64,
 }
 
 impl Group {
-    /// Goes on where the disk left off. `applied` is where the state stands, and `configuration` is as of there.
+    /// Resumes from an opened log. `applied` is the state's position, and `configuration` is the one at that position.
     pub fn resume(
         opened: OpenedLog,
         me: MemberId,
@@ -141,8 +142,8 @@ impl Group {
         seed: u64,
     ) -> Result<Self, LogError> {
         let GroupConfig { timing, uncommitted_bytes_max } = group;
-        let OpenedLog { log, mut shelf, .. } = opened;
-        shelf.configure(wire::conf_state(configuration));
+        let OpenedLog { log, mut cache, .. } = opened;
+        cache.configure(wire::conf_state(configuration));
         let config = Config {
             id: me.number(),
             applied: applied.index.0,
@@ -155,20 +156,20 @@ impl Group {
             read_only_option: ReadOnlyOption::Safe,
             max_size_per_msg: BATCH_BYTES_MAX,
             max_inflight_msgs: IN_FLIGHT_MAX,
-            // The crate takes no smaller bound than a message; ours is kept where entries are proposed.
+            // The crate's limit can't be below one message. Our own limit is enforced when proposing.
             max_uncommitted_size: uncommitted_bytes_max.max(BATCH_BYTES_MAX).saturating_add(URGENT_BYTES_MAX),
             max_committed_size_per_ready: COMMITTED_BYTES_MAX,
             ..Config::default()
         };
-        // The crate refuses settings that contradict each other, and a state that the log does not reach.
-        let node = RawNode::new(&config, shelf, &super::trace::logger()).map_err(|_| LogError::Unusable)?;
+        // The crate rejects inconsistent settings, and an applied index outside the log.
+        let node = RawNode::new(&config, cache, &super::trace::logger()).map_err(|_| LogError::Unusable)?;
         let jitter = Jitter::new(timing, seed);
         let mut group = Self { me, node, log, jitter, quiet_ticks: 0, uncommitted_bytes_max };
-        group.steer();
+        group.set_election_timeout();
         Ok(group)
     }
 
-    /// What the member is.
+    /// Returns the member's current Raft status.
     pub fn standing(&self) -> Standing {
         let raft = &self.node.raft;
         let role = match raft.state {
@@ -185,7 +186,7 @@ impl Group {
         }
     }
 
-    /// How far the others are, for a leader.
+    /// Returns the replication progress of each member. Meaningful only on a leader.
     pub fn progress(&self) -> Vec<Progress> {
         let mut all: Vec<Progress> = self
             .node
@@ -205,7 +206,7 @@ impl Group {
         all
     }
 
-    /// The disk's part.
+    /// The log on disk.
     pub const fn log(&self) -> &Log {
         &self.log
     }
@@ -215,15 +216,15 @@ impl Group {
         self.log.hard()
     }
 
-    /// Bytes that the entries in memory hold.
+    /// Total size of the entries in memory.
     pub fn entry_bytes(&self) -> usize {
         self.node.store().bytes()
     }
 
-    /// Lets a tick pass.
+    /// Advances one tick.
     pub fn tick(&mut self) -> Result<(), LogError> {
         self.node.tick();
-        self.steer();
+        self.set_election_timeout();
         self.log.prepare()?;
         self.quiet_ticks = self.quiet_ticks.saturating_add(1);
         if self.quiet_ticks == 2 {
@@ -232,44 +233,45 @@ impl Group {
         Ok(())
     }
 
-    /// Campaigns at once, for a sole voter. While an agreed change of the members is not applied, the crate refuses.
+    /// Starts an election immediately, for a sole voter. The crate refuses while a committed membership change is
+    /// unapplied.
     pub fn campaign(&mut self) {
         drop(self.node.campaign());
     }
 
-    /// Takes a message from a member whose identity was checked. New entries are taken only if there is room for them.
+    /// Handles a message from an authenticated member. New entries are accepted only if there is room for them.
     pub fn receive(&mut self, from: MemberId, message: LogMessage, takes_entries: bool) -> Result<(), Verdict> {
         let malformed = |error: Meaningless| Verdict::Malformed { what: error.what };
         let mut message = wire::from_wire(message, from, self.me).map_err(malformed)?;
         ingress::check(&mut message, &self.node.raft)?;
         let is_append = message.get_msg_type() == MessageType::MsgAppend && !message.entries.is_empty();
         if is_append && !(takes_entries && self.log.has_room()) {
-            // As good as a member that is down: nothing is taken on that might not fit the disk, or the memory.
+            // Drop the append, as if this member were down, because it might not fit on disk or in memory.
             return Ok(());
         }
         self.step(message);
         Ok(())
     }
 
-    /// Proposes a command; its place in the log, if it comes to be agreed on.
+    /// Proposes a command, and returns the log position that it will have if it commits.
     pub fn propose(&mut self, bytes: Vec<u8>) -> Result<Position, Unproposed> {
         self.require_leader()?;
-        self.require_less_under_way(bytes.len())?;
+        self.require_uncommitted_room(bytes.len())?;
         self.propose_urgent(bytes)
     }
 
-    /// Proposes a command without which what is under way would never be agreed on, however much that is. There is room
-    /// for few of them.
+    /// Proposes a command that unblocks the pending entries, ignoring the uncommitted limit. There is room for only a
+    /// few.
     pub fn propose_urgent(&mut self, bytes: Vec<u8>) -> Result<Position, Unproposed> {
         self.require_room()?;
         let proposed = self.node.propose(Vec::new(), bytes);
         self.proposed(proposed.is_ok())
     }
 
-    /// Proposes a change of the members; leaving a joint configuration is a change of nothing.
+    /// Proposes a membership change. An empty change leaves a joint configuration.
     pub(super) fn propose_change(&mut self, change: ConfChangeV2, context: Vec<u8>) -> Result<Position, Unproposed> {
         self.require_room()?;
-        self.require_less_under_way(context.len())?;
+        self.require_uncommitted_room(context.len())?;
         if self.node.raft.has_pending_conf() {
             return Err(Unproposed::Busy);
         }
@@ -277,7 +279,7 @@ impl Group {
         self.proposed(proposed.is_ok())
     }
 
-    /// Asks from which index on a read made now sees all that was acknowledged; the answer comes in a turn, or never.
+    /// Requests a read index for a linearizable read. The response arrives through the [`Handler`], or not at all.
     pub fn read(&mut self, token: Vec<u8>) -> Result<(), Unproposed> {
         self.require_leader()?;
         if !self.node.raft.commit_to_current_term() {
@@ -287,50 +289,50 @@ impl Group {
         Ok(())
     }
 
-    /// Hands leadership over, if the other can take it within an election timeout. A leader whose disk is full may: the
-    /// other may have space.
+    /// Transfers leadership, if the target can take over within an election timeout. This is allowed on a full disk,
+    /// since the target may have space.
     pub fn transfer(&mut self, to: MemberId) -> Result<(), Unproposed> {
         self.require_leader()?;
         self.node.transfer_leader(to.number());
         Ok(())
     }
 
-    /// Says that a member can't be reached at the moment.
+    /// Reports that a member is currently unreachable.
     pub fn unreachable(&mut self, member: MemberId) {
         self.node.report_unreachable(member.number());
-        self.steer();
+        self.set_election_timeout();
     }
 
-    /// Says how the sending of a snapshot ended.
+    /// Reports the result of a snapshot transfer.
     pub fn snapshot_sent(&mut self, to: MemberId, is_done: bool) {
         let status = if is_done { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
         self.node.report_snapshot(to.number(), status);
-        self.steer();
+        self.set_election_timeout();
     }
 
-    /// Puts a prepared snapshot where those who need one get it.
+    /// Offers a prepared snapshot to members that need one. `None` withdraws it.
     pub fn offer(&mut self, facts: Option<&SnapshotFacts>) -> Result<(), Meaningless> {
         let snapshot = facts.map(wire::snapshot_from_wire).transpose()?;
         self.node.mut_store().offer(snapshot);
         Ok(())
     }
 
-    /// Says whether a member needs a snapshot that is not prepared.
+    /// Whether a member needs a snapshot that is not prepared yet.
     pub fn is_snapshot_wanted(&self) -> bool {
         self.node.store().is_snapshot_wanted()
     }
 
-    /// Makes durable that all up to `index` is agreed on, which a flush of the state relies on.
+    /// Makes the commit index durable up to `index`. A flush of the state relies on this.
     pub fn settle_commit(&mut self, index: LogIndex) -> Result<(), LogError> {
         if self.log.hard().commit >= index {
             return Ok(());
         }
-        // Only what is durable already, and this index: what the node holds in memory may rest on entries that are not.
+        // Change only the commit index: the node's in-memory hard state may depend on entries that are not durable.
         let hard = Hard { commit: index, ..self.log.hard() };
         self.log.append(&Payload { hard: Some(hard), ..Payload::default() })
     }
 
-    /// Forgets entries that are in the state of `floor`.
+    /// Removes the entries up to `floor`, which the state contains.
     pub fn compact(&mut self, floor: Floor) -> Result<(), LogError> {
         if floor.position.index <= self.log.floor().position.index {
             return Ok(());
@@ -345,14 +347,14 @@ impl Group {
         self.node.store().term_at(index.0).map(Term)
     }
 
-    /// The term of an entry that the log still has, and a hash over all of it, for those who compare logs.
+    /// The term and hash of an entry that the log still has, for comparing logs.
     pub fn fingerprint(&self, index: LogIndex) -> Option<(Term, [u8; 32])> {
         self.node.store().fingerprint(index.0)
     }
 
-    /// Takes turns until nothing is left to do.
+    /// Runs the Ready loop until there is nothing left to do.
     pub fn turn<H: Handler>(&mut self, handler: &mut H) -> Result<(), H::Error> {
-        while let Some(mut begun) = Begun::of(&mut self.node) {
+        while let Some(mut begun) = Started::of(&mut self.node) {
             self.quiet_ticks = 0;
             Self::send(begun.immediate(), handler);
             for read in begun.reads() {
@@ -361,7 +363,7 @@ impl Group {
             let mut installed = None;
             let writable = match begun.stage() {
                 Stage::Writable(writable) => writable,
-                Stage::Arriving(arriving) => {
+                Stage::PendingSnapshot(arriving) => {
                     let metadata = arriving.metadata();
                     let at = Position { index: LogIndex(metadata.index), term: Term(metadata.term) };
                     let configuration = metadata.get_conf_state().clone();
@@ -374,7 +376,7 @@ impl Group {
                 }
             };
             #[cfg(feature = "mutants")]
-            let writable = Self::promise_early(writable, handler);
+            let writable = Self::send_before_persist(writable, handler);
             let mut persisted = writable.persist(&mut self.log)?;
             Self::send(persisted.messages(), handler);
             let committed = persisted.committed();
@@ -385,16 +387,16 @@ impl Group {
             Self::send(advanced.messages, handler);
             self.apply(committed, handler)?;
             self.apply(advanced.committed, handler)?;
-            self.steer();
+            self.set_election_timeout();
         }
         Ok(())
     }
 
-    /// What must never be: promises before the disk. Only what tests are made of can do it.
+    /// A mutant, for tests only: sends votes and acknowledgements before they are durable.
     #[cfg(feature = "mutants")]
-    fn promise_early<H: Handler>(mut writable: Writable, handler: &mut H) -> Writable {
+    fn send_before_persist<H: Handler>(mut writable: Writable, handler: &mut H) -> Writable {
         if mutant::is_active(Mutant::PromiseBeforeLog) {
-            Self::send(writable.promises(), handler);
+            Self::send(writable.take_unpersisted_messages(), handler);
         }
         writable
     }
@@ -405,11 +407,11 @@ impl Group {
             let at = Position { index: LogIndex(entry.index), term: Term(entry.term) };
             let is_left_unsettled = mutant::is_active(Mutant::ConfigurationUnsettled);
             if entry.get_entry_type() == EntryType::EntryConfChangeV2 && !is_left_unsettled {
-                // From here on this member acts on other voters. It must not wake up one day not knowing that they were
-                // agreed on, and lead by the old ones alone.
+                // The voters change here. If a restart lost that this entry is committed, the member could lead with
+                // the old voters alone.
                 self.settle_commit(at.index)?;
             }
-            match changed(&mut self.node, &entry) {
+            match apply_change_entry(&mut self.node, &entry) {
                 Some(configuration) => handler.configuration(at, configuration, &entry.context)?,
                 None if entry.get_entry_type() == EntryType::EntryNormal => handler.command(at, &entry.data)?,
                 None => handler.command(at, &[])?,
@@ -420,8 +422,7 @@ impl Group {
         Ok(())
     }
 
-    /// A leader that has left the group stops leading. The crate lets it go on, and panics when it is to count the next
-    /// acknowledgement.
+    /// Makes a removed leader step down. The crate would let it continue, and panic on the next acknowledgement.
     fn step_down_if_removed(&mut self) {
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader && !raft.promotable() {
@@ -439,9 +440,9 @@ impl Group {
     }
 
     fn step(&mut self, message: Message) {
-        // An error here says that a message came too late or from nobody: the protocol bears its loss.
+        // An error means that the message is late or from an unknown peer. Raft tolerates its loss.
         drop(self.node.step(message));
-        self.steer();
+        self.set_election_timeout();
     }
 
     fn proposed(&mut self, is_done: bool) -> Result<Position, Unproposed> {
@@ -459,29 +460,30 @@ impl Group {
         Err(Unproposed::NotLeader { leader: self.standing().leader })
     }
 
-    /// A leader whose disk has space for what comes.
+    /// Requires that this member is the leader and has disk space for new entries.
     fn require_room(&self) -> Result<(), Unproposed> {
         self.require_leader()?;
         if self.log.has_room() { Ok(()) } else { Err(Unproposed::Busy) }
     }
 
-    /// A leader that holds less than its bound, or nothing at all, without its being agreed on.
-    fn require_less_under_way(&self, bytes: usize) -> Result<(), Unproposed> {
+    /// Requires that `bytes` more fit within the uncommitted limit, or that nothing is uncommitted.
+    fn require_uncommitted_room(&self, bytes: usize) -> Result<(), Unproposed> {
         let held = self.node.raft.uncommitted_size();
         let is_much = held > 0 && (held + bytes) as u64 > self.uncommitted_bytes_max;
         if is_much { Err(Unproposed::Busy) } else { Ok(()) }
     }
 
-    /// Gives the node its election timeout: the crate draws one of its own, which no seed could replay.
-    fn steer(&mut self) {
+    /// Sets the node's election timeout from our seeded generator. The crate's own random choice can't be replayed.
+    fn set_election_timeout(&mut self) {
         let raft = &mut self.node.raft;
         let ticks = self.jitter.election_ticks(raft.term, raft.state as u8, raft.leader_id);
         raft.set_randomized_election_timeout(ticks as usize);
     }
 }
 
-/// The configuration that an entry leads to; nothing if it is no change, or one that can't be made.
-pub(super) fn changed(node: &mut RawNode<Shelf>, entry: &Entry) -> Option<Configuration> {
+/// Applies a configuration change entry and returns the new configuration. `None` for any other entry or an invalid
+/// change.
+pub(super) fn apply_change_entry(node: &mut RawNode<LogCache>, entry: &Entry) -> Option<Configuration> {
     if entry.get_entry_type() != EntryType::EntryConfChangeV2 {
         return None;
     }

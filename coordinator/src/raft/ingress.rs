@@ -1,42 +1,43 @@
-//! What a peer's message must be before it is stepped.
+//! Validates a peer's message before it is passed to Raft.
 //!
-//! Owns the guard in front of the crate `raft`, which ends the process on several messages that are malformed or stale,
-//! and takes others for its own (a message without a term, for one). What is refused here is dropped, with a warning; what
-//! shows that this member has forgotten something that it promised is a [`Verdict::Amnesia`], and ends its membership.
+//! The `raft` crate panics on several malformed or stale messages, and mistakes others for local ones (for example, a
+//! message without a term). A rejected message is dropped with a warning. A message showing that this member has lost
+//! acknowledged entries yields [`Verdict::Amnesia`], which quarantines the member.
 
 use raft::Raft;
 use raft::eraftpb::{Message, MessageType};
 
 use super::frame::NUMBER_MAX;
-use super::shelf::Shelf;
+use super::shelf::LogCache;
 use crate::id::LogIndex;
 
-/// Context of a message: names of a campaign, or a read's token.
+/// Maximum size of a message's context, which is a campaign type or a read token.
 const CONTEXT_BYTES_MAX: usize = 64;
-/// Entries in a message. The leader sends batches of about one MiB, of entries that are rarely below 64 bytes.
+/// Maximum number of entries in a message. The leader sends batches of about one MiB, and entries are rarely below 64
+/// bytes.
 const ENTRIES_MAX: usize = 65_536;
 
-/// Why a message is not stepped.
+/// Why a message is not passed to Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Verdict {
-    /// No member that follows the protocol sends it.
+    /// The message violates the protocol.
     #[error("invalid Raft message: {what}")]
     Malformed {
-        /// The part that gives it away.
+        /// The invalid part.
         what: &'static str,
     },
     /// The leader relies on entries that this member acknowledged and does not have.
     #[error("the leader expects entries up to {known} on this member, but the log ends at {last}")]
     Amnesia {
-        /// What this member once had.
+        /// The index that this member is known to have acknowledged.
         known: LogIndex,
-        /// What it has.
+        /// The last index in its log.
         last: LogIndex,
     },
 }
 
-/// Checks a message against what this member is, and takes out of it what must not be stepped.
-pub(super) fn check(message: &mut Message, raft: &Raft<Shelf>) -> Result<(), Verdict> {
+/// Checks a message against this member's Raft state, and removes any part that is unsafe to step.
+pub(super) fn check(message: &mut Message, raft: &Raft<LogCache>) -> Result<(), Verdict> {
     let refuse = |what| Err(Verdict::Malformed { what });
     if message.term == 0 {
         return refuse("no term");
@@ -92,11 +93,13 @@ fn check_append(message: &Message) -> Result<(), Verdict> {
     Ok(())
 }
 
-/// A leader says how far this member has come as it knows it. What it says past the end of the log was forgotten here.
+/// A heartbeat's commit index never exceeds what this member has acknowledged, so one past the log's end means lost
+/// entries.
 ///
-/// One that is not known to lead yet is made known first, by a message that commits nothing: a leader with nothing new to
-/// say sends no appends, and a member that was started anew would never hear of it otherwise. The next message tells.
-fn check_heartbeat(message: &mut Message, raft: &Raft<Shelf>) -> Result<(), Verdict> {
+/// If the sender is not the known leader yet, the commit index is lowered, so that the heartbeat only announces the
+/// leader. An idle leader sends no appends, so a restarted member would not learn of it otherwise. The next heartbeat
+/// then detects the loss.
+fn check_heartbeat(message: &mut Message, raft: &Raft<LogCache>) -> Result<(), Verdict> {
     let last = raft.raft_log.last_index();
     if message.commit <= last || message.term < raft.term {
         return Ok(());
@@ -108,7 +111,7 @@ fn check_heartbeat(message: &mut Message, raft: &Raft<Shelf>) -> Result<(), Verd
     Ok(())
 }
 
-fn check_append_response(message: &Message, raft: &Raft<Shelf>) -> Result<(), Verdict> {
+fn check_append_response(message: &Message, raft: &Raft<LogCache>) -> Result<(), Verdict> {
     if message.term != raft.term {
         return Ok(());
     }

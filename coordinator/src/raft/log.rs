@@ -1,23 +1,25 @@
-//! The log on disk: segments of frames, and a register that says how far they must reach.
+//! The log on disk: segments of frames, and a register that records how far they must reach.
 //!
-//! Owns the folder `log/` of a member. One turn is one frame, one write and one fdatasync. Segments are written full of
-//! zeros before they are used, so that a sync carries data alone.
+//! The files are in the member's `log/` directory. One Ready iteration is one frame, one write and one fdatasync.
+//! Segments are filled with zeros before use, so that a sync writes no metadata.
 //!
 //! ```text
-//!  log/0000000000000007.seg   frames 4711 … 5120      dropped once the floor is above its last entry
-//!  log/0000000000000008.seg   frames 5121 … 5130      the active one; zeros behind the last frame
-//!  log/0000000000000009.seg                           the spare: zeros, ready to be used
-//!  log/register               the number of a frame that is known to be durable, in two slots
+//! log/0000000000000007.seg   frames 4711 … 5120      removed once all its entries are compacted
+//! log/0000000000000008.seg   frames 5121 … 5130      the active segment; zeros after the last frame
+//! log/0000000000000009.seg                           the spare segment: zeros, ready for use
+//! log/register               the sequence number of a frame that is known to be durable, in two slots
 //! ```
 //!
-//! **Torn or corrupt.** A frame is written only when the one before it is durable. So a frame that does not verify was
-//! never acknowledged if it is the last (its write was interrupted: it is dropped), and was acknowledged if a later one
-//! verifies, or if the register knows a frame of its number or a higher one: then the member's promises are lost, and
-//! [`LogError::Damaged`] keeps it from ever speaking under its name again. The register is written when the log falls
-//! quiet; what is damaged in a last frame before that, within one tick of the crash, is taken for torn (Alagappan et
-//! al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, on why a last entry can't do better alone).
+//! **Torn write or corruption.** A frame is written only after the previous one is durable. So an invalid last frame is
+//! an interrupted write that was never acknowledged, and it is dropped. An invalid frame was acknowledged if a later
+//! frame is valid, or if the register holds its sequence number or a higher one. The member has then lost acknowledged
+//! data, and [`LogError::Damaged`] prevents its id from being used again. The register is written when the log becomes
+//! idle, so corruption of a last frame written within one tick of a crash is treated as a torn write. (Alagappan et
+//! al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, explain why the two can't be told apart
+//! locally.)
 //!
-//! **After an error** of a write or a sync nothing is known of the frame. The member must stop: the log takes no more.
+//! **After a failed write or sync**, the frame's state is unknown. The log must not be written again, and the member
+//! must stop.
 
 mod recover;
 mod register;
@@ -36,13 +38,13 @@ use crate::id::{ClusterId, LogIndex, MemberId};
 use register::Register;
 use segment::Spare;
 
-/// The folder of the log.
+/// The log's directory.
 const DIR: &str = "log";
 
-/// Whose log it is; part of every checksum.
+/// The owner of a log. Included in every checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogIdentity {
-    /// The group.
+    /// The cluster.
     pub cluster: ClusterId,
     /// The member.
     pub member: MemberId,
@@ -58,49 +60,49 @@ impl LogIdentity {
     }
 }
 
-/// Why the log can't be relied on.
+/// An error that makes the log unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The disk refused.
+    /// A disk operation failed.
     #[error("the log can't be read or written")]
     Disk(#[source] DiskError),
-    /// Something that was acknowledged is not there any more, or not as it was written.
+    /// Acknowledged data is missing or corrupt.
     #[error("segment {segment} of the log is damaged at byte {offset}: {what}")]
     Damaged {
         /// The segment's number.
         segment: u64,
-        /// Where in the segment.
+        /// The offset in the segment.
         offset: u64,
-        /// What shows that it was acknowledged.
+        /// The evidence that acknowledged data is affected.
         what: Damage,
     },
-    /// There is no log in this folder.
+    /// The directory contains no log.
     #[error("there is no log")]
     Absent,
-    /// The log and the state above it do not fit.
+    /// The log and the state are inconsistent.
     #[error("the log and the state are inconsistent")]
     Unusable,
-    /// A turn is larger than a frame may be.
+    /// A Ready iteration's payload exceeds the maximum frame size.
     #[error("a batch of {bytes} bytes is too large for the log")]
     TooLarge {
-        /// Its size.
+        /// The payload's size.
         bytes: usize,
     },
 }
 
-/// What shows that a frame which does not verify was acknowledged.
+/// The evidence that the log is corrupt, rather than ending in a torn write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// A later frame verifies.
+    /// A later frame is valid.
     #[error("a later frame is intact")]
     LaterFrame,
-    /// The register knows of it.
+    /// The register records the missing frame or a later one.
     #[error("the register refers to a later frame")]
     Register,
-    /// A segment between two others is gone, or the first begins in the middle of something.
+    /// A segment is missing, between two others or before the first.
     #[error("a segment is missing")]
     MissingSegment,
-    /// A frame verifies and says what no writer says.
+    /// A frame has a valid checksum but can't be decoded.
     #[error("a frame is invalid")]
     Meaning,
     /// The oldest segment does not begin with a frame.
@@ -117,16 +119,16 @@ impl From<DiskError> for LogError {
     }
 }
 
-/// What a log says when it is opened.
+/// The contents of a log, as read when it is opened.
 #[derive(Debug, Default)]
 pub(super) struct Recovered {
     pub(super) hard: Hard,
     pub(super) floor: Floor,
-    /// Entries behind the floor, without a gap.
+    /// The contiguous entries after the compaction index.
     pub(super) entries: VecDeque<raft::eraftpb::Entry>,
 }
 
-/// A log that is open for writing. There is one for each member, and nobody else writes into its folder.
+/// A log that is open for writing. Each member has one, and nothing else writes to its directory.
 pub struct Log {
     disk: Arc<dyn Disk>,
     identity: LogIdentity,
@@ -143,7 +145,7 @@ pub struct Log {
     floor: Floor,
 }
 
-/// A segment, as far as compaction cares.
+/// The properties of a segment that compaction needs.
 #[derive(Clone, Copy, Debug)]
 struct Segment {
     number: u64,
@@ -151,7 +153,7 @@ struct Segment {
 }
 
 impl Log {
-    /// Begins a log that starts behind `floor`, in a folder that has none.
+    /// Creates a log that starts after `floor`, in a directory that has none.
     pub fn create(
         disk: &Arc<dyn Disk>,
         identity: LogIdentity,
@@ -162,15 +164,15 @@ impl Log {
         disk.create_dir_all(DIR)?;
         clear_temporaries(disk.as_ref(), DIR)?;
         Register::create(disk)?;
-        // The first segment comes last: a folder without one is no log.
+        // The first segment is created last, because a log exists only once it has a segment.
         let payload = Payload { hard: Some(hard), floor: Some(floor), is_reset: true, entries: Vec::new() };
         let address = Address { segment: 1, offset: 0 };
-        let (bytes, _) = frame::seal(&identity, address, Link::default(), &payload.encode());
+        let (bytes, _) = frame::encode_frame(&identity, address, Link::default(), &payload.encode());
         segment::create(disk, 1, segment_bytes, &bytes)?;
         Ok(())
     }
 
-    /// Says whether a log was begun here.
+    /// Whether the directory contains a log.
     pub fn exists(disk: &dyn Disk) -> Result<bool, LogError> {
         Ok(disk.exists(DIR)? && !segment::list(disk)?.is_empty())
     }
@@ -180,12 +182,12 @@ impl Log {
         self.hard
     }
 
-    /// The floor as it was last written.
+    /// The compaction point as it was last written.
     pub const fn floor(&self) -> Floor {
         self.floor
     }
 
-    /// Says whether the disk has space for what comes; if not, nothing new may be taken on. What is under way fits into
+    /// Whether the disk has space for more entries. If not, no new entries may be accepted; those in progress fit into
     /// the rest of the active segment.
     pub const fn has_room(&self) -> bool {
         !self.spare.is_full()
@@ -205,33 +207,34 @@ impl Log {
         Ok(())
     }
 
-    /// Notes that all written so far is durable, where a damaged end of the log can't hide it. For when it falls quiet.
+    /// Records the last frame in the register, so that corruption of the log's tail is detected. Called when the log is
+    /// idle.
     pub fn attest(&mut self) -> Result<(), LogError> {
         self.register.raise(self.link.sequence)
     }
 
-    /// Prepares a part of the next segment, if it is not ready yet. Called once a tick.
+    /// Preallocates part of the next segment, if it is not ready yet. Called once per tick.
     ///
-    /// A full disk is no error: the log goes on in what it has, and [`Self::has_room`] says so.
+    /// A full disk is not an error: the log continues in the active segment, and [`Self::has_room`] returns `false`.
     pub fn prepare(&mut self) -> Result<(), LogError> {
         let next = self.active_number() + 1;
         self.spare.advance(&self.disk, next, self.segment_bytes)
     }
 
-    /// Raises the floor: entries up to it are forgotten, and segments that hold nothing else are removed.
+    /// Discards the entries up to `floor`, and removes the segments that hold no later ones.
     pub fn compact(&mut self, floor: Floor) -> Result<(), LogError> {
         self.append(&Payload { floor: Some(floor), ..Payload::default() })?;
         self.drop_segments()
     }
 
-    /// Forgets all entries: the state was replaced by one that stands at `floor`.
+    /// Discards all entries, because the state was replaced by a snapshot at `floor`.
     pub fn reset(&mut self, hard: Hard, floor: Floor) -> Result<(), LogError> {
         let payload = Payload { hard: Some(hard), floor: Some(floor), is_reset: true, entries: Vec::new() };
         self.append(&payload)?;
         self.drop_segments()
     }
 
-    /// Removes segments before the active one whose entries all lie at or below the floor, from the oldest on.
+    /// Removes fully compacted segments, oldest first. The active segment is always kept.
     fn drop_segments(&mut self) -> Result<(), LogError> {
         let mut is_changed = false;
         while let [first, _, ..] = self.segments.make_contiguous()
@@ -247,7 +250,7 @@ impl Log {
         Ok(())
     }
 
-    /// Goes on in the next segment, whose first frame says what all before it add up to.
+    /// Switches to the next segment, whose first frame repeats the current hard state and compaction point.
     fn roll(&mut self, stride: u64) -> Result<(), LogError> {
         let number = self.active_number() + 1;
         let wanted = self.segment_bytes.max(stride + frame::stride(128));
@@ -262,7 +265,7 @@ impl Log {
 
     fn write(&mut self, payload: &[u8]) -> Result<(), LogError> {
         let address = Address { segment: self.active_number(), offset: self.offset };
-        let (bytes, link) = frame::seal(&self.identity, address, self.link, payload);
+        let (bytes, link) = frame::encode_frame(&self.identity, address, self.link, payload);
         self.active.write_at(self.offset, &bytes)?;
         if !mutant::is_active(Mutant::LogUnsynced) {
             self.active.sync_data()?;

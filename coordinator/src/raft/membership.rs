@@ -1,9 +1,9 @@
-//! Changes of the group's members.
+//! Raft membership changes.
 //!
-//! Owns what may be changed in one step and how it is written. Every change is joint (Ongaro §4.3), one at a time; a new
-//! member is a learner first, and is promoted when it has caught up. The configuration is left joint no longer than it
-//! takes to agree on leaving it; since the crate forgets to leave when leadership changes in between, the leader's
-//! watchdog proposes it again.
+//! Defines the allowed changes and their encoding. Every change uses joint consensus (Ongaro §4.3), one at a time. A
+//! new member starts as a learner and is promoted when it has caught up. The joint configuration is left as soon as
+//! that can be committed. The `raft` crate fails to leave it after a leader change, so the leader's watchdog proposes
+//! it again.
 
 use std::collections::BTreeSet;
 
@@ -15,49 +15,49 @@ use super::group::{Group, Unproposed};
 use crate::id::{MemberId, Position};
 use crate::state::Configuration;
 
-/// One step that the members take together.
+/// One membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// A new member that only listens.
+    /// Adds a learner, which receives the log but does not vote.
     AddLearner(MemberId),
-    /// A learner gets a vote; another voter may leave in the same step.
+    /// Promotes a learner to voter, and optionally removes another voter in the same step.
     Promote {
-        /// Who gets the vote.
+        /// The learner to promote.
         learner: MemberId,
-        /// Who leaves.
+        /// The voter to remove.
         removes: Option<MemberId>,
     },
-    /// A member leaves.
+    /// Removes a member.
     Remove(MemberId),
-    /// The change under way is brought to its end.
+    /// Leaves the joint configuration, which completes the change in progress.
     Leave,
 }
 
-/// Why a change is not made.
+/// Why a membership change is not possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unchanged {
-    /// The member belongs to the group already.
+    /// The member is already in the cluster.
     #[error("{0} is already a member")]
     IsMember(MemberId),
-    /// The member does not belong to the group, or not as what is needed.
+    /// The member is not a learner of the cluster.
     #[error("{0} is not a learner of this cluster")]
     NoLearner(MemberId),
-    /// The member does not belong to the group.
+    /// The member is not in the cluster.
     #[error("{0} is not a member of this cluster")]
     NoMember(MemberId),
-    /// Nobody would be left to decide.
+    /// The change would remove the last voter.
     #[error("{0} is the last voter")]
     LastVoter(MemberId),
-    /// An earlier change is not at its end.
+    /// An earlier change is still in progress.
     #[error("an earlier membership change is still in progress")]
     UnderWay,
-    /// There is no change under way.
+    /// No change is in progress.
     #[error("no membership change is in progress")]
     NotUnderWay,
 }
 
 impl Change {
-    /// Checks the change against the configuration that it is to start from.
+    /// Checks the change against the current configuration.
     pub fn check(&self, now: &Configuration) -> Result<(), Unchanged> {
         let (is_leave, is_joint) = (*self == Self::Leave, now.is_joint());
         let refusal = match self {
@@ -115,34 +115,34 @@ impl Change {
 }
 
 impl Group {
-    /// Proposes a change of the members, with what the state is to note of it.
+    /// Proposes a membership change. `context` is the request that the state machine applies with it.
     pub fn change(&mut self, change: &Change, context: Vec<u8>) -> Result<Position, Unproposed> {
         self.propose_change(change.to_raft(), context)
     }
 }
 
-/// A change as it stands in an entry: field by field what the crate writes, read by our own decoder.
+/// The `raft` crate's encoding of a change in a log entry, field by field, so that our own decoder can read it.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Written {
+struct EncodedChange {
     #[prost(int32, tag = "1")]
     transition: i32,
     #[prost(message, repeated, tag = "2")]
-    changes: Vec<WrittenSingle>,
+    changes: Vec<EncodedSingle>,
     #[prost(bytes = "vec", tag = "3")]
     context: Vec<u8>,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]
-struct WrittenSingle {
+struct EncodedSingle {
     #[prost(int32, tag = "1")]
     kind: i32,
     #[prost(uint64, tag = "2")]
     member: u64,
 }
 
-/// Reads a change back; nothing if the bytes are none. An empty change leaves a joint configuration.
+/// Decodes a change, or returns `None` if the bytes are invalid. An empty change leaves a joint configuration.
 pub(super) fn decode(bytes: &[u8]) -> Option<ConfChangeV2> {
-    let written = Written::decode(bytes).ok()?;
+    let written = EncodedChange::decode(bytes).ok()?;
     let mut change = ConfChangeV2::default();
     change.set_transition(match written.transition {
         0 => ConfChangeTransition::Auto,
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_needs_the_members_that_it_speaks_of() {
+    fn change_is_checked_against_the_current_members() {
         let now = three_and_a_learner();
         assert_eq!(Change::AddLearner(id(5)).check(&now), Ok(()));
         assert_eq!(Change::AddLearner(id(4)).check(&now), Err(Unchanged::IsMember(id(4))));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn while_one_change_is_under_way_there_is_no_other() {
+    fn only_one_change_is_allowed_at_a_time() {
         let now = Configuration { voters_outgoing: BTreeSet::from([id(1)]), auto_leave: true, ..three_and_a_learner() };
         assert_eq!(Change::AddLearner(id(5)).check(&now), Err(Unchanged::UnderWay));
         assert_eq!(Change::Remove(id(1)).check(&now), Err(Unchanged::UnderWay));
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_read_as_the_crate_wrote_it() {
+    fn change_round_trips_through_the_raft_encoding() {
         use protobuf_free::bytes_of;
         for change in [
             Change::AddLearner(id(7)),
@@ -223,20 +223,20 @@ mod tests {
     }
 
     mod protobuf_free {
-        //! What the crate would put into an entry, by our own encoder over the same numbers.
+        //! Encodes a change as the `raft` crate would, using our own encoder with the same field numbers.
 
         use prost::Message as _;
         use raft::eraftpb::ConfChangeV2;
 
-        use super::super::{Written, WrittenSingle};
+        use super::super::{EncodedChange, EncodedSingle};
 
         pub(super) fn bytes_of(change: &ConfChangeV2) -> Vec<u8> {
-            let single = |it: &raft::eraftpb::ConfChangeSingle| WrittenSingle {
+            let single = |it: &raft::eraftpb::ConfChangeSingle| EncodedSingle {
                 kind: it.get_change_type() as i32,
                 member: it.node_id,
             };
             let changes = change.get_changes().iter().map(single).collect();
-            Written { transition: change.get_transition() as i32, changes, context: Vec::new() }.encode_to_vec()
+            EncodedChange { transition: change.get_transition() as i32, changes, context: Vec::new() }.encode_to_vec()
         }
     }
 }

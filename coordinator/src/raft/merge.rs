@@ -1,18 +1,18 @@
-//! Appends of one turn to one member, as one message.
+//! Merges the appends that one Ready iteration sends to the same member.
 //!
-//! Owns the joining. The crate makes a message for each proposal and each follower; a turn that takes many proposals then
-//! sends, checks and answers many messages where one does. Joined are appends that follow each other without a gap, up to
-//! a bound; what a leader may take back of a message, its commit index, is that of the last. A receiver can't tell the
-//! result from a message that the crate made of the same entries, and its one answer frees all that it answers for.
+//! The `raft` crate creates one message per proposal and follower, so a batch of proposals would send, validate and
+//! acknowledge many messages where one is enough. Contiguous appends are merged up to a size limit, and the result has
+//! the last one's commit index. The receiver can't tell it from a message that the crate built from the same entries,
+//! and its single response frees the in-flight slots of all merged appends.
 
 use std::collections::BTreeMap;
 
 use raft::eraftpb::{Entry, Message, MessageType};
 
-/// Bytes of entries in a message that was joined; a single one may be larger by itself.
-const JOINED_BYTES_MAX: usize = 1024 * 1024;
+/// Maximum bytes of entries in a merged message. An unmerged message may be larger.
+const MERGED_BYTES_MAX: usize = 1024 * 1024;
 
-/// Joins what can be joined. Messages to one member keep their order.
+/// Merges contiguous appends. Messages to the same member keep their order.
 pub(super) fn appends(messages: Vec<Message>) -> Vec<Message> {
     let mut joined: Vec<Message> = Vec::with_capacity(messages.len());
     let mut newest: BTreeMap<u64, (usize, usize)> = BTreeMap::new();
@@ -20,7 +20,7 @@ pub(super) fn appends(messages: Vec<Message>) -> Vec<Message> {
         let more = bytes_of(&message);
         let before = newest.get_mut(&message.to).and_then(|(at, bytes)| Some((joined.get_mut(*at)?, bytes)));
         if let Some((before, bytes)) = before
-            && *bytes + more <= JOINED_BYTES_MAX
+            && *bytes + more <= MERGED_BYTES_MAX
             && continues(before, &message)
         {
             *bytes += more;
@@ -34,7 +34,7 @@ pub(super) fn appends(messages: Vec<Message>) -> Vec<Message> {
     joined
 }
 
-/// Whether a message appends where another one ends.
+/// Whether `after` is an append that starts where `before` ends.
 fn continues(before: &Message, after: &Message) -> bool {
     let is_append = |it: &Message| it.get_msg_type() == MessageType::MsgAppend && !it.entries.is_empty();
     let Some(last) = before.entries.last() else { return false };
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn appends_without_a_gap_become_one() {
+    fn contiguous_appends_are_merged() {
         let messages = vec![
             append(2, 5, 9, &[(10, 1)], 8),
             append(3, 5, 9, &[(10, 1)], 8),
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_follow_stays_apart() {
+    fn non_contiguous_messages_are_not_merged() {
         let mut heartbeat = append(2, 5, 0, &[], 0);
         heartbeat.set_msg_type(MessageType::MsgHeartbeat);
         let after = |second: Message| appends(vec![append(2, 5, 9, &[(10, 1)], 8), second]).len();
@@ -100,8 +100,8 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_not_joined_beyond_its_bound() {
-        let half = JOINED_BYTES_MAX / 2;
+    fn merging_respects_the_size_limit() {
+        let half = MERGED_BYTES_MAX / 2;
         let messages = vec![append(2, 5, 9, &[(10, half)], 8), append(2, 5, 10, &[(11, half)], 8)];
         assert_eq!(appends(messages).len(), 2);
     }

@@ -1,7 +1,7 @@
-//! A log as it was found on the disk, before anybody goes on with it.
+//! A log as read from disk, before a Raft node resumes it.
 //!
-//! Owns what can be asked of such a log: where it begins and ends, what it knows to be agreed on, and each entry with the
-//! members that it leads to. Whoever looks at a member that does not run asks here, and changes nothing by it.
+//! Gives access to its first and last index, its commit index, and each entry with the configuration that results from
+//! it. Tools that inspect a stopped member use these queries, which change nothing.
 
 use std::sync::Arc;
 
@@ -9,122 +9,121 @@ use raft::eraftpb::{Entry, EntryType};
 use raft::{Config, RawNode};
 use strongroom_platform::disk::Disk;
 
-use super::group::changed;
+use super::group::apply_change_entry;
 use super::log::{Floor, Hard, Log, LogError, LogIdentity, Recovered};
-use super::shelf::Shelf;
+use super::shelf::LogCache;
 use super::wire;
 use crate::id::{LogIndex, MemberId, Position, Term};
 use crate::state::Configuration;
 
-/// A log as it was found on the disk.
+/// A log as read from disk.
 pub struct OpenedLog {
     pub(super) log: Log,
-    pub(super) shelf: Shelf,
+    pub(super) cache: LogCache,
 }
 
 impl OpenedLog {
     /// Opens the log of a member.
     pub fn open(disk: &Arc<dyn Disk>, identity: LogIdentity, segment_bytes: u64) -> Result<Self, LogError> {
         let (log, Recovered { hard, floor, entries }) = Log::open(disk, identity, segment_bytes)?;
-        Ok(Self { log, shelf: Shelf::new(hard, floor, entries) })
+        Ok(Self { log, cache: LogCache::new(hard, floor, entries) })
     }
 
-    /// Where it begins.
+    /// The compaction point.
     pub const fn floor(&self) -> Floor {
         self.log.floor()
     }
 
-    /// Its hard state.
+    /// The hard state.
     pub const fn hard(&self) -> Hard {
         self.log.hard()
     }
 
-    /// Its last entry.
+    /// The index of the last entry.
     pub fn last(&self) -> LogIndex {
-        LogIndex(self.shelf.last())
+        LogIndex(self.cache.last())
     }
 
     /// The term of an entry.
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
-        self.shelf.term_at(index.0).map(Term)
+        self.cache.term_at(index.0).map(Term)
     }
 }
 
-/// A log that is read by those who do not go on with it: all of it, or of a damaged one what stands before the damage.
+/// A log opened for inspection only: all of it, or the part before the corruption if it is corrupt.
 pub struct ReadLog {
     hard: Hard,
     floor: Floor,
-    shelf: Shelf,
+    cache: LogCache,
 }
 
 impl ReadLog {
-    /// Reads the log of a member, as it would be opened.
+    /// Reads a member's log in the same way as opening it.
     pub fn read(disk: &Arc<dyn Disk>, identity: LogIdentity, segment_bytes: u64) -> Result<Self, LogError> {
-        let OpenedLog { log, shelf } = OpenedLog::open(disk, identity, segment_bytes)?;
-        Ok(Self { hard: log.hard(), floor: log.floor(), shelf })
+        let OpenedLog { log, cache } = OpenedLog::open(disk, identity, segment_bytes)?;
+        Ok(Self { hard: log.hard(), floor: log.floor(), cache })
     }
 
-    /// Reads what stands before the first damage of a log that can't be opened; nothing, if its first frame can't be
-    /// read. What it says is true of a moment that the member had before.
+    /// Reads a corrupt log up to the first corruption, or returns `None` if its first frame is unreadable. The result
+    /// is a state that the member really had at some earlier time.
     pub fn salvage(disk: &dyn Disk, identity: LogIdentity) -> Result<Option<Self>, LogError> {
         let salvaged = Log::salvage(disk, identity)?;
         Ok(salvaged.map(|Recovered { hard, floor, entries }| Self {
             hard,
             floor,
-            shelf: Shelf::new(hard, floor, entries),
+            cache: LogCache::new(hard, floor, entries),
         }))
     }
 
-    /// Where it begins.
+    /// The compaction point.
     pub const fn floor(&self) -> Floor {
         self.floor
     }
 
-    /// Its hard state.
+    /// The hard state.
     pub const fn hard(&self) -> Hard {
         self.hard
     }
 
-    /// Its last entry.
+    /// The index of the last entry.
     pub fn last(&self) -> LogIndex {
-        LogIndex(self.shelf.last())
+        LogIndex(self.cache.last())
     }
 
     /// The term of an entry.
     pub fn term_at(&self, index: LogIndex) -> Option<Term> {
-        self.shelf.term_at(index.0).map(Term)
+        self.cache.term_at(index.0).map(Term)
     }
 
-    /// The floor, and all entries behind it.
+    /// The position of the compaction point, followed by those of all later entries.
     pub fn positions(&self) -> impl Iterator<Item = Position> {
-        let entries = self.shelf.entries().map(position);
+        let entries = self.cache.entries().map(position);
         std::iter::once(self.floor.position).chain(entries)
     }
 
-    /// What was asked for behind a place: commands, and nothing for each change of the members.
+    /// The requests after index `at`: the bytes of each command, and `None` for each membership change.
     pub fn asked_behind(&self, at: LogIndex) -> impl Iterator<Item = Option<&[u8]>> {
-        let entries = self.shelf.entries().filter(move |entry| entry.index > at.0);
+        let entries = self.cache.entries().filter(move |entry| entry.index > at.0);
         entries.map(|entry| (entry.get_entry_type() == EntryType::EntryNormal).then_some(entry.data.as_ref()))
     }
 
-    /// All entries behind a place, agreed on or not, for those who look at a log and do not go on with it. The
-    /// configuration is as of that place.
+    /// All entries after index `at`, committed or not, for inspection. `configuration` is the one at that index.
     pub fn entries_behind<'a>(
         &'a self,
         at: LogIndex,
         me: MemberId,
         configuration: &Configuration,
     ) -> Result<impl Iterator<Item = (Position, Found<'a>)> + use<'a>, LogError> {
-        let mut base = Shelf::default();
+        let mut base = LogCache::default();
         base.configure(wire::conf_state(configuration));
         let config = Config { id: me.number(), ..Config::default() };
         let mut node = RawNode::new(&config, base, &super::trace::logger()).map_err(|_| LogError::Unusable)?;
-        let entries = self.shelf.entries().filter(move |entry| entry.index > at.0);
+        let entries = self.cache.entries().filter(move |entry| entry.index > at.0);
         Ok(entries.map(move |entry| {
-            let found = match (entry.get_entry_type(), changed(&mut node, entry)) {
+            let found = match (entry.get_entry_type(), apply_change_entry(&mut node, entry)) {
                 (_, Some(configuration)) => Found::Change { configuration, context: &entry.context },
                 (EntryType::EntryNormal, None) => Found::Command(&entry.data),
-                // A change that can't be made changes nothing, for those who go on with the log too.
+                // An invalid change is a no-op, as it is on a running member.
                 (_, None) => Found::Command(&[]),
             };
             (position(entry), found)
@@ -136,16 +135,16 @@ fn position(entry: &Entry) -> Position {
     Position { index: LogIndex(entry.index), term: Term(entry.term) }
 }
 
-/// What an entry of a log that is looked at holds.
+/// The content of an inspected log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found<'a> {
-    /// A command; empty bytes are a leader's first entry.
+    /// A command. Empty bytes are a new leader's no-op entry.
     Command(&'a [u8]),
-    /// A change of the members.
+    /// A membership change.
     Change {
-        /// What it leads to.
+        /// The resulting configuration.
         configuration: Configuration,
-        /// The request that came with it; empty bytes are none.
+        /// The request attached to the change. Empty if there is none.
         context: &'a [u8],
     },
 }

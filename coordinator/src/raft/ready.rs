@@ -1,16 +1,16 @@
-//! One turn of the log, as stages that can only be walked in the right order.
+//! One iteration of the Raft Ready loop, as typestates that enforce the order of its steps.
 //!
-//! Owns the order: what a leader may say at once, then the disk, then what depends on the disk, then what follows from
-//! it. Each stage consumes the one before, and the messages that wait for the disk are not reachable until [`Persisted`]
-//! exists, which only the log's writer makes. (The order is that of the crate's documentation, and of §3.8 and §10.2.1
-//! of Ongaro's thesis.)
+//! The order is: send a leader's messages, write to disk, send the messages that depend on that write, and apply. Each
+//! stage consumes the previous one. Messages that must wait for the disk are accessible only from [`Persisted`], which
+//! only a successful log write creates. (The order follows the crate's documentation, and §3.8 and §10.2.1 of Ongaro's
+//! thesis.)
 //!
 //! ```text
-//!  Begun ── immediate() ──► out      a leader's, in parallel with its own disk
-//!    ├─ brings a state ─► Arriving ── install(log) ─┐
-//!    └─ brings none ────────────────────────────────┴─► Writable ── persist(log) ─┐
-//!         ┌───────────────────────────────────────────────────────────────────────┘
-//!         └─► Persisted ── messages ──► out      votes, acknowledgements
+//! Started ── immediate() ──► out      a leader's messages, in parallel with its own write
+//!   ├─ snapshot ─► PendingSnapshot ── install(log) ─┐
+//!   └─ no snapshot ─────────────────────────────────┴─► Writable ── persist(log) ─┐
+//!        ┌────────────────────────────────────────────────────────────────────────┘
+//!        └─► Persisted ── messages ──► out      votes, acknowledgements
 //!                └─ advance() ─► Advanced ── messages, committed
 //! ```
 
@@ -20,83 +20,84 @@ use strongroom_platform::mutant::{self, Mutant};
 
 use super::frame::Payload;
 use super::log::{Floor, Hard, Log, LogError};
-use super::shelf::Shelf;
+use super::shelf::LogCache;
 use super::wire::hard_from_raft;
 
-/// A turn that has begun: the node must not be touched before it is advanced.
-pub(super) struct Begun {
+/// An iteration that has started. The node must not be touched until the iteration is advanced.
+pub(super) struct Started {
     ready: Ready,
 }
 
-/// How a turn goes on, before anything of it is written.
+/// The next stage of an iteration, before anything is written.
 pub(super) enum Stage {
-    /// A state takes the place of log and state, first of all.
-    Arriving(Arriving),
-    /// There is nothing but entries, if there are any.
+    /// A snapshot must first replace the log and the state.
+    PendingSnapshot(PendingSnapshot),
+    /// There is no snapshot, only entries, if any.
     Writable(Writable),
 }
 
-/// A turn that brings a state, which is not installed yet.
-pub(super) struct Arriving {
+/// An iteration with a snapshot that is not installed yet.
+pub(super) struct PendingSnapshot {
     ready: Ready,
 }
 
-/// A turn whose entries and hard state are to be written.
+/// An iteration whose entries and hard state are not written yet.
 pub(super) struct Writable {
     ready: Ready,
     is_installed: bool,
 }
 
-/// A turn whose entries and hard state are durable.
+/// An iteration whose entries and hard state are durable.
 pub(super) struct Persisted {
     ready: Ready,
 }
 
-/// A turn that is over, but for what it says to apply.
+/// A finished iteration, with the messages still to send and the entries still to apply.
 pub(super) struct Advanced {
     pub(super) messages: Vec<Message>,
     pub(super) committed: Vec<Entry>,
 }
 
-impl Begun {
-    /// Begins a turn, if there is anything to do.
-    pub(super) fn of(node: &mut RawNode<Shelf>) -> Option<Self> {
+impl Started {
+    /// Starts an iteration, if the node has work.
+    pub(super) fn of(node: &mut RawNode<LogCache>) -> Option<Self> {
         node.has_ready().then(|| Self { ready: node.ready() })
     }
 
-    /// Messages that need not wait for the disk: those of a leader.
+    /// Takes the messages that need not wait for the disk, which are a leader's.
     pub(super) fn immediate(&mut self) -> Vec<Message> {
         self.ready.take_messages()
     }
 
-    /// Reads whose place in the log is known now.
+    /// Takes the reads whose read index is now known.
     pub(super) fn reads(&mut self) -> Vec<ReadState> {
         self.ready.take_read_states()
     }
 
-    /// What comes before the entries of this turn, if anything does.
+    /// Moves to the next stage, depending on whether there is a snapshot.
     pub(super) fn stage(self) -> Stage {
         let Self { ready } = self;
         if ready.snapshot().is_empty() {
             Stage::Writable(Writable { ready, is_installed: false })
         } else {
-            Stage::Arriving(Arriving { ready })
+            Stage::PendingSnapshot(PendingSnapshot { ready })
         }
     }
 }
 
-impl Arriving {
-    /// Facts of the state that arrives.
+impl PendingSnapshot {
+    /// The snapshot's metadata.
     pub(super) fn metadata(&self) -> &SnapshotMetadata {
         self.ready.snapshot().get_metadata()
     }
 
-    /// Switches to an installed state, which is durable under the floor's generation already, in one frame.
+    /// Switches the log to the snapshot in one frame. The snapshot must already be durable as the generation in
+    /// `floor`.
     pub(super) fn install(self, log: &mut Log, floor: Floor) -> Result<Writable, LogError> {
         let Self { ready } = self;
         if !mutant::is_active(Mutant::LogKeptAtInstall) {
             let hard = ready.hs().map_or(log.hard(), hard_from_raft);
-            // Entries that came with the snapshot are not written yet, and so is nothing known of their commit.
+            // Entries that came with the snapshot are not written yet, so the commit index must not cover them.
             let commit = hard.commit.min(floor.position.index);
             log.reset(Hard { commit, ..hard }, floor)?;
         }
@@ -105,14 +106,15 @@ impl Arriving {
 }
 
 impl Writable {
-    /// Messages that must wait for the disk, let out all the same.
+    /// Takes the messages that must wait for the disk, too early. Used only by a mutant.
     #[cfg(feature = "mutants")]
-    pub(super) fn promises(&mut self) -> Vec<Message> {
+    pub(super) fn take_unpersisted_messages(&mut self) -> Vec<Message> {
         self.ready.take_persisted_messages()
     }
 
-    /// Writes entries and hard state in one frame, or in several where they are many: then the commit index comes with
-    /// the last. A commit index alone is not worth a sync; it lasts once a later turn brings it, or something rests on it.
+    /// Writes the entries and hard state in one frame, or in several if they are large; only the last frame then
+    /// advances the commit index. A commit index alone is not synced: it becomes durable with a later iteration, or
+    /// when something depends on it.
     pub(super) fn persist(self, log: &mut Log) -> Result<Persisted, LogError> {
         let is_written_by_install = self.is_installed && self.ready.entries().is_empty();
         if self.ready.must_sync() && !is_written_by_install {
@@ -124,7 +126,7 @@ impl Writable {
     }
 }
 
-/// Bytes of entries in one frame, as far as a single entry allows.
+/// Maximum bytes of entries in one frame, unless a single entry is larger.
 const FRAME_BYTES: usize = 4 * 1024 * 1024;
 
 fn append(log: &mut Log, hard: Option<Hard>, entries: &[Entry]) -> Result<(), LogError> {
@@ -147,18 +149,18 @@ fn append(log: &mut Log, hard: Option<Hard>, entries: &[Entry]) -> Result<(), Lo
 }
 
 impl Persisted {
-    /// Messages that had to wait for the disk.
+    /// Takes the messages that had to wait for the disk.
     pub(super) fn messages(&mut self) -> Vec<Message> {
         self.ready.take_persisted_messages()
     }
 
-    /// Entries that were agreed on before this turn.
+    /// Takes the entries that were committed before this iteration.
     pub(super) fn committed(&mut self) -> Vec<Entry> {
         self.ready.take_committed_entries()
     }
 
-    /// Mirrors what is durable, and ends the turn.
-    pub(super) fn advance(mut self, node: &mut RawNode<Shelf>) -> Advanced {
+    /// Adds the durable entries to the log cache, and finishes the iteration.
+    pub(super) fn advance(mut self, node: &mut RawNode<LogCache>) -> Advanced {
         node.mut_store().append(&self.ready.take_entries());
         let mut light = node.advance_append(self.ready);
         Advanced { messages: light.take_messages(), committed: light.take_committed_entries() }

@@ -1,7 +1,7 @@
-//! The log's entries in memory, as the crate `raft` asks for them.
+//! The in-memory log cache, which implements the `raft` crate's `Storage`.
 //!
-//! Owns what lies behind the floor, mirrored from the disk after each write, and the snapshot that is ready to be sent.
-//! Nothing here is durable by itself: an entry is put on the shelf only after the log has it.
+//! Holds the entries after the compaction index, and the snapshot that is ready to send. The cache is not durable: an
+//! entry is added only after the log has written it.
 
 use std::collections::VecDeque;
 
@@ -13,32 +13,32 @@ use super::log::{Floor, Hard};
 use super::wire::hard_to_raft;
 use crate::id::Term;
 
-/// Entries behind the floor, without a gap.
+/// The contiguous entries after the compaction index.
 #[derive(Debug, Default)]
-pub(super) struct Shelf {
+pub(super) struct LogCache {
     hard: HardState,
     configuration: ConfState,
     floor: Floor,
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// What can be sent to a member that the entries can't reach any more.
+    /// The snapshot for members that are behind the compaction index.
     snapshot: Option<Snapshot>,
-    /// Somebody needs a snapshot newer than the one that is ready.
+    /// Whether a member needs a newer snapshot than the prepared one.
     is_snapshot_wanted: std::cell::Cell<bool>,
 }
 
-impl Shelf {
+impl LogCache {
     pub(super) fn new(hard: Hard, floor: Floor, entries: VecDeque<Entry>) -> Self {
         let bytes = entries.iter().map(size).sum();
         Self { hard: hard_to_raft(hard), floor, entries, bytes, ..Self::default() }
     }
 
-    /// Says who the members are, as of where the state stands. The crate asks once, when it is begun.
+    /// Sets the configuration at the applied index. The crate reads it once, when the node is created.
     pub(super) fn configure(&mut self, configuration: ConfState) {
         self.configuration = configuration;
     }
 
-    /// Mirrors entries that the log has taken: they replace those from the first one's index on.
+    /// Adds entries that the log has written. They replace all entries from the first one's index onwards.
     pub(super) fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         let kept = usize::try_from(first.index.saturating_sub(self.first())).unwrap_or(usize::MAX);
@@ -49,7 +49,7 @@ impl Shelf {
         self.entries.extend(entries.iter().cloned());
     }
 
-    /// Mirrors a raised floor.
+    /// Drops the entries up to a new compaction point.
     pub(super) fn compact(&mut self, floor: Floor) {
         let gone = usize::try_from(floor.position.index.0.saturating_sub(self.floor.position.index.0));
         for gone in self.entries.drain(..gone.unwrap_or(usize::MAX).min(self.entries.len())) {
@@ -58,7 +58,7 @@ impl Shelf {
         self.floor = floor;
     }
 
-    /// Mirrors a log that begins anew behind an installed state.
+    /// Drops all entries after a snapshot was installed.
     pub(super) fn reset(&mut self, floor: Floor, configuration: ConfState) {
         self.entries.clear();
         self.bytes = 0;
@@ -67,38 +67,38 @@ impl Shelf {
         self.snapshot = None;
     }
 
-    /// The entries behind the floor.
+    /// The entries after the compaction index.
     pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter()
     }
 
-    /// Bytes that the entries hold.
+    /// Total size of the entries.
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Puts a snapshot where those who need one get it.
+    /// Sets or clears the snapshot for members that need one.
     pub(super) fn offer(&mut self, snapshot: Option<Snapshot>) {
         self.snapshot = snapshot;
         self.is_snapshot_wanted.set(false);
     }
 
-    /// Says whether somebody needs a snapshot that is not there.
+    /// Whether a member needs a snapshot that is not prepared yet.
     pub(super) const fn is_snapshot_wanted(&self) -> bool {
         self.is_snapshot_wanted.get()
     }
 
-    /// The term of the entry at an index, if the shelf knows it.
+    /// The term of the entry at an index, if it is cached.
     pub(super) fn term_at(&self, index: u64) -> Option<u64> {
         if index == self.floor.position.index.0 {
             return Some(self.floor.position.term.0);
         }
-        self.place(index).and_then(|at| self.entries.get(at)).map(|entry| entry.term)
+        self.offset_of(index).and_then(|at| self.entries.get(at)).map(|entry| entry.term)
     }
 
-    /// The term of the entry at an index, and a hash over all of it.
+    /// The term and hash of the entry at an index.
     pub(super) fn fingerprint(&self, index: u64) -> Option<(Term, [u8; 32])> {
-        let entry = self.place(index).and_then(|at| self.entries.get(at))?;
+        let entry = self.offset_of(index).and_then(|at| self.entries.get(at))?;
         let mut hasher = blake3::Hasher::new();
         hasher.update(&[kind_to_byte(entry.get_entry_type())]);
         hasher.update(&(entry.context.len() as u64).to_be_bytes());
@@ -114,7 +114,7 @@ impl Shelf {
         self.floor.position.index.0 + self.entries.len() as u64
     }
 
-    fn place(&self, index: u64) -> Option<usize> {
+    fn offset_of(&self, index: u64) -> Option<usize> {
         usize::try_from(index.checked_sub(self.first())?).ok()
     }
 }
@@ -123,7 +123,7 @@ fn size(entry: &Entry) -> usize {
     entry.data.len() + entry.context.len() + size_of::<Entry>()
 }
 
-impl Storage for Shelf {
+impl Storage for LogCache {
     fn initial_state(&self) -> raft::Result<RaftState> {
         Ok(RaftState { hard_state: self.hard.clone(), conf_state: self.configuration.clone() })
     }
@@ -135,13 +135,13 @@ impl Storage for Shelf {
         max_size: impl Into<Option<u64>>,
         _context: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        let (Some(from), Some(to)) = (self.place(low), self.place(high)) else {
+        let (Some(from), Some(to)) = (self.offset_of(low), self.offset_of(high)) else {
             return Err(Error::Store(StorageError::Compacted));
         };
         if to > self.entries.len() || from > to {
             return Err(Error::Store(StorageError::Unavailable));
         }
-        // The crate asks for all that there is, and takes a batch: only that is copied.
+        // The crate requests the whole range but uses only one batch, so copy only that.
         let most = max_size.into().unwrap_or(u64::MAX);
         let mut bytes = 0_u64;
         let fitting = self.entries.range(from..to).take_while(|entry| {
@@ -171,7 +171,7 @@ impl Storage for Shelf {
         let is_enough = |snapshot: &&Snapshot| {
             let metadata = snapshot.get_metadata();
             let state = metadata.get_conf_state();
-            // A member that the snapshot does not know would not install it.
+            // A member that is not in the snapshot's configuration would not install it.
             let mut known = state.voters.iter().chain(&state.learners).chain(&state.voters_outgoing);
             metadata.index >= request_index
                 && metadata.index >= self.floor.position.index.0

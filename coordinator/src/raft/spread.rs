@@ -1,16 +1,16 @@
-//! Agreement across regions: what is agreed on lies in two of them.
+//! Cross-region commit: an entry commits only when it is stored in two regions.
 //!
-//! Owns the way to the crate's group commit. Its rule, for each half of a joint configuration by itself: the highest
-//! index that a majority has and that voters of two groups have; if all voters are of one group, that of the majority;
-//! and if a voter is of no known group and there are not two others, the lowest that any voter has. It only ever asks for
-//! more than a majority, so elections, which rest on majorities, lose nothing that was agreed on.
+//! This uses the `raft` crate's group commit, with one commit group per region. For each half of a joint configuration,
+//! the commit index is the highest index stored on a majority and in two groups. If all voters are in one group, it is
+//! the majority's index. If a voter has no group and there are not two other groups, it is the lowest index of any
+//! voter. The rule always requires at least a majority, so an election never loses a committed entry.
 //!
-//! **What the rule being off means for what waits** is for [`Group::majority_has`] to say: the crate agrees at once on all
-//! that a majority has when its rule is turned off, whatever that is. So it is turned off only when a majority has the
-//! order itself, in an entry of the leader's term or in front of one: then nothing is agreed on before the order is.
+//! **Turning the rule off** makes the crate immediately commit everything that a majority has. So the rule is turned
+//! off only when [`Group::majority_has`] the command itself, in or before an entry of the leader's term. No pending
+//! entry then commits before the command does.
 //!
-//! Groups are kept in memory, and a voter that was just taken in has none: the leader's member assigns them anew whenever
-//! it leads, the members change, or one of them moves.
+//! Commit groups are kept in memory, and a newly added voter has none. The member reassigns them whenever it becomes
+//! the leader, the membership changes, or a member's region changes.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -22,14 +22,15 @@ use strongroom_platform::mutant::{self, Mutant};
 use super::group::{Group, Role};
 use crate::id::{LogIndex, MemberId};
 
-/// In which region each member lies, as numbers that mean nothing else.
+/// The region of each member, as an arbitrary number.
 pub type RegionNumbers = BTreeMap<MemberId, NonZeroU64>;
 
-/// Bytes of entries that are looked at together.
+/// Bytes of entries read at a time.
 const PAGE_BYTES: u64 = 1024 * 1024;
 
 impl Group {
-    /// Agrees across these regions from here on, or by any majority. What waits for less than that is agreed on at once.
+    /// Commits across these regions from now on, or by any majority if `None`. Entries that meet the new rule commit
+    /// immediately.
     pub fn commit_across(&mut self, regions: Option<&RegionNumbers>) {
         let raft = &mut self.node.raft;
         let regions = regions.filter(|_| !mutant::is_active(Mutant::CommitInOneRegion));
@@ -37,25 +38,26 @@ impl Group {
             raft.enable_group_commit(false);
             return;
         };
-        // First the rule, then the groups: in between nothing is agreed on too early.
+        // Enable the rule before changing the groups, so that nothing commits too early in between.
         raft.enable_group_commit(true);
         raft.clear_commit_group();
         let groups: Vec<(u64, u64)> = regions.iter().map(|(id, region)| (id.number(), region.get())).collect();
         raft.assign_commit_groups(&groups);
     }
 
-    /// Whether this member leads and has applied an entry of its own term, and with it all that was agreed on before.
+    /// Whether this member is the leader and has applied an entry of its own term, and so all earlier committed
+    /// entries.
     pub fn has_applied_own_term(&self) -> bool {
         self.standing().role == Role::Leader && self.node.raft.apply_to_current_term()
     }
 
-    /// Whether a change of the members is agreed on or may be, and is not applied.
+    /// Whether a membership change is in the log but not applied yet, committed or not.
     pub fn has_pending_change(&self) -> bool {
         self.node.raft.has_pending_conf()
     }
 
-    /// Whether a leader may agree by any majority on all up to this entry and beyond, at once: a majority has it, and has
-    /// an entry of the leader's own term (Ongaro §3.6.2). Asking agrees on nothing.
+    /// Whether a simple majority could commit `index` now: a majority has that entry and an entry of the leader's own
+    /// term (Ongaro §3.6.2). This check commits nothing.
     pub fn majority_has(&mut self, index: LogIndex) -> bool {
         let raft = &mut self.node.raft;
         let is_across = raft.group_commit();
@@ -66,15 +68,15 @@ impl Group {
         reached >= index.0 && raft.raft_log.term(reached).is_ok_and(|term| term == raft.term)
     }
 
-    /// Whether all that is agreed on lies across the regions that the log was told of; so it does if there are none.
-    /// What was agreed on under another rule may not, until more members have it.
+    /// Whether all committed entries are replicated across the configured regions; always true if none are set. Entries
+    /// committed under another rule may not be, until more members have them.
     pub fn lies_across(&mut self) -> bool {
         let raft = &mut self.node.raft;
         !raft.group_commit() || raft.mut_prs().maximal_committed_index().0 >= raft.raft_log.committed
     }
 
-    /// Looks at the requests that are in the log behind an entry, in their order, those that come with a change of the
-    /// members among them. Says whether all could be looked at.
+    /// Visits the requests after `index` in log order, including those attached to membership changes. Returns whether
+    /// all of them could be read.
     pub fn requests_behind(&self, index: LogIndex, mut look: impl FnMut(LogIndex, &[u8])) -> bool {
         let log = &self.node.raft.raft_log;
         let mut next = index.0.saturating_add(1);

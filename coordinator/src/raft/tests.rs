@@ -1,4 +1,4 @@
-//! Groups alone: one that leads by itself, and members that hear nothing but rubbish.
+//! Tests of a single Raft node: as a sole leader, and receiving arbitrary messages.
 
 use std::sync::Arc;
 
@@ -18,16 +18,16 @@ fn id(number: u64) -> MemberId {
     MemberId::from_number(number).unwrap()
 }
 
-/// What a group did, and no more.
+/// A handler that only records effects.
 #[derive(Default)]
-struct Notes {
+struct Recorder {
     sent: Vec<(MemberId, LogMessage)>,
     applied: Vec<(LogIndex, Vec<u8>)>,
     reads: Vec<(Vec<u8>, LogIndex)>,
     configurations: Vec<Configuration>,
 }
 
-impl Handler for Notes {
+impl Handler for Recorder {
     type Error = LogError;
 
     fn send(&mut self, to: MemberId, message: LogMessage) {
@@ -58,7 +58,7 @@ impl Handler for Notes {
     }
 }
 
-/// A member with a disk of its own; it is number 1 of as many voters.
+/// Creates member 1 of `voters` voters, on its own disk.
 fn group(voters: u64) -> (Group, Arc<dyn Disk>) {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     let identity = LogIdentity { cluster: ClusterId([1; 16]), member: id(1) };
@@ -72,49 +72,49 @@ fn group(voters: u64) -> (Group, Arc<dyn Disk>) {
     (group, disk)
 }
 
-fn tick(group: &mut Group, notes: &mut Notes, ticks: u32) {
+fn tick(group: &mut Group, recorder: &mut Recorder, ticks: u32) {
     for _ in 0..ticks {
         group.tick().unwrap();
-        group.turn(notes).unwrap();
+        group.turn(recorder).unwrap();
     }
 }
 
 #[test]
 fn a_group_of_one_leads_and_applies_in_order() {
     let (mut group, _disk) = group(1);
-    let mut notes = Notes::default();
+    let mut recorder = Recorder::default();
     assert_eq!(group.propose(b"early".to_vec()), Err(Unproposed::NotLeader { leader: None }));
-    tick(&mut group, &mut notes, 25);
+    tick(&mut group, &mut recorder, 25);
     assert_eq!(group.standing().role, Role::Leader);
     let first = group.propose(b"one".to_vec()).unwrap();
     let second = group.propose(b"two".to_vec()).unwrap();
     group.read(b"token".to_vec()).unwrap();
-    group.turn(&mut notes).unwrap();
-    let tail: Vec<_> = notes.applied.iter().rev().take(2).rev().cloned().collect();
+    group.turn(&mut recorder).unwrap();
+    let tail: Vec<_> = recorder.applied.iter().rev().take(2).rev().cloned().collect();
     assert_eq!(tail, [(first.index, b"one".to_vec()), (second.index, b"two".to_vec())]);
-    assert_eq!(notes.reads.len(), 1);
-    assert!(notes.sent.is_empty());
+    assert_eq!(recorder.reads.len(), 1);
+    assert!(recorder.sent.is_empty());
 }
 
 #[test]
-fn a_member_of_three_says_nothing_that_is_not_on_its_disk() {
+fn pre_vote_does_not_persist_a_new_term() {
     let (mut group, disk) = group(3);
-    let mut notes = Notes::default();
-    tick(&mut group, &mut notes, 60);
+    let mut recorder = Recorder::default();
+    tick(&mut group, &mut recorder, 60);
     assert_eq!(group.standing().role, Role::Candidate);
-    // It asks whether it would be elected, and for no vote: so nothing of a new term is on the disk yet.
+    // It only requests pre-votes, so no new term is on disk yet.
     drop(group);
     let identity = LogIdentity { cluster: ClusterId([1; 16]), member: id(1) };
     assert_eq!(OpenedLog::open(&disk, identity, SEGMENT_BYTES).unwrap().hard().term, Term(1));
 }
 
 #[test]
-fn a_member_that_forgot_is_told_so_by_a_leader_with_nothing_new() {
+fn heartbeats_of_an_idle_leader_reveal_lost_entries() {
     let (mut group, _disk) = group(3);
-    let mut notes = Notes::default();
+    let mut recorder = Recorder::default();
     let heartbeat = LogMessage { kind: 6, term: 2, commit: 9, ..LogMessage::default() };
     assert_eq!(group.receive(id(2), heartbeat.clone(), true), Ok(()));
-    group.turn(&mut notes).unwrap();
+    group.turn(&mut recorder).unwrap();
     let standing = group.standing();
     assert_eq!((standing.leader, standing.committed), (Some(id(2)), LogIndex(1)));
     let amnesia = Verdict::Amnesia { known: LogIndex(9), last: LogIndex(1) };
@@ -169,16 +169,16 @@ prop_compose! {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
-    /// A snapshot that Raft accepts is installed by the notes; everything else must be refused or borne.
+    /// The recorder installs any snapshot that Raft accepts. Every other message must be rejected or tolerated.
     #[test]
-    fn no_message_of_a_peer_ends_the_process(
+    fn no_peer_message_causes_a_panic(
         voters in 1..4_u64,
         steps in proptest::collection::vec((1..5_u64, messages(), 0..12_u32, any::<bool>()), 1..40),
     ) {
         let (mut group, _disk) = group(voters);
-        let mut notes = Notes::default();
+        let mut recorder = Recorder::default();
         for (from, message, ticks, proposes) in steps {
-            tick(&mut group, &mut notes, ticks);
+            tick(&mut group, &mut recorder, ticks);
             if proposes {
                 group.propose(b"x".to_vec()).ok();
                 group.read(b"r".to_vec()).ok();
@@ -186,7 +186,7 @@ proptest! {
             if from != 1 && group.receive(id(from), message, true).is_err() {
                 continue;
             }
-            group.turn(&mut notes).unwrap();
+            group.turn(&mut recorder).unwrap();
         }
     }
 }

@@ -1,34 +1,34 @@
-//! How long a member waits, in ticks.
+//! Raft timeouts, in ticks.
 //!
-//! Owns the election timeouts and their jitter. The jitter is drawn from a seed that each member has for itself, and
-//! anew whenever the member's term, role or leader changes, so that two members that collide do not collide again.
+//! Election timeouts are randomised from a per-member seed. A new one is drawn whenever the member's term, role or
+//! leader changes, so that two members whose elections collide do not collide again.
 
-/// The group's rhythm. A tick is what the shell makes of it.
+/// Heartbeat and election timing. The caller defines the length of a tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// Ticks between two heartbeats of a leader.
     pub heartbeat_ticks: u32,
-    /// The shortest time without a leader after which a member campaigns.
+    /// The minimum election timeout.
     pub election_ticks_min: u32,
-    /// The longest, which is never reached.
+    /// The maximum election timeout, exclusive.
     pub election_ticks_max: u32,
 }
 
 impl Timing {
-    /// For members that reach each other within a few milliseconds, at ticks of 50 ms: elections after 0.5 to 1 s.
+    /// For a few milliseconds of latency between members, and ticks of 50 ms: elections after 0.5 to 1 s.
     pub const LAN: Self = Self { heartbeat_ticks: 2, election_ticks_min: 10, election_ticks_max: 20 };
-    /// For members that are up to 200 ms apart, at ticks of 100 ms: elections after 2 to 4 s.
+    /// For up to 200 ms of latency between members, and ticks of 100 ms: elections after 2 to 4 s.
     pub const WAN: Self = Self { heartbeat_ticks: 3, election_ticks_min: 20, election_ticks_max: 40 };
 }
 
-/// The draw of election timeouts.
+/// A seeded generator of election timeouts.
 #[derive(Clone, Debug)]
 pub(super) struct Jitter {
     timing: Timing,
     seed: u64,
     seen: (u64, u8, u64),
     draws: u64,
-    /// What was drawn last.
+    /// The current timeout.
     ticks: u32,
 }
 
@@ -39,7 +39,7 @@ impl Jitter {
         jitter
     }
 
-    /// The timeout for a member in this term and role under this leader.
+    /// Returns the election timeout for this term, role and leader.
     pub(super) fn election_ticks(&mut self, term: u64, role: u8, leader: u64) -> u32 {
         if self.seen != (term, role, leader) {
             self.seen = (term, role, leader);
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_timeout_lasts_as_long_as_its_reign_and_is_a_function_of_the_seed() {
+    fn timeout_is_stable_within_a_term_and_determined_by_the_seed() {
         let draws = |seed| {
             let mut jitter = Jitter::new(Timing::LAN, seed);
             (1..100)

@@ -1,11 +1,10 @@
-//! The words of the crate `raft` in our log.
+//! Forwards the `raft` crate's `slog` output to `tracing`.
 //!
-//! Owns the drain from its logger to `tracing`. Only what is worth a person's time passes: its notes on every message
-//! would drown the rest.
+//! Its debug and trace records are dropped, because there is one for every message.
 
 use slog::{Drain, Level, Logger, Never, OwnedKVList, Record};
 
-/// The logger that the crate is given.
+/// Returns the logger to pass to the crate.
 pub(super) fn logger() -> Logger {
     Logger::root(ToTracing, slog::o!())
 }

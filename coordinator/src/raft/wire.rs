@@ -1,7 +1,7 @@
-//! Messages of the crate `raft` as our own, and back.
+//! Converts between the `raft` crate's messages and our wire types.
 //!
-//! Owns the mapping, field by field. Nothing from the network reaches the decoder that the crate brings with it; what
-//! comes in is our own prost type, and whether it makes sense is for [`super::ingress`] to say.
+//! The mapping is field by field, so network data never reaches the crate's own protobuf decoder. Incoming messages are
+//! decoded as our own prost types, and [`super::ingress`] validates them.
 
 use std::collections::BTreeSet;
 
@@ -13,16 +13,16 @@ use super::log::Hard;
 use crate::id::{LogIndex, MemberId, Term};
 use crate::state::Configuration;
 
-/// A message that has no meaning.
+/// A wire message that can't be converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid message from a peer: {what}")]
 pub struct Meaningless {
-    /// The part that makes no sense.
+    /// The invalid part.
     pub what: &'static str,
 }
 
-/// The kinds that travel between members, with their number on the wire. Proposals, reads and transfers never travel:
-/// whoever wants one asks the leader.
+/// The message types that members exchange, with their wire numbers. Proposals, reads and transfer requests are never
+/// forwarded through Raft: callers send them to the leader.
 const KINDS: &[(MessageType, u32)] = &[
     (MessageType::MsgAppend, 1),
     (MessageType::MsgAppendResponse, 2),
@@ -36,7 +36,7 @@ const KINDS: &[(MessageType, u32)] = &[
     (MessageType::MsgRequestPreVoteResponse, 10),
 ];
 
-/// A message of ours for the wire; nothing for kinds that stay at home.
+/// Converts a message for the wire. Returns `None` for local-only types.
 pub(super) fn to_wire(mut message: Message) -> Option<v1::LogMessage> {
     let kind = message.get_msg_type();
     let (_, kind) = KINDS.iter().find(|(known, _)| *known == kind)?;
@@ -59,7 +59,7 @@ pub(super) fn to_wire(mut message: Message) -> Option<v1::LogMessage> {
     })
 }
 
-/// A message from the wire.
+/// Converts a message from the wire.
 pub(super) fn from_wire(wire: v1::LogMessage, from: MemberId, to: MemberId) -> Result<Message, Meaningless> {
     let kind = KINDS.iter().find(|(_, number)| *number == wire.kind).ok_or(Meaningless { what: "kind" })?;
     let mut message = Message::default();
@@ -88,7 +88,7 @@ pub(super) fn from_wire(wire: v1::LogMessage, from: MemberId, to: MemberId) -> R
     Ok(message)
 }
 
-/// Whether only one that leads, campaigns or is about to says this.
+/// Whether only a leader, a candidate or a pre-candidate sends this message.
 pub fn is_from_leader_or_candidate(message: &v1::LogMessage) -> bool {
     let kind = KINDS.iter().find(|(_, number)| *number == message.kind).map(|(kind, _)| *kind);
     let is_answer = |kind| {
@@ -113,7 +113,7 @@ fn entry_from_wire(wire: v1::LogEntry, index: u64) -> Result<Entry, Meaningless>
 }
 
 fn snapshot_to_wire(snapshot: &Snapshot) -> v1::SnapshotFacts {
-    // The facts that Raft does not know travel in the snapshot's data, in their wire form.
+    // Metadata that Raft has no fields for is carried in the snapshot's data, in its wire encoding.
     let mut facts: v1::SnapshotFacts = prost::Message::decode(snapshot.get_data()).unwrap_or_default();
     let metadata = snapshot.get_metadata();
     facts.index = metadata.index;
@@ -122,7 +122,7 @@ fn snapshot_to_wire(snapshot: &Snapshot) -> v1::SnapshotFacts {
     facts
 }
 
-/// A snapshot as Raft knows it: the other facts are its data.
+/// Converts snapshot metadata to a Raft snapshot, whose data holds the remaining metadata.
 pub(super) fn snapshot_from_wire(facts: &v1::SnapshotFacts) -> Result<Snapshot, Meaningless> {
     let configuration = facts.configuration.as_ref().ok_or(Meaningless { what: "configuration" })?;
     let mut snapshot = Snapshot::default();
@@ -134,7 +134,7 @@ pub(super) fn snapshot_from_wire(facts: &v1::SnapshotFacts) -> Result<Snapshot, 
     Ok(snapshot)
 }
 
-/// A configuration for the wire.
+/// Converts a configuration for the wire.
 pub fn configuration_to_wire(configuration: &Configuration) -> v1::Configuration {
     v1::Configuration {
         voters: numbers(&configuration.voters),
@@ -145,7 +145,7 @@ pub fn configuration_to_wire(configuration: &Configuration) -> v1::Configuration
     }
 }
 
-/// A configuration from the wire.
+/// Converts a configuration from the wire.
 pub fn configuration_from_wire(wire: &v1::Configuration) -> Result<Configuration, Meaningless> {
     Ok(Configuration {
         voters: members(&wire.voters)?,
@@ -164,7 +164,7 @@ fn members(numbers: &[u64]) -> Result<BTreeSet<MemberId>, Meaningless> {
     numbers.iter().map(|number| MemberId::from_number(*number).ok_or(Meaningless { what: "member" })).collect()
 }
 
-/// A configuration as Raft knows it.
+/// Converts a configuration to the `raft` crate's type.
 pub(super) fn conf_state(configuration: &Configuration) -> ConfState {
     ConfState {
         voters: numbers(&configuration.voters),
@@ -176,7 +176,7 @@ pub(super) fn conf_state(configuration: &Configuration) -> ConfState {
     }
 }
 
-/// A configuration of Raft as ours.
+/// Converts a configuration from the `raft` crate's type.
 pub(super) fn configuration(state: &ConfState) -> Configuration {
     let members = |numbers: &[u64]| numbers.iter().filter_map(|number| MemberId::from_number(*number)).collect();
     Configuration {
@@ -188,7 +188,7 @@ pub(super) fn configuration(state: &ConfState) -> Configuration {
     }
 }
 
-/// A hard state as Raft knows it.
+/// Converts a hard state to the `raft` crate's type.
 pub(super) fn hard_to_raft(hard: Hard) -> HardState {
     HardState {
         term: hard.term.0,
@@ -198,7 +198,7 @@ pub(super) fn hard_to_raft(hard: Hard) -> HardState {
     }
 }
 
-/// A hard state of Raft as ours.
+/// Converts a hard state from the `raft` crate's type.
 pub(super) fn hard_from_raft(state: &HardState) -> Hard {
     Hard { term: Term(state.term), vote: MemberId::from_number(state.vote), commit: LogIndex(state.commit) }
 }

@@ -1,13 +1,12 @@
-//! The state of a group as one file, apart from any engine: what is kept in depots for the day when all members are gone.
+//! A backup of the cluster's state in one engine-independent file. Depots store it in case all members are lost.
 //!
-//! It begins as `strongroom_core::kept_state` says, and goes on with the rows in their portable form.
+//! The file starts with the header of `strongroom_core::kept_state`, followed by the rows in the portable format.
 //!
-//! Owns what the header says and what it proves: it has the digest of the rows, and that of the machine's
-//! own notes among them, which say where the state stands, at what time, and who belongs to the group. Both are counted
-//! when the rows are written and anew when they are read, so that no byte of a row can change. The header itself is not
-//! signed: a backup proves that it is whole, and the audit log in it, by its checkpoints, whose it is. It is not
-//! sealed either: the state holds no content of records, no names below sources and no secret, and may cross borders as
-//! the log does.
+//! The header has two digests: one of the rows, and one of the state machine's metadata rows (position, time and
+//! membership). Both are computed on writing and again on reading, so any change to a row is detected. The header is
+//! not signed: the digests prove integrity, and the checkpoints of the audit log in the backup prove its origin. The
+//! file is not encrypted either, because the state contains no record content, no names inside sources and no secrets,
+//! and may cross borders like the log.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
@@ -28,30 +27,30 @@ use crate::state::cluster::forced_bootstrap::RefoundedFrom;
 use crate::state::{Base, Layer, Machine, MemoryBase, StateDigest, Unreadable};
 use crate::store::{Store, StoreError};
 
-/// What the state in a backup is.
+/// Describes the state in a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
-    /// The group, in hexadecimal digits.
+    /// The cluster's id, in hexadecimal.
     pub cluster: String,
     /// The epoch.
     pub epoch: ClusterEpoch,
-    /// The member that founded the group the last time.
+    /// The member that started the epoch.
     pub founder: MemberId,
-    /// The member that wrote it.
+    /// The member that wrote the backup.
     pub member: MemberId,
-    /// Where the state stands.
+    /// The state's log position.
     pub position: Position,
-    /// Its digest, in hexadecimal digits.
+    /// The state's digest, in hexadecimal.
     pub digest: String,
-    /// The digest of the machine's own notes in it: place, time and configuration; in hexadecimal digits.
+    /// The digest of the state machine's metadata (position, time and configuration), in hexadecimal.
     pub notes: String,
-    /// When it was written, by that member's wall clock, for people.
+    /// When the backup was written, by that member's wall clock. Informational only.
     pub taken: WallTime,
 }
 
 impl Header {
-    /// What a new epoch takes from this backup.
+    /// Returns the starting point of a new epoch based on this backup.
     pub fn heritage(&self) -> Result<Heritage, BackupError> {
         let damaged = || BackupError::Damaged { what: "its header" };
         let (mut cluster, mut digest) = ([0; 16], [0; 32]);
@@ -72,7 +71,7 @@ impl Header {
         })
     }
 
-    /// Whether these are all rows of the state, and no others.
+    /// Whether the rows' digests match the header.
     fn is_of(&self, counted: &Carried) -> bool {
         counted.digest().to_string() == self.digest && counted.notes().to_string() == self.notes
     }
@@ -84,25 +83,25 @@ pub enum BackupError {
     /// The file can't be read or written.
     #[error("the backup can't be read or written")]
     Io(#[source] io::Error),
-    /// The file is no backup of a state.
+    /// The file is not a state backup.
     #[error("this is not a backup of a coordinator's state")]
     Foreign,
-    /// The file is of another version.
+    /// The file's format version is not supported.
     #[error("the backup has unsupported version {version}")]
     Version {
-        /// Its version.
+        /// The file's version.
         version: u8,
     },
-    /// The file is damaged, or not all of it is there.
+    /// The file is corrupt or truncated.
     #[error("the backup is damaged: {what}")]
     Damaged {
         /// What is wrong.
         what: &'static str,
     },
-    /// The rows are not those of the digests that were promised: the state is damaged where it was read from.
+    /// The rows do not match the expected digests, so the state being backed up is corrupt.
     #[error("the rows of the state do not match its digests")]
     OtherRows,
-    /// A row of the state can't be read, or is longer than a backup takes.
+    /// A row of the state can't be read, or exceeds the size limit.
     #[error("the state can't be read")]
     State(#[source] Option<Unreadable>),
 }
@@ -137,13 +136,13 @@ impl From<PortableError> for BackupError {
     }
 }
 
-/// Writes a state. The pages are all of its rows in key order, the machine's notes among them.
+/// Writes a backup. `pages` must yield all rows in key order, including the state machine's metadata.
 pub fn write(
     out: &mut dyn Write,
     header: &Header,
     pages: impl Iterator<Item = Result<RawRows, Unreadable>>,
 ) -> Result<(), BackupError> {
-    // A header of ids and numbers can always be written.
+    // Serialising a header of ids and numbers can't fail.
     let json = serde_json::to_vec(header).map_err(|_| BackupError::State(None))?;
     write_header(out, &json)?;
     let mut rows = RowsWriter::new(out)?;
@@ -156,7 +155,7 @@ pub fn write(
     Ok(rows.finish()?)
 }
 
-/// Reads a backup to its end. Gives what it is, and of its rows those few that a recovery asks for.
+/// Reads a whole backup. Returns its header and the few rows that a recovery needs.
 pub fn look(from: impl Read) -> Result<(Header, Rows), BackupError> {
     let mut reader = Reader::open(from)?;
     let base = MemoryBase::default();
@@ -171,7 +170,7 @@ pub fn look(from: impl Read) -> Result<(Header, Rows), BackupError> {
     Ok((reader.header, Rows::over(Arc::new(base), digest)))
 }
 
-/// Writes the state that lies in a copy of its file.
+/// Writes a backup from a copy of the state's database file.
 pub fn write_copy(
     out: &mut dyn Write,
     disk: &dyn Disk,
@@ -197,26 +196,27 @@ pub fn write_copy(
     Ok(header)
 }
 
-/// A backup that is being read.
+/// Reads a backup.
 pub struct Reader<R: Read> {
     header: Header,
     rows: RowsReader<R>,
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads what the state is.
+    /// Reads the header.
     pub fn open(mut from: R) -> Result<Self, BackupError> {
         let json = read_header(&mut from)?;
         let header = serde_json::from_slice(&json).map_err(|_| BackupError::Damaged { what: "its header" })?;
         Ok(Self { header, rows: RowsReader::new(from)? })
     }
 
-    /// What the state is.
+    /// The backup's header.
     pub const fn header(&self) -> &Header {
         &self.header
     }
 
-    /// The rows, page by page. That they are those of the header is known when the last page has come without an error.
+    /// The rows, page by page. They are verified against the header only once the last page is returned without an
+    /// error.
     pub fn pages(&mut self) -> impl Iterator<Item = Result<RawRows, BackupError>> {
         std::iter::from_fn(move || if self.rows.is_over() { None } else { Some(self.page()) })
     }

@@ -1,15 +1,14 @@
-//! Whose log a new epoch begins with, and what may be lost by it.
+//! Chooses the log with which a new epoch starts, and reports what may be lost.
 //!
-//! Owns the choice, which is a function of the surveys alone. Among sound survivors it is the log that Raft itself would
-//! elect: the highest last term, and of those the longest (Ongaro, "Consensus: Bridging Theory and Practice", 2014,
-//! §3.6.1). A survivor that is not sound is taken only when there is no other, and then the one whose state stands
-//! furthest.
+//! The choice depends only on the surveys. Among intact survivors it is the log that Raft would elect: the highest last
+//! term, then the longest (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.6.1). An unreliable survivor is
+//! chosen only if there is no intact one, and then it is the one with the most advanced state.
 //!
-//! **The guard.** Nothing is chosen while the members that are left could elect a leader by themselves (`plan/guard.rs`
-//! says when): then nothing may be lost, and they only need to be started. Somebody may order that they are forsaken all
-//! the same, when starting them does not help: the order is part of the plan, of what consent is given to, and of the
-//! record in the new group. Whose votes may be missing is asked of every configuration that may be in force: the newest
-//! that is known to be agreed on, and each later one in any log.
+//! **The guard.** The plan is refused while the survivors could elect a leader on their own (see `plan/guard.rs`),
+//! because starting them loses nothing. If starting them does not help, the operator can explicitly abandon them. That
+//! decision is part of the plan, of its confirmation digest, and of the new cluster's record. Missing voters are
+//! computed over every configuration that may be in force: the newest known to be committed, and each later one in any
+//! log.
 
 mod guard;
 mod refused;
@@ -71,24 +70,23 @@ pub struct Dropped {
 }
 
 impl Plan {
-    /// The plan for these survivors. It is refused if they could elect a leader by themselves.
+    /// Returns the plan for these survivors. Fails if they could elect a leader on their own.
     pub fn of(surveys: &[Survey]) -> Result<Self, PlanRefused> {
         let members = by_member(surveys)?;
         match guard::majority_of(&members) {
             Some(Majority { sound, voters }) => Err(PlanRefused::QuorumIsThere { sound: sound.len(), voters }),
-            None => Self::made(surveys, &members, BTreeSet::new()),
+            None => Self::build(surveys, &members, BTreeSet::new()),
         }
     }
 
-    /// The plan for these survivors, by the order of somebody who gives up those that could elect a leader, if they
-    /// could.
+    /// Returns the plan for these survivors, explicitly abandoning any that could elect a leader on their own.
     pub fn forsaking(surveys: &[Survey]) -> Result<Self, PlanRefused> {
         let members = by_member(surveys)?;
         let forsaken = guard::majority_of(&members).map(|majority| majority.sound).unwrap_or_default();
-        Self::made(surveys, &members, forsaken)
+        Self::build(surveys, &members, forsaken)
     }
 
-    fn made(
+    fn build(
         surveys: &[Survey],
         members: &BTreeMap<MemberId, &Survey>,
         forsaken: BTreeSet<MemberId>,
@@ -142,16 +140,16 @@ impl Plan {
         }
     }
 
-    /// What consent is given to: 32 hexadecimal digits that change with anything in the plan.
+    /// The digest with which the operator confirms the plan: 32 hexadecimal digits that depend on all of its content.
     pub fn digest(&self) -> String {
-        // A plan of numbers and texts can always be written.
+        // Serialising a plan of numbers and strings can't fail.
         let text = serde_json::to_vec(self).unwrap_or_default();
         let digest = blake3::hash(&text).to_hex();
         digest.chars().take(32).collect()
     }
 }
 
-/// The surveys of the newest founding.
+/// Returns the surveys of the newest epoch, by member.
 fn by_member(surveys: &[Survey]) -> Result<BTreeMap<MemberId, &Survey>, PlanRefused> {
     let newest = surveys.iter().max_by_key(|survey| survey.epoch).ok_or(PlanRefused::NoSurvivor)?;
     let mut by_member = BTreeMap::new();
@@ -173,15 +171,16 @@ fn by_member(surveys: &[Survey]) -> Result<BTreeMap<MemberId, &Survey>, PlanRefu
     Ok(by_member)
 }
 
-/// What makes one survivor better than another: soundness, then what Raft compares. The state of a sound one stands at
-/// the end of its log; of one that is not, only what its state has can be kept.
+/// Ranks a survivor: intact first, then by Raft's log comparison. An intact survivor's state is at the end of its log;
+/// for any other, only what its state contains can be kept.
 fn rank(survey: &Survey) -> (bool, u64, LogIndex, std::cmp::Reverse<MemberId>) {
     let stands = survey.stands;
     (survey.is_sound(), stands.term.0, stands.index, std::cmp::Reverse(survey.member))
 }
 
-/// The configurations of which one is in force: those as of the last entry that anybody knows to be agreed on, and all
-/// later ones. One that is not sound may know more than others, or say what never was: both are asked.
+/// Returns the configurations that may be in force: those at the highest known commit index, and all later ones. An
+/// unreliable survivor may know a higher index or report a false one, so the index is taken both with and without such
+/// survivors.
 fn in_force(members: &BTreeMap<MemberId, &Survey>) -> Vec<FoundConfiguration> {
     let newest = |is_asked: fn(&Survey) -> bool| {
         members.values().filter(|survey| is_asked(survey)).map(|survey| survey.agreed.index).max()
@@ -202,8 +201,8 @@ fn in_force(members: &BTreeMap<MemberId, &Survey>) -> Vec<FoundConfiguration> {
     found
 }
 
-/// What a survivor holds and the new epoch lacks: what the chosen one lacks, and of the chosen one what its state could
-/// not take in.
+/// Returns a survivor's entries that the new epoch lacks: those missing from the chosen log or, for the chosen survivor
+/// itself, those that its state could not apply.
 fn dropped(survey: &Survey, chosen: &Survey) -> Option<Dropped> {
     let (kept, last) = (kept(survey, chosen), survey.last().index);
     let unsettled = survey.unsettled.clone();
@@ -248,7 +247,7 @@ fn warnings(
     }
     let others = members.values().filter(|survey| survey.member != chosen.member);
     warnings.extend(others.flat_map(|survey| warnings_of(survey, chosen)));
-    warnings.extend(surveys.iter().filter(|survey| survey.epoch < chosen.epoch).map(is_over));
+    warnings.extend(surveys.iter().filter(|survey| survey.epoch < chosen.epoch).map(earlier_epoch_warning));
     warnings
 }
 
@@ -271,7 +270,7 @@ fn warnings_of(survey: &Survey, chosen: &Survey) -> Vec<String> {
     warnings
 }
 
-fn is_over(survey: &Survey) -> String {
+fn earlier_epoch_warning(survey: &Survey) -> String {
     format!("member {} belongs to the earlier epoch {}", survey.member, survey.epoch)
 }
 

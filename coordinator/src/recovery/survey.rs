@@ -1,7 +1,7 @@
-//! What a survivor's folder holds, in a form in which survivors are compared, and which people and programs read.
+//! A summary of a survivor's directory, used to compare survivors and shown to operators and scripts.
 //!
-//! Owns the form and nothing else. It decides nothing that the folder itself does not confirm when the new epoch is made
-//! from it.
+//! A survey is only a report. Whatever depends on it is checked against the directory again when the new epoch is
+//! created.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::id::{LogIndex, MemberId, Position, Term};
 use crate::state::Configuration;
 
-/// What one folder holds.
+/// A summary of one member's directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Survey {
     /// The cluster's id.
@@ -49,7 +49,7 @@ pub struct Survey {
     pub snapshots: u64,
 }
 
-/// What a log says.
+/// A summary of a member's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct LogSurvey {
     /// The highest term that the member has seen.
@@ -63,25 +63,25 @@ pub struct LogSurvey {
 pub struct FoundConfiguration {
     /// The index of that entry.
     pub at: LogIndex,
-    /// Who votes and who listens.
+    /// The voters and learners.
     #[serde(flatten)]
     pub members: Configuration,
 }
 
 impl Survey {
-    /// Whether what the member holds can be relied on: it could be started, and it was not found to have forgotten.
+    /// Whether the member's data is reliable: it has a log, could be started, and is not quarantined.
     pub const fn is_sound(&self) -> bool {
         self.log.is_some() && self.damage.is_none() && self.quarantine.is_none()
     }
 
-    /// Its last entry: that of the log, or that of the state where there is no log.
+    /// The position of the log's last entry, or of the state if there is no log.
     pub fn last(&self) -> Position {
         self.log.map_or(self.stands, |log| log.last)
     }
 
-    /// The last entry that this log and another one have in common. Two logs that have an entry of one place and one term
-    /// are the same up to there (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.5). What both have shed from
-    /// their logs was agreed on.
+    /// Returns the last index that this log and another have in common. Two logs with an entry of the same index and
+    /// term are identical up to that entry (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.5). Compacted
+    /// entries were committed, so they count as common.
     pub fn common(&self, other: &Self) -> LogIndex {
         let mut at = self.last().index.min(other.last().index);
         loop {
@@ -89,13 +89,13 @@ impl Survey {
             if ours.term == theirs.term {
                 return at;
             }
-            // The later term began after the other one: where it begins, they may still be the same.
+            // The logs may still match just before the later of the two terms begins.
             let later = if ours.term > theirs.term { ours } else { theirs };
             at = LogIndex(later.index.0.saturating_sub(1));
         }
     }
 
-    /// The first entry of the term that an entry is of, if the log goes back that far.
+    /// Returns the first entry of the term that contains `at`, if the log goes back that far.
     fn term_of(&self, at: LogIndex) -> Option<Position> {
         self.terms.iter().rev().find(|first| first.index <= at).copied()
     }
@@ -109,7 +109,7 @@ impl FoundConfiguration {
         !self.members.voters.is_empty() && halves.iter().filter(|half| !half.is_empty()).all(has_majority)
     }
 
-    /// Whose votes count, in either half.
+    /// The voters of both halves of the configuration.
     pub fn voters(&self) -> impl Iterator<Item = MemberId> {
         self.members.voters.union(&self.members.voters_outgoing).copied()
     }

@@ -1,13 +1,13 @@
-//! A member's folder, looked at without being opened: what it holds, as of its last entry.
+//! Read-only inspection of a stopped member's directory, up to its last log entry.
 //!
-//! Owns the look. The folder is read through an overlay, so that not even the clean-up of an ordinary start reaches it;
-//! no boot is counted and nothing is said in the member's name. The member must not run meanwhile: its lock is held until
-//! the look is over, where the medium can be written at all.
+//! The directory is read through an overlay disk, so not even the cleanup of a normal start modifies it. The boot
+//! number is not incremented and no message is sent. The member must not run meanwhile, so its lock is held throughout,
+//! unless the medium is read-only.
 //!
-//! Whether the member could be started is tried, in another overlay. Why it could not is the survivor's damage: one that
-//! can't be started is never taken for sound, whatever its files show. Of a damaged log, what stands before the damage is
-//! read like any other, so that it can be compared and, if there is nothing better, kept. What hinders the look itself is
-//! an error, and never damage.
+//! A trial start runs in a second overlay. If it fails, the cause is recorded as the survivor's damage, and the
+//! survivor is never treated as intact, whatever its files contain. A corrupt log is read up to the corruption, so that
+//! it can be compared and, if nothing better exists, used. An access error fails the inspection and never counts as
+//! damage.
 
 mod taken;
 
@@ -16,12 +16,12 @@ use std::sync::Arc;
 
 use strongroom_core::entropy::{Entropy, EntropyError};
 use strongroom_platform::disk::{Disk, DiskError, OverlayDisk};
-use taken::Taken;
+use taken::Replay;
 
 use super::chain;
 use super::survey::{LogSurvey, Survey};
 use crate::id::Term;
-use crate::member::{FolderLock, Heritage, Member, MemberConfig, MemberError, MemberIdentity, OpenError, is_hindrance};
+use crate::member::{FolderLock, Heritage, Member, MemberConfig, MemberError, MemberIdentity, OpenError, is_environment_error};
 use crate::raft::ReadLog;
 use crate::raft::log::LogIdentity;
 use crate::state::base::counters::{Counter, count};
@@ -30,25 +30,25 @@ use crate::state::cluster::forced_bootstrap::RefoundedFrom;
 use crate::state::{Base, Machine, Rows, Unreadable};
 use crate::store::{self, Store};
 
-/// Rows that are read at once.
+/// Number of rows per page.
 const ROWS_AT_ONCE: usize = 4_096;
 
-/// Why a folder can't be looked at.
+/// Why a directory can't be inspected.
 #[derive(Debug, thiserror::Error)]
 pub enum LookError {
-    /// The folder holds no member.
+    /// The directory contains no member.
     #[error("there is no member in this directory")]
     Absent,
-    /// The folder is in use: what is read of it would be a mixture.
+    /// The directory is in use, so the data read would be inconsistent.
     #[error("the member in this directory is running")]
     Running,
-    /// The folder has no state that can be opened.
+    /// The directory has no state that can be opened.
     #[error("no state in this directory can be opened")]
     NoState(#[source] Option<MemberError>),
-    /// Rights, descriptors or the medium keep the folder from being read: it may be whole.
+    /// Permissions, file descriptors or an I/O error prevent reading the directory. It may be intact.
     #[error("the directory can't be read, so its contents are unknown")]
     Hindered(#[source] OpenError),
-    /// What was read is no member's.
+    /// The directory's contents are not a valid member.
     #[error(transparent)]
     Open(OpenError),
 }
@@ -57,7 +57,7 @@ impl From<OpenError> for LookError {
     fn from(error: OpenError) -> Self {
         match error {
             OpenError::InUse => Self::Running,
-            error if is_hindrance(&error) => Self::Hindered(error),
+            error if is_environment_error(&error) => Self::Hindered(error),
             error => Self::Open(error),
         }
     }
@@ -81,20 +81,20 @@ impl From<Unreadable> for LookError {
     }
 }
 
-/// What a folder holds.
+/// The contents of a member's directory.
 pub struct Survivor {
     identity: MemberIdentity,
     quarantine: Option<String>,
     damage: Option<String>,
     log: Option<LogSurvey>,
     machine: Machine,
-    taken: Taken,
-    /// What is read later is what was found.
+    taken: Replay,
+    /// Keeps the directory unchanged for later reads.
     _lock: FolderLock,
 }
 
 impl Survivor {
-    /// Looks at a member's folder.
+    /// Inspects a member's directory.
     pub fn look(disk: &Arc<dyn Disk>, config: &MemberConfig) -> Result<Self, LookError> {
         let overlay: Arc<dyn Disk> = Arc::new(OverlayDisk::over(Arc::clone(disk)));
         let identity = MemberIdentity::read(overlay.as_ref())?.ok_or(LookError::Absent)?;
@@ -103,9 +103,9 @@ impl Survivor {
         let unstarted = try_to_start(disk, config)?;
         let (log, broken) = read_log(&overlay, &identity, config)?;
         let (mut machine, lost) = open_state(&overlay, log.as_ref().map(|log| log.floor().generation))?;
-        let mut taken = Taken::none(&machine);
+        let mut taken = Replay::none(&machine);
         let gap = match &log {
-            Some(log) if lost.is_none() => taken.take_in(&mut machine, log, &identity)?,
+            Some(log) if lost.is_none() => taken.replay_log(&mut machine, log, &identity)?,
             Some(log) => {
                 taken.list(log);
                 None
@@ -117,7 +117,7 @@ impl Survivor {
         Ok(Self { identity, quarantine, damage, log, machine, taken, _lock: lock })
     }
 
-    /// What the folder holds, for those who compare survivors.
+    /// Returns the summary by which survivors are compared.
     pub fn survey(&self) -> Result<Survey, Unreadable> {
         let rows = self.machine.rows();
         Ok(Survey {
@@ -140,7 +140,7 @@ impl Survivor {
         })
     }
 
-    /// What a new epoch takes from this folder.
+    /// Returns the starting point of a new epoch based on this directory.
     pub fn heritage(&self) -> Result<Heritage, Unreadable> {
         Ok(Heritage {
             cluster: self.identity.cluster,
@@ -155,38 +155,38 @@ impl Survivor {
         })
     }
 
-    /// Who the member is.
+    /// The member's identity.
     pub const fn identity(&self) -> &MemberIdentity {
         &self.identity
     }
 
-    /// The rows of the state, with all that the log adds.
+    /// The state's rows after the log is applied.
     pub const fn rows(&self) -> &Rows {
         self.machine.rows()
     }
 
-    /// All rows of the state as they are carried elsewhere, in key order.
+    /// All rows of the state in key order, for export.
     pub fn pages(&mut self) -> impl Iterator<Item = Result<RawRows, Unreadable>> {
-        // What the machine notes about itself joins the rows when they are frozen.
+        // Freezing adds the state machine's metadata to the rows.
         drop(self.machine.freeze());
         self.machine.rows().pages(ROWS_AT_ONCE)
     }
 }
 
-/// Why the member could not be started, if it could not. What a start would change is forgotten with its overlay.
+/// Tries to open the member in an overlay that discards all changes. Returns the cause if that fails.
 fn try_to_start(disk: &Arc<dyn Disk>, config: &MemberConfig) -> Result<Option<String>, LookError> {
     let overlay: Arc<dyn Disk> = Arc::new(OverlayDisk::over(Arc::clone(disk)));
-    // Whoever looks holds the lock already: this start takes one of its own.
+    // The inspection already holds the real lock, so the trial start gets its own lock file in the overlay.
     FolderLock::forget(overlay.as_ref())?;
-    Ok(match Member::open(&overlay, *config, &NoChance) {
-        // The quarantine is told for itself.
+    Ok(match Member::open(&overlay, *config, &ZeroEntropy) {
+        // A quarantine is reported separately.
         Ok(_) | Err(OpenError::Quarantined { .. }) => None,
-        Err(error) if is_hindrance(&error) => return Err(LookError::Hindered(error)),
+        Err(error) if is_environment_error(&error) => return Err(LookError::Hindered(error)),
         Err(error) => Some(chain(&error)),
     })
 }
 
-/// The log, or what stands before its damage, and what the damage is.
+/// Reads the log, or the part before its corruption. Also returns a description of any corruption.
 fn read_log(
     disk: &Arc<dyn Disk>,
     identity: &MemberIdentity,
@@ -197,29 +197,30 @@ fn read_log(
         Ok(log) => return Ok((Some(log), None)),
         Err(error) => OpenError::from(error),
     };
-    if is_hindrance(&error) {
+    if is_environment_error(&error) {
         return Err(LookError::Hindered(error));
     }
     let damage = chain(&error);
     match ReadLog::salvage(disk.as_ref(), of) {
         Ok(salvaged) => Ok((salvaged, Some(damage))),
-        Err(error) if is_hindrance(&error) => Err(LookError::Hindered(error.into())),
+        Err(error) if is_environment_error(&error) => Err(LookError::Hindered(error.into())),
         // There are no segments.
         Err(_) => Ok((None, Some(damage))),
     }
 }
 
-/// The member draws its election timeouts and no more, and there are no elections in an overlay.
-struct NoChance;
+/// An entropy source of zeros. The member uses entropy only for election timeouts, which do not matter in a trial
+/// start.
+struct ZeroEntropy;
 
-impl Entropy for NoChance {
+impl Entropy for ZeroEntropy {
     fn fill(&self, bytes: &mut [u8]) -> Result<(), EntropyError> {
         bytes.fill(0);
         Ok(())
     }
 }
 
-/// Opens the state that the log names, or the newest one that can be, and then says why it is not the named one.
+/// Opens the state that the log refers to, or else the newest readable one. Also returns the first error, if any.
 fn open_state(disk: &Arc<dyn Disk>, named: Option<u64>) -> Result<(Machine, Option<MemberError>), LookError> {
     let mut others = store::generations(disk.as_ref())?;
     others.retain(|generation| Some(*generation) != named);
@@ -228,7 +229,7 @@ fn open_state(disk: &Arc<dyn Disk>, named: Option<u64>) -> Result<(Machine, Opti
         let opened = Store::open(disk.as_ref(), &store::path(generation)).map_err(MemberError::from);
         match opened.and_then(|store| Ok(Machine::open(Arc::new(store) as Arc<dyn Base>)?)) {
             Ok(machine) => return Ok((machine, lost)),
-            Err(error) if is_hindrance(&error) => return Err(LookError::Hindered(error.into())),
+            Err(error) if is_environment_error(&error) => return Err(LookError::Hindered(error.into())),
             Err(error) => lost = lost.or(Some(error)),
         }
     }

@@ -1,4 +1,4 @@
-//! Groups that lost their quorum, or everything, and go on.
+//! Tests of recovery after a cluster has lost its quorum or all its disks.
 
 pub(crate) mod group;
 
@@ -28,7 +28,7 @@ fn look(disk: &Arc<dyn Disk>) -> Survivor {
     Survivor::look(disk, &CONFIG).unwrap()
 }
 
-/// All bytes below a folder, by path.
+/// Returns the contents of all files under a directory, by path.
 fn contents(disk: &dyn Disk, dir: &str) -> Vec<(String, Vec<u8>)> {
     let mut found = Vec::new();
     for entry in disk.list(dir).unwrap() {
@@ -42,7 +42,7 @@ fn contents(disk: &dyn Disk, dir: &str) -> Vec<(String, Vec<u8>)> {
     found
 }
 
-/// Copies of the state in a member's folder.
+/// Counts the temporary copies of the state in a member's directory.
 fn copies(disk: &Arc<dyn Disk>) -> usize {
     disk.list(store::DIR).unwrap().iter().filter(|entry| entry.name.ends_with(".staged")).count()
 }
@@ -59,13 +59,13 @@ fn refound_by(from: &Arc<dyn Disk>, to: &Arc<dyn Disk>, seed: u64) -> Result<Mem
 }
 
 #[test]
-fn a_group_of_three_that_lost_two_goes_on_with_all_that_the_third_has() {
+fn cluster_of_three_recovers_all_data_of_its_only_survivor() {
     let mut group = Group::of(3);
     for number in 0..20 {
         group.write(&format!("place-{number}"));
     }
     group.flush(0);
-    // The rest is in the log alone.
+    // The remaining writes are only in the log.
     for number in 20..30 {
         group.write(&format!("place-{number}"));
     }
@@ -84,40 +84,40 @@ fn a_group_of_three_that_lost_two_goes_on_with_all_that_the_third_has() {
     assert_eq!((identity.cluster.to_string(), identity.epoch), (survey.cluster, ClusterEpoch(2)));
     assert_ne!(identity.member, survey.member);
 
-    let mut anew = Group::over(vec![fresh]);
-    anew.write("place-30");
-    let machine = anew.member(0).machine();
+    let mut recovered = Group::over(vec![fresh]);
+    recovered.write("place-30");
+    let machine = recovered.member(0).machine();
     assert_eq!(names(machine.rows()).len(), 31);
     assert_eq!(machine.configuration(), &Configuration::single(identity.member));
     let row = query::refounding(machine.rows(), &ClusterEpoch(2)).unwrap().unwrap();
     assert_eq!((row.member, row.from), (identity.member, RefoundedFrom::Survivor(survey.member)));
     assert_eq!(row.last, survey.stands);
     assert_eq!(machine.rows().count_digest(64).unwrap(), machine.digest());
-    // The audit log goes on where it was, and says what happened.
+    // The audit log continues without a gap, and records the recovery.
     let events = query::audit_events(machine.rows(), strongroom_core::audit::LeafIndex(0), 1_000).unwrap().rows;
     assert_eq!(events.iter().filter(|(_, (_, event))| event.action.as_str() == "group.refound").count(), 1);
     assert_eq!(audit::head(machine.rows()).unwrap().size.0, events.len() as u64);
 }
 
 #[test]
-fn a_new_epoch_grows_again() {
+fn recovered_cluster_can_add_members() {
     let mut group = Group::of(3);
     group.write("one");
     let (disk, _) = group.lose_all_but(1);
     let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
     refound(&disk, &fresh).unwrap();
-    let mut anew = Group::over(vec![fresh]);
-    anew.write("two");
-    anew.grow();
-    anew.grow();
-    anew.write("three");
+    let mut recovered = Group::over(vec![fresh]);
+    recovered.write("two");
+    recovered.grow();
+    recovered.grow();
+    recovered.write("three");
     for member in 0..3 {
-        assert_eq!(names(anew.member(member).machine().rows()), ["one", "three", "two"]);
+        assert_eq!(names(recovered.member(member).machine().rows()), ["one", "three", "two"]);
     }
 }
 
 #[test]
-fn a_quorum_that_is_there_is_not_forsaken() {
+fn recovery_is_refused_while_a_quorum_survives() {
     let mut group = Group::of(3);
     group.write("one");
     let disks = group.stop();
@@ -126,12 +126,12 @@ fn a_quorum_that_is_there_is_not_forsaken() {
 }
 
 #[test]
-fn a_folder_that_holds_a_member_is_never_overwritten() {
+fn directory_with_a_member_is_never_overwritten() {
     let mut group = Group::of(1);
     group.write("one");
     let disks = group.stop();
     assert!(matches!(restored(&written(&disks[0]), &disks[0]), Err(RefoundError::Occupied)));
-    // What is being looked at is not used meanwhile.
+    // A directory can't be opened while it is being inspected.
     let survivor = look(&disks[0]);
     let opened = Member::open(&disks[0], CONFIG, &SimEntropy::from_seed(1));
     assert!(matches!(opened.map(drop), Err(OpenError::InUse)));
@@ -144,13 +144,13 @@ fn a_folder_that_holds_a_member_is_never_overwritten() {
 }
 
 #[test]
-fn a_folder_whose_log_is_damaged_is_still_looked_at() {
+fn directory_with_a_corrupt_log_can_be_inspected() {
     let mut group = Group::of(1);
     group.write("one");
     group.flush(0);
     group.write("two");
     let disks = group.stop();
-    // Everything of the log but its register is gone.
+    // Overwrite the start of every log file except the register.
     for entry in disks[0].list("log").unwrap().into_iter().filter(|entry| entry.name != "register") {
         let file = disks[0].open_update(&format!("log/{}", entry.name)).unwrap();
         file.write_at(0, &[0x5a; 4_096]).unwrap();
@@ -161,11 +161,11 @@ fn a_folder_whose_log_is_damaged_is_still_looked_at() {
     assert!(plan.warnings.iter().any(|it| it.contains("no surviving member is intact")), "{:?}", plan.warnings);
     let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
     refound(&disks[0], &fresh).unwrap();
-    let anew = Group::over(vec![fresh]);
-    assert_eq!(names(anew.member(0).machine().rows()), ["one"], "what was flushed is kept");
+    let recovered = Group::over(vec![fresh]);
+    assert_eq!(names(recovered.member(0).machine().rows()), ["one"], "what was flushed is kept");
 }
 
-/// Where the bytes of the log's only segment end.
+/// Returns the path of the log's first segment and the offset of its last non-zero byte.
 fn written_bytes(disk: &Arc<dyn Disk>) -> (String, usize) {
     let entry = disk.list("log").unwrap().into_iter().find(|entry| entry.name.ends_with("1.seg")).unwrap();
     let path = format!("log/{}", entry.name);
@@ -175,18 +175,18 @@ fn written_bytes(disk: &Arc<dyn Disk>) -> (String, usize) {
 }
 
 #[test]
-fn what_stands_before_the_damage_of_a_log_is_compared_and_kept() {
+fn entries_before_log_corruption_are_compared_and_kept() {
     let mut group = Group::of(1);
     group.write("one");
     group.flush(0);
     group.write("two");
     let disk = Arc::clone(group.disk(0));
-    let before = look_beside(&disk).survey().unwrap();
+    let before = look_while_running(&disk).survey().unwrap();
     let (path, sound) = written_bytes(&disk);
     group.write("three");
     group.write("four");
     let disks = group.stop();
-    // The frame behind that one is damaged, and those behind it are whole.
+    // Corrupt the next frame, and leave the later ones intact.
     let at = sound as u64 / 512 * 512 + 512 + 8;
     disks[0].open_update(&path).unwrap().write_at(at, &[0x5a; 8]).unwrap();
     let survivor = look(&disks[0]);
@@ -205,14 +205,14 @@ fn what_stands_before_the_damage_of_a_log_is_compared_and_kept() {
     assert_eq!(names(Group::over(vec![fresh]).member(0).machine().rows()), ["one", "two"]);
 }
 
-/// Looks at a member that runs, whose lock is somebody else's.
-fn look_beside(disk: &Arc<dyn Disk>) -> Survivor {
+/// Inspects a running member, ignoring its lock.
+fn look_while_running(disk: &Arc<dyn Disk>) -> Survivor {
     look(&(Arc::new(OverlayDisk::with_own_locks(Arc::clone(disk))) as Arc<dyn Disk>))
 }
 
-/// Whatever operation of a look is refused by the system: the look ends, and the member is not taken for damaged.
+/// An I/O error in any operation fails the inspection, and never marks the member as corrupt.
 #[test]
-fn what_hinders_a_look_is_never_taken_for_damage() {
+fn io_errors_during_inspection_are_not_corruption() {
     let mut group = Group::of(1);
     group.write("one");
     group.flush(0);
@@ -221,7 +221,7 @@ fn what_hinders_a_look_is_never_taken_for_damage() {
     let counting = Arc::new(FailpointDisk::counting(Arc::clone(&disks[0])));
     let sound = look(&(Arc::clone(&counting) as Arc<dyn Disk>)).survey().unwrap();
     assert!(sound.is_sound(), "{:?}", sound.damage);
-    // The end of a log is searched sector by sector: each kind of operation on each file is refused once.
+    // The log's tail is searched with many reads, so fail each kind of operation on each file only once.
     let mut tried = BTreeSet::new();
     for (at, what) in counting.log().into_iter().enumerate() {
         if !tried.insert((what.op, what.path.clone())) {
@@ -235,9 +235,9 @@ fn what_hinders_a_look_is_never_taken_for_damage() {
     assert!(tried.len() > 10);
 }
 
-/// A founding that dies at any operation leaves nothing that counts as a member, or the whole one.
+/// A recovery that fails at any operation leaves either no member or a complete one.
 #[test]
-fn slow_a_founding_that_dies_can_be_done_again() {
+fn slow_interrupted_recovery_can_be_retried() {
     let mut group = Group::of(1);
     group.write("one");
     let disks = group.stop();
@@ -258,8 +258,8 @@ fn slow_a_founding_that_dies_can_be_done_again() {
                 assert!(outcome.is_err(), "{fault:?} at {at}: what was reported is there");
                 refound(&disks[0], &after).unwrap();
             }
-            let anew = Group::over(vec![after]);
-            assert_eq!(names(anew.member(0).machine().rows()), ["one"], "{fault:?} at {at}");
+            let recovered = Group::over(vec![after]);
+            assert_eq!(names(recovered.member(0).machine().rows()), ["one"], "{fault:?} at {at}");
         }
     }
 }
@@ -292,7 +292,7 @@ fn restored(bytes: &[u8], to: &Arc<dyn Disk>) -> Result<MemberIdentity, RefoundE
 }
 
 #[test]
-fn a_group_whose_disks_are_all_lost_comes_back_from_its_backup() {
+fn cluster_without_disks_recovers_from_its_backup() {
     let mut group = Group::of(1);
     for number in 0..30 {
         group.write(&format!("place-{number}"));
@@ -301,40 +301,40 @@ fn a_group_whose_disks_are_all_lost_comes_back_from_its_backup() {
     let bytes = written(&disks[0]);
     let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
     let identity = restored(&bytes, &fresh).unwrap();
-    let mut anew = Group::over(vec![fresh]);
-    anew.write("place-30");
-    let rows = anew.member(0).machine().rows();
+    let mut recovered = Group::over(vec![fresh]);
+    recovered.write("place-30");
+    let rows = recovered.member(0).machine().rows();
     assert_eq!(names(rows).len(), 31);
     let row = query::refounding(rows, &identity.epoch).unwrap().unwrap();
     assert!(matches!(row.from, RefoundedFrom::Backup(_)));
 }
 
 #[test]
-fn a_copy_is_taken_of_a_group_that_goes_on() {
+fn running_cluster_can_be_backed_up() {
     let mut group = Group::of(3);
     group.write("one");
-    // A follower gives one as well as the leader does.
+    // Followers can make a copy as well as the leader.
     for member in 0..3 {
         group.flush(member);
         let copy = group.copy(member);
         let mut bytes = Vec::new();
         let identity = *group.member(member).identity();
         let header = backup::write_copy(&mut bytes, copy.disk(), copy.path(), &identity, WallTime(9)).unwrap();
-        // One more may lie there, for members that the log can't reach.
+        // There may be another copy, prepared as a Raft snapshot.
         let copied = copies(group.disk(member));
         drop(copy);
         assert_eq!(copies(group.disk(member)) + 1, copied, "it goes with whoever has it");
         assert_eq!(header.member, identity.member);
         let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
         restored(&bytes, &fresh).unwrap();
-        let anew = Group::over(vec![fresh]);
-        assert!(names(anew.member(0).machine().rows()).contains(&"one".to_owned()));
+        let recovered = Group::over(vec![fresh]);
+        assert!(names(recovered.member(0).machine().rows()).contains(&"one".to_owned()));
         group.write(&format!("after-{member}"));
     }
 }
 
 #[test]
-fn a_group_comes_back_more_than_once() {
+fn cluster_can_be_recovered_repeatedly() {
     let mut group = Group::of(1);
     group.write("one");
     let mut disks = group.stop();
@@ -342,16 +342,16 @@ fn a_group_comes_back_more_than_once() {
         let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(epoch));
         let identity = restored(&written(&disks[0]), &fresh).unwrap();
         assert_eq!(identity.epoch, ClusterEpoch(epoch));
-        let mut anew = Group::over(vec![fresh]);
-        anew.write(&format!("epoch-{epoch}"));
-        assert_eq!(anew.member(0).standing().role, Role::Leader);
-        disks = anew.stop();
+        let mut recovered = Group::over(vec![fresh]);
+        recovered.write(&format!("epoch-{epoch}"));
+        assert_eq!(recovered.member(0).standing().role, Role::Leader);
+        disks = recovered.stop();
     }
     assert_eq!(names(look(&disks[0]).rows()), ["epoch-2", "epoch-3", "one"]);
 }
 
 #[test]
-fn what_nobody_knows_to_be_agreed_on_is_kept_and_told_by_its_kind() {
+fn uncommitted_entries_are_kept_and_reported_by_kind() {
     let mut group = Group::of(3);
     group.write("one");
     let agreed = group.member(0).standing().committed;
@@ -359,13 +359,13 @@ fn what_nobody_knows_to_be_agreed_on_is_kept_and_told_by_its_kind() {
     let survivor = look(&disk);
     let survey = survivor.survey().unwrap();
     assert!(survey.is_sound(), "{:?}", survey.damage);
-    // What a member hears of what is agreed on reaches its disk later: more may be unsettled than what was cut off.
+    // The commit index reaches the disk lazily, so more entries may be unsettled than were cut off.
     assert_eq!(survey.unsettled["member.change"], 1);
     assert!(survey.unsettled["jurisdiction.put"] >= 1);
     assert!(survey.agreed.index <= agreed && survey.stands.index.0 == agreed.0 + 2, "{survey:?}");
     let heritage = survivor.heritage().unwrap();
     assert_eq!((heritage.committed, heritage.last), (survey.agreed, survey.stands), "neither place is made up");
-    // The change leads to a configuration that may be in force.
+    // The change results in a configuration that may be in force.
     let (before, after) = (&survey.configurations[0], survey.configurations.last().unwrap());
     assert!(!before.members.is_joint() && after.members.is_joint() && after.members.learners.len() == 1);
     assert_eq!(after.at, survey.stands.index);
@@ -376,14 +376,14 @@ fn what_nobody_knows_to_be_agreed_on_is_kept_and_told_by_its_kind() {
 }
 
 #[test]
-fn a_member_that_could_not_be_started_is_not_sound_and_says_why() {
+fn member_that_can_not_start_is_reported_as_damaged_with_the_cause() {
     let mut group = Group::of(1);
     group.write("one");
     let early = contents(group.disk(0).as_ref(), "log");
     group.write("two");
     group.flush(0);
     let disks = group.stop();
-    // The log is that of an earlier day: the state stands at entries that it does not have.
+    // Restore an older log, so that the state is ahead of it.
     for (path, bytes) in early {
         durable_replace(&disks[0], &path, &bytes).unwrap();
     }
@@ -397,7 +397,7 @@ fn a_member_that_could_not_be_started_is_not_sound_and_says_why() {
 }
 
 #[test]
-fn two_foundings_from_one_survivor_are_two_groups() {
+fn two_recoveries_from_one_survivor_are_distinct_clusters() {
     let mut group = Group::of(3);
     group.write("one");
     let (disk, _) = group.lose_all_but(0);
@@ -412,21 +412,21 @@ fn two_foundings_from_one_survivor_are_two_groups() {
 }
 
 #[test]
-fn rows_that_are_not_those_of_the_digest_are_no_backup() {
+fn backup_fails_if_rows_do_not_match_the_digest() {
     let mut group = Group::of(1);
     group.write("one");
     let disks = group.stop();
     let (header, rows) = backup::look(written(&disks[0]).as_slice()).unwrap();
     assert!(count(&rows, Counter::AuditEvents).unwrap() > 0, "what is asked for is there");
     assert!(names(&rows).is_empty(), "and nothing else");
-    let spoilt = Header { digest: "ab".repeat(32), ..header };
+    let tampered = Header { digest: "ab".repeat(32), ..header };
     let mut survivor = look(&disks[0]);
-    let refused = backup::write(&mut Vec::new(), &spoilt, survivor.pages());
+    let refused = backup::write(&mut Vec::new(), &tampered, survivor.pages());
     assert!(matches!(refused, Err(BackupError::OtherRows)), "{refused:?}");
 }
 
 #[test]
-fn a_backup_whose_place_time_or_configuration_were_changed_is_refused() {
+fn backup_with_changed_metadata_is_refused() {
     let mut group = Group::of(1);
     group.write("one");
     let disks = group.stop();
@@ -435,7 +435,7 @@ fn a_backup_whose_place_time_or_configuration_were_changed_is_refused() {
     let changed = || {
         Reader::open(bytes.as_slice()).unwrap().pages().map(Result::unwrap).collect::<Vec<_>>().into_iter().map(
             |mut page: RawRows| {
-                // The machine's own notes come first; their last byte is the time.
+                // The state machine's metadata is the first row, and its last byte is part of the time.
                 if let Some((_, notes)) = page.first_mut() {
                     *notes.last_mut().unwrap() ^= 1;
                 }
@@ -445,24 +445,24 @@ fn a_backup_whose_place_time_or_configuration_were_changed_is_refused() {
     };
     let refused = backup::write(&mut Vec::new(), &header, changed());
     assert!(matches!(refused, Err(BackupError::OtherRows)), "{refused:?}");
-    // One that was written like this, with the header of the true one.
+    // Write a backup of the changed rows, and give it the original header.
     let mut carried = Carried::default();
     changed().for_each(|page: Result<RawRows, Unreadable>| carried.count(&page.unwrap()));
     assert_eq!(carried.digest().to_string(), header.digest, "the state's own digest leaves the notes out");
     let other = Header { notes: carried.notes().to_string(), ..header.clone() };
-    let mut spoilt = Vec::new();
-    backup::write(&mut spoilt, &other, changed()).unwrap();
+    let mut tampered = Vec::new();
+    backup::write(&mut tampered, &other, changed()).unwrap();
     let (from, to) = (other.notes.as_bytes(), header.notes.as_bytes());
-    let place = spoilt.windows(from.len()).position(|window| window == from).unwrap();
-    spoilt[place..place + to.len()].copy_from_slice(to);
-    let looked = backup::look(spoilt.as_slice()).map(|(header, _)| header);
+    let place = tampered.windows(from.len()).position(|window| window == from).unwrap();
+    tampered[place..place + to.len()].copy_from_slice(to);
+    let looked = backup::look(tampered.as_slice()).map(|(header, _)| header);
     assert!(matches!(looked, Err(BackupError::Damaged { .. })), "{looked:?}");
     let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
-    assert!(restored(&spoilt, &fresh).is_err());
+    assert!(restored(&tampered, &fresh).is_err());
 }
 
 #[test]
-fn a_founding_whose_rows_have_another_time_than_was_promised_is_refused() {
+fn recovery_from_rows_with_changed_metadata_is_refused() {
     let mut group = Group::of(1);
     group.write("one");
     let disks = group.stop();
@@ -481,8 +481,8 @@ fn a_founding_whose_rows_have_another_time_than_was_promised_is_refused() {
     assert!(matches!(refounded, Err(RefoundError::OtherState)), "{refounded:?}");
 }
 
-/// A backup that is as it should be.
-static WHOLE: LazyLock<Vec<u8>> = LazyLock::new(|| {
+/// An intact backup.
+static INTACT_BACKUP: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let mut group = Group::of(1);
     group.write("one");
     written(&group.stop()[0])
@@ -491,24 +491,24 @@ static WHOLE: LazyLock<Vec<u8>> = LazyLock::new(|| {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
-    /// Whatever happens to a backup's bytes, it is refused, or it is the state that was saved.
+    /// A backup with any damage is either rejected or restores the saved state.
     #[test]
-    fn a_spoilt_backup_is_refused(at: prop::sample::Index, to: u8, cut: bool) {
-        let mut bytes = WHOLE.clone();
+    fn corrupt_backup_is_refused_or_restores_the_saved_state(at: prop::sample::Index, to: u8, cut: bool) {
+        let mut bytes = INTACT_BACKUP.clone();
         let at = at.index(bytes.len());
         if cut { bytes.truncate(at) } else { bytes[at] = to }
         let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
         if restored(&bytes, &fresh).is_ok() {
-            // What says nothing of the state: by whom and when it was written, and its term.
-            let anew = Group::over(vec![fresh]);
-            prop_assert_eq!(names(anew.member(0).machine().rows()), vec!["one".to_owned()]);
+            // The damage hit a field that does not affect the state: the writer, the time or the term.
+            let recovered = Group::over(vec![fresh]);
+            prop_assert_eq!(names(recovered.member(0).machine().rows()), vec!["one".to_owned()]);
         } else {
             prop_assert!(!Member::exists(fresh.as_ref()).unwrap());
         }
     }
 
     #[test]
-    fn rubbish_is_no_backup(bytes: Vec<u8>) {
+    fn backup_reader_never_panics_on_random_bytes(bytes: Vec<u8>) {
         let mut with_magic = b"strongroom-state\x01\x00\x00\x00\x02{}".to_vec();
         with_magic.extend(&bytes);
         for bytes in [bytes, with_magic] {
@@ -522,7 +522,7 @@ proptest! {
 }
 
 #[test]
-fn ids_of_members_are_text_where_people_read_them() {
+fn member_ids_are_text_in_human_readable_formats() {
     let id = MemberId::from_number(u64::MAX).unwrap();
     assert_eq!(serde_json::to_string(&id).unwrap(), "\"ffffffffffffffff\"");
     assert_eq!(serde_json::from_str::<MemberId>("\"ffffffffffffffff\"").unwrap(), id);

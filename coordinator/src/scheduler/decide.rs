@@ -1,4 +1,4 @@
-//! One decision: from sources, agents and time to commands and orders.
+//! One scheduling pass: computes commands and orders from the sources, the agents and the time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,78 +17,78 @@ use crate::state::planning::PlannedSource;
 use crate::state::schedule::runs::commands::{FinishRun, StartRun};
 use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan};
 
-/// Commands of one decision; what does not fit comes with the next.
+/// Maximum number of commands per pass. The rest follow in the next pass.
 const COMMANDS_MAX: usize = 64;
 
-/// How long a source is put off whose agent is not there. It is looked at again before that is over.
-const PUT_OFF_MS: u64 = 1_000;
+/// How long a source is deferred while its agent is unavailable. The next pass runs before that time is up.
+const DEFER_MS: u64 = 1_000;
 
-/// What a plan was made of, for those who ask why a source does not run.
+/// The inputs of a plan, used to explain why a source is not running.
 #[derive(Clone, Debug, Default)]
 pub struct Forecast {
-    /// The time of the plan; none before the first.
+    /// The time of the plan. `None` before the first plan.
     pub now: Option<Now>,
     /// The sources as they were planned.
     pub views: BTreeMap<SourceId, SourceView>,
 }
 
-/// The scheduler of one reign.
+/// The scheduler of one leader term.
 #[derive(Debug)]
 pub struct Scheduler {
     cluster: ClusterId,
-    /// What was read of the sources.
+    /// The cached sources.
     pub roll: Roll,
     presence: Presence,
     replacements: Replacements,
     journals: JournalRequests,
 }
 
-/// What is to be done.
+/// The result of a scheduling pass.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Decided {
-    /// What to propose, each with the source that it touches.
+    /// The commands to propose, each with the source that it affects.
     pub commands: Vec<(SourceId, Command)>,
-    /// What to tell agents that have a stream.
+    /// The orders for connected agents.
     pub orders: Vec<(AgentId, Order)>,
-    /// What is to be known.
+    /// The status to report.
     pub outlook: Outlook,
 }
 
-/// What an agent is told.
+/// An order to an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// To take a run.
+    /// Start a run.
     Start(RunOrder),
-    /// To stop one.
+    /// Cancel a run.
     CallOff(RunId),
 }
 
-/// A run to take.
+/// An order to start a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunOrder {
     /// The run.
     pub run: RunId,
-    /// What it is an attempt at.
+    /// The source, period and attempt of the run.
     pub plan: RunPlan,
-    /// Accrued time of its start, by which an agent tells the newer of two runs of a source.
+    /// The run's start in cluster time. An agent uses it to tell which of two runs of a source is newer.
     pub fence: u64,
 }
 
-/// What the leader sees coming.
+/// The leader's current plan, and the sources that it can't run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outlook {
-    /// Accrued time of the turn; zero while this member does not lead, or has not read all sources yet.
+    /// Cluster time of the pass. Zero while this member is not the leader, or has not read all sources yet.
     pub as_of: AccruedMs,
     /// The plan.
     pub plan: Plan,
-    /// Sources whose agent is not there.
+    /// Sources whose agent is disconnected or unresponsive.
     pub unattended: BTreeSet<SourceId>,
-    /// Sources whose contract can't be planned with this host's zone data.
+    /// Sources whose backup policy can't be scheduled with this host's time zone data.
     pub unplannable: BTreeSet<SourceId>,
 }
 
 impl Scheduler {
-    /// The scheduler of a reign that begins now.
+    /// Creates the scheduler for a leader term that starts now.
     pub fn new(cluster: ClusterId, now: Now) -> Self {
         Self {
             cluster,
@@ -109,13 +109,13 @@ impl Scheduler {
         self.journals.wanted = requests;
     }
 
-    /// Decides. Nothing, as long as some source was not read yet.
+    /// Runs one scheduling pass. The result is empty until every source has been read.
     pub fn decide(&mut self, now: Now, attendance: &Attendance, caps: &Caps) -> Decided {
         self.presence.note(now.accrued, attendance);
         if !self.roll.is_whole() {
             return Decided::default();
         }
-        let unattended = self.put_off(now, attendance);
+        let unattended = self.defer_unattended(now, attendance);
         let caps = self.caps(caps);
         let plan = plan(now, self.roll.sources().map(|it| &it.view), &caps);
         let mut commands = self.lost(now);
@@ -126,7 +126,7 @@ impl Scheduler {
             self.replacements.note_start(*source, now);
             self.journals.note_start(*source, now);
         }
-        // A source that is to be read again may have changed since: nobody is told of it before.
+        // A stale source may have changed, so no orders are sent until it has been reread.
         let orders = if self.roll.is_fresh() { self.orders(attendance) } else { Vec::new() };
         Decided {
             commands,
@@ -135,48 +135,48 @@ impl Scheduler {
         }
     }
 
-    /// What the last plan was made of.
+    /// Returns the inputs of the last plan.
     pub fn forecast(&self, now: Now) -> Forecast {
         let views = self.roll.sources().map(|it| (it.view.source, it.view.clone())).collect();
         Forecast { now: self.roll.is_whole().then_some(now), views }
     }
 
-    /// Holds back what nobody is there for, and lets the rest be asked for.
-    fn put_off(&mut self, now: Now, attendance: &Attendance) -> BTreeSet<SourceId> {
+    /// Defers and returns the sources whose agent is unavailable. For the others, sets any pending run request.
+    fn defer_unattended(&mut self, now: Now, attendance: &Attendance) -> BTreeSet<SourceId> {
         let mut unattended = BTreeSet::new();
         for planned in self.roll.sources_mut() {
-            let is_there =
-                attendance.contains_key(&planned.agent) && self.presence.is_there(&planned.agent, now.accrued);
-            planned.view.not_before = (!is_there).then(|| now.accrued.after(PUT_OFF_MS));
-            let asked = planned.asked.filter(|_| is_there && planned.running.is_none());
+            let is_responsive =
+                attendance.contains_key(&planned.agent) && self.presence.is_responsive(&planned.agent, now.accrued);
+            planned.view.not_before = (!is_responsive).then(|| now.accrued.after(DEFER_MS));
+            let asked = planned.asked.filter(|_| is_responsive && planned.running.is_none());
             planned.view.request = asked.map(|(_, plan)| RunRequest { is_forced: plan.cause == RunCause::Forced });
             let is_due =
                 self.replacements.is_due(&planned.view, now) || self.journals.is_due(planned.agent, &planned.view, now);
-            if is_there && planned.running.is_none() && is_due {
+            if is_responsive && planned.running.is_none() && is_due {
                 planned.view.request.get_or_insert(RunRequest { is_forced: false });
             }
-            if !is_there {
+            if !is_responsive {
                 unattended.insert(planned.view.source);
             }
         }
         unattended
     }
 
-    /// The caps, with those that host groups have of their own.
+    /// Returns the concurrency caps, including the overrides of individual host groups.
     fn caps(&self, caps: &Caps) -> Caps {
         let own = self.roll.sources().filter_map(|it| Some((it.view.host_group, u32::from(it.host_group_cap?))));
         let host_groups: BTreeMap<HostGroup, u32> = own.collect();
         Caps { host_groups, ..caps.clone() }
     }
 
-    /// Calls off the runs of agents that are lost, those of sources that can't be planned too.
+    /// Cancels the runs of lost agents, including those of sources that can't be planned.
     fn lost(&self, now: Now) -> Vec<(SourceId, Command)> {
         let lost = self.roll.under_way().filter(|(_, agent, _)| self.presence.is_lost(agent, now.accrued));
         let finish = |run| FinishRun { run, outcome: RunOutcome::Abandoned };
         lost.map(|(source, _, run)| (source, finish(run).into())).take(COMMANDS_MAX).collect()
     }
 
-    /// Ends a run by hand that can't be.
+    /// Fails a manually requested run that can't be started.
     fn refuse(&self, source: &SourceId) -> Option<(SourceId, Command)> {
         let (run, _) = self.roll.get(source)?.asked?;
         let outcome = RunOutcome::Failed { code: Code::RunRefused.number() };
@@ -197,7 +197,8 @@ impl Scheduler {
         Some((planned.source, StartRun { run, plan, seen: source.seen }.into()))
     }
 
-    /// What agents do not know yet: runs of theirs that are under way, and runs that are not, or are another's.
+    /// Orders agents to start their runs that they don't have yet, and to cancel those that have ended or are another
+    /// agent's.
     fn orders(&self, attendance: &Attendance) -> Vec<(AgentId, Order)> {
         let mut under_way: BTreeMap<AgentId, BTreeMap<RunId, RunOrder>> = BTreeMap::new();
         for source in self.roll.sources() {
@@ -209,7 +210,7 @@ impl Scheduler {
         let mut orders = Vec::new();
         for (agent, attending) in attendance {
             let own = under_way.remove(agent).unwrap_or_default();
-            let is_over = |run: &&RunId| !own.contains_key(run) && !self.roll.is_left_alone(run);
+            let is_over = |run: &&RunId| !own.contains_key(run) && !self.roll.is_skipped(run);
             let over = attending.holds.iter().filter(is_over).filter(|run| !attending.called_off.contains(run));
             orders.extend(over.map(|run| (*agent, Order::CallOff(*run))));
             let new = own.into_iter().filter(|(run, _)| !attending.holds.contains(run));
@@ -219,8 +220,7 @@ impl Scheduler {
     }
 }
 
-/// The id of a source's next run: a function of the source and of how many it had, so that a start which is proposed
-/// again is the same start.
+/// Derives the id of a source's next run from the source and its run count, so that a repeated proposal is idempotent.
 fn run_id(cluster: ClusterId, source: &PlannedSource) -> RunId {
     let mut hasher = blake3::Hasher::new_derive_key("strongroom 2026-11-22 run of a source");
     hasher.update(&cluster.0);

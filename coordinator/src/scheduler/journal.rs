@@ -1,4 +1,4 @@
-//! Decides when a source gets a run out of turn, because its journal needs a new base snapshot.
+//! Decides when a source gets an unscheduled run, because its journal needs a new base snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ impl JournalRequests {
             && self.started.get(&view.source).is_none_or(|at| now.accrued.since(*at) >= pause_ms)
     }
 
-    /// Notes that a run of a source is proposed.
+    /// Records that a run of a source was proposed.
     pub(super) fn note_start(&mut self, source: SourceId, now: Now) {
         if self.wanted.iter().any(|(_, wanted)| *wanted == source) {
             self.started.insert(source, now.accrued);

@@ -1,40 +1,40 @@
-//! Which agents are there, as the leader hears them.
+//! Agent liveness, as the leader sees it.
 //!
-//! Owns the memory of a reign, which no row holds: when each agent was last heard of. A leader that takes over grants all
-//! agents the whole time again, since they must first find it.
+//! The time of each agent's last heartbeat is kept in memory for one leader term, not in the state. A new leader grants
+//! every agent the full timeout again, because agents must find the new leader first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::id::{AgentId, RunId};
 use strongroom_core::time::AccruedMs;
 
-/// How often an agent gives a sign of life.
+/// Interval between an agent's heartbeats.
 pub const ALIVE_EVERY_MS: u32 = 5_000;
 
-/// An agent of which nothing was heard for so long gets no new runs: several signs of life have failed to come.
+/// An agent that is silent for this long has missed several heartbeats, and gets no new runs.
 pub const AGENT_AWAY_MS: u64 = 20_000;
 
-/// An agent of which nothing was heard for so long has lost its runs: long enough for a reboot and a change of leaders,
-/// short against every cadence but the tightest.
+/// An agent that is silent for this long loses its runs. Long enough for a reboot and a leader change, and short
+/// compared with all but the tightest schedules.
 pub const AGENT_LOST_MS: u64 = 180_000;
 
 const _: () = assert!(ALIVE_EVERY_MS as u64 * 3 < AGENT_AWAY_MS && AGENT_AWAY_MS < AGENT_LOST_MS);
 
-/// An agent that has a stream to this member.
+/// An agent that has a stream open to this member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attending {
-    /// Milliseconds since it was last heard of.
+    /// Milliseconds since its last message.
     pub heard_ago_ms: u64,
-    /// Runs that it has, by its own word or because it was told of them over this stream.
+    /// The runs that it has: those that it reported, and those sent to it over this stream.
     pub holds: BTreeSet<RunId>,
-    /// Runs that it was told to stop over this stream.
+    /// The runs that were cancelled over this stream.
     pub called_off: BTreeSet<RunId>,
 }
 
-/// All agents that have one.
+/// All connected agents.
 pub type Attendance = BTreeMap<AgentId, Attending>;
 
-/// When agents were last heard of.
+/// The time of each agent's last message.
 #[derive(Debug)]
 pub(super) struct Presence {
     began: AccruedMs,
@@ -54,12 +54,12 @@ impl Presence {
         }
     }
 
-    /// Whether an agent that has a stream was heard of lately.
-    pub(super) fn is_there(&self, agent: &AgentId, now: AccruedMs) -> bool {
+    /// Whether a connected agent has sent a message recently.
+    pub(super) fn is_responsive(&self, agent: &AgentId, now: AccruedMs) -> bool {
         self.heard.get(agent).is_some_and(|heard| now.since(*heard) < AGENT_AWAY_MS)
     }
 
-    /// Whether an agent was not heard of for so long that its runs are lost.
+    /// Whether an agent has been silent for so long that its runs are lost.
     pub(super) fn is_lost(&self, agent: &AgentId, now: AccruedMs) -> bool {
         let heard = self.heard.get(agent).copied().unwrap_or(self.began).max(self.began);
         now.since(heard) >= AGENT_LOST_MS

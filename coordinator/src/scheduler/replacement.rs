@@ -1,4 +1,4 @@
-//! Decides when a source gets a run out of turn, because every copy of its newest snapshot is damaged.
+//! Decides when a source gets an unscheduled run, because every copy of its newest snapshot is damaged.
 //!
 //! The agent makes that run a full backup when it learns that its base is lost.
 
@@ -27,7 +27,7 @@ impl Replacements {
             && self.started.get(&view.source).is_none_or(|(at, pause_ms)| now.accrued.since(*at) >= *pause_ms)
     }
 
-    /// Notes that a run of a source is proposed.
+    /// Records that a run of a source was proposed.
     pub(super) fn note_start(&mut self, source: SourceId, now: Now) {
         if self.needed.contains(&source) {
             let recent = self.started.get(&source).filter(|(at, _)| now.accrued.since(*at) < 2 * PAUSE_MS_MAX);

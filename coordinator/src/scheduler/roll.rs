@@ -1,8 +1,8 @@
-//! The sources as the leader has read them.
+//! The leader's cache of the sources.
 //!
-//! Owns what a reign remembers of rows, page by page: a turn reads a bounded number of sources, and those that were
-//! touched since are read again out of turn. Before the first round is over nothing is planned, since runs under way that
-//! were not read yet would not count against the caps.
+//! The cache lasts for one leader term. Each pass reads one bounded page of sources, and changed sources are reread
+//! ahead of their page. Nothing is planned until all pages have been read once, because active runs of unread sources
+//! would not count against the caps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -11,30 +11,30 @@ use strongroom_core::id::{AgentId, RunId, SourceId};
 
 use crate::state::planning::{PlannedSource, SourceViews, WithoutTerms};
 
-/// Sources that one page reads. With some thirty rows each, a page keeps the member's thread for a few milliseconds.
+/// Sources per page. At about thirty rows each, a page occupies the member's thread for a few milliseconds.
 pub(crate) const PAGE_SOURCES: usize = 256;
 
-/// All sources that were read.
+/// All sources that have been read.
 #[derive(Debug, Default)]
 pub struct Roll {
     sources: BTreeMap<SourceId, PlannedSource>,
-    /// Where the next page begins.
+    /// The source after which the next page starts.
     after: Option<SourceId>,
     is_whole: bool,
     stale: BTreeSet<SourceId>,
-    /// Sources whose contract can't be planned here.
-    left_alone: BTreeMap<SourceId, LeftAlone>,
+    /// Sources whose backup policy can't be scheduled on this host.
+    skipped: BTreeMap<SourceId, SkippedSource>,
 }
 
-/// A source whose contract can't be planned here.
+/// A source whose backup policy can't be scheduled on this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct LeftAlone {
+struct SkippedSource {
     agent: AgentId,
     running: Option<RunId>,
 }
 
 impl Roll {
-    /// Where the next page begins.
+    /// The source after which the next page starts.
     pub const fn after(&self) -> Option<SourceId> {
         self.after
     }
@@ -57,42 +57,41 @@ impl Roll {
         self.sources.get(source)
     }
 
-    /// Whether no source waits to be read again.
+    /// Whether no source is waiting to be reread.
     pub fn is_fresh(&self) -> bool {
         self.stale.is_empty()
     }
 
-    /// Leaves a source alone that can't be planned: nothing is started, and what is under way goes on for as long as its
-    /// agent is there.
+    /// Skips a source that can't be planned: no run is started, and an active run continues unless its agent is lost.
     pub fn leave_alone(&mut self, it: &WithoutTerms) {
         self.sources.remove(&it.source);
         self.stale.remove(&it.source);
-        self.left_alone.insert(it.source, LeftAlone { agent: it.agent, running: it.running });
+        self.skipped.insert(it.source, SkippedSource { agent: it.agent, running: it.running });
     }
 
-    /// Whether a run belongs to a source that is left alone.
-    pub(super) fn is_left_alone(&self, run: &RunId) -> bool {
-        self.left_alone.values().any(|it| it.running == Some(*run))
+    /// Whether a run belongs to a skipped source.
+    pub(super) fn is_skipped(&self, run: &RunId) -> bool {
+        self.skipped.values().any(|it| it.running == Some(*run))
     }
 
-    /// All runs that are under way, each with its source and the agent that has it.
+    /// All active runs, each with its source and agent.
     pub(super) fn under_way(&self) -> impl Iterator<Item = (SourceId, AgentId, RunId)> {
         let planned = self.sources.values().filter_map(|it| Some((it.view.source, it.agent, it.running?.0)));
-        let left_alone = self.left_alone.iter().filter_map(|(source, it)| Some((*source, it.agent, it.running?)));
-        planned.chain(left_alone)
+        let skipped = self.skipped.iter().filter_map(|(source, it)| Some((*source, it.agent, it.running?)));
+        planned.chain(skipped)
     }
 
-    /// Sources that are left alone.
+    /// The skipped sources.
     pub(super) fn unplannable(&self) -> BTreeSet<SourceId> {
-        self.left_alone.keys().copied().collect()
+        self.skipped.keys().copied().collect()
     }
 
-    /// Says that a source has changed, and is to be read again.
+    /// Marks a source as changed, so that it is reread.
     pub fn touch(&mut self, source: SourceId) {
         self.stale.insert(source);
     }
 
-    /// Sources to read again, a page of them.
+    /// Takes up to a page of sources to reread.
     pub fn take_stale(&mut self) -> Vec<SourceId> {
         let taken: Vec<SourceId> = self.stale.iter().take(PAGE_SOURCES).copied().collect();
         for source in &taken {
@@ -101,21 +100,21 @@ impl Roll {
         taken
     }
 
-    /// Takes sources as they are now. Those that are not among them are gone, or can't be planned yet.
+    /// Replaces the sources in `read` with `found`. Any that were not found have been removed or can't be planned yet.
     pub fn replace(&mut self, read: &[SourceId], found: Vec<PlannedSource>) {
         for source in read {
             self.sources.remove(source);
-            self.left_alone.remove(source);
+            self.skipped.remove(source);
         }
         self.sources.extend(found.into_iter().map(|planned| (planned.view.source, planned)));
     }
 
-    /// Takes a page. Sources that it should have had, and does not, are gone or can't be planned.
+    /// Stores a page. Cached sources in its range that it lacks have been removed or can't be planned.
     pub fn take_page(&mut self, page: SourceViews) {
         let from = self.after.map_or(Bound::Unbounded, Bound::Excluded);
         let to = page.more_after.map_or(Bound::Unbounded, Bound::Included);
         self.sources.extract_if((from, to), |_, _| true).for_each(drop);
-        self.left_alone.extract_if((from, to), |_, _| true).for_each(drop);
+        self.skipped.extract_if((from, to), |_, _| true).for_each(drop);
         self.sources.extend(page.sources.into_iter().map(|planned| (planned.view.source, planned)));
         self.is_whole |= page.more_after.is_none();
         self.after = page.more_after;

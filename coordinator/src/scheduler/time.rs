@@ -1,7 +1,7 @@
-//! The group's time between entries.
+//! Cluster time between log entries.
 //!
-//! Owns the reading that plans are made with. Accrued time moves with entries; between them it goes on by this machine's
-//! monotonic clock, by no more than one entry may add, and never back within a reign.
+//! Provides the current time for planning. Cluster time advances with log entries. Between them it is extrapolated with
+//! this machine's monotonic clock, by at most what one entry may add, and never goes backwards within a leader term.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use strongroom_platform::clock::MonotonicTime;
 
 use crate::state::base::actor::ACCRUED_STEP_MS_MAX;
 
-/// How long nothing may be written before time is let pass by an entry of its own: half of what one entry may add, so
-/// that no time is lost to a busy machine.
+/// Idle time after which an entry is written only to advance cluster time. It is half of what one entry may add, so
+/// that no time is lost on a busy machine.
 pub const QUIET: Duration = Duration::from_millis(ACCRUED_STEP_MS_MAX / 2);
 
-/// Accrued time as it goes on.
+/// The extrapolated cluster time.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupTime {
     stamp: AccruedMs,
@@ -23,12 +23,12 @@ pub struct GroupTime {
 }
 
 impl GroupTime {
-    /// The time of a reign that begins at this stamp.
+    /// Creates the clock for a leader term that starts at `stamp`.
     pub const fn new(stamp: AccruedMs, now: MonotonicTime) -> Self {
         Self { stamp, since: now, newest: stamp }
     }
 
-    /// The time now, given the stamp of the newest entry.
+    /// Returns the current cluster time, given the stamp of the newest entry.
     pub fn read(&mut self, stamp: AccruedMs, now: MonotonicTime) -> AccruedMs {
         if stamp != self.stamp {
             (self.stamp, self.since) = (stamp, now);
@@ -38,7 +38,7 @@ impl GroupTime {
         self.newest
     }
 
-    /// Whether nothing was written for so long that time must be let pass.
+    /// Whether the log has been idle for so long that an entry must advance cluster time.
     pub fn is_quiet(&self, now: MonotonicTime) -> bool {
         now.since(self.since) >= QUIET
     }
@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn time_goes_on_between_entries_and_never_back() {
+    fn time_advances_between_entries_and_never_goes_backwards() {
         let mut time = GroupTime::new(AccruedMs(1_000), at(50));
         assert_eq!(time.read(AccruedMs(1_000), at(250)), AccruedMs(1_200));
         assert_eq!(time.read(AccruedMs(1_100), at(260)), AccruedMs(1_200), "an entry that was stamped before");
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_nobody_writes_to_is_quiet() {
+    fn cluster_without_writes_becomes_quiet() {
         let mut time = GroupTime::new(AccruedMs(0), at(0));
         assert!(!time.is_quiet(at(29_999)) && time.is_quiet(at(30_000)));
         time.read(AccruedMs(5), at(30_000));

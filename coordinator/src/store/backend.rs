@@ -1,6 +1,7 @@
-//! A file of the disk seam as the storage of `redb`.
+//! Implements the `redb` storage backend on a file of the injectable `Disk`.
 //!
-//! Owns the memory that the disk ran full: the engine calls every failure by one name, and refuses all that comes after it.
+//! The backend records whether the disk was full, because `redb` reports all I/O failures alike and rejects every later
+//! call.
 
 use std::fmt;
 use std::io;
@@ -10,25 +11,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use redb::StorageBackend;
 use strongroom_platform::disk::{DiskError, DiskUpdate};
 
-/// The unit in which the engine's file grows.
+/// The unit in which the database file grows.
 const PAGE_BYTES: u64 = 4_096;
 
-/// The engine's file.
+/// The database file.
 pub(super) struct DiskBackend {
     file: Arc<dyn DiskUpdate>,
-    has_run_full: Arc<AtomicBool>,
+    is_disk_full: Arc<AtomicBool>,
 }
 
 impl DiskBackend {
-    /// The file as storage, and the sign that is set once the disk had no space for it.
+    /// Returns the backend, and a flag that is set when an operation fails on a full disk.
     pub(super) fn new(file: Arc<dyn DiskUpdate>) -> (Self, Arc<AtomicBool>) {
-        let has_run_full = Arc::new(AtomicBool::new(false));
-        (Self { file, has_run_full: Arc::clone(&has_run_full) }, has_run_full)
+        let is_disk_full = Arc::new(AtomicBool::new(false));
+        (Self { file, is_disk_full: Arc::clone(&is_disk_full) }, is_disk_full)
     }
 
-    fn changed(&self, result: Result<(), DiskError>) -> io::Result<()> {
+    fn record_result(&self, result: Result<(), DiskError>) -> io::Result<()> {
         if matches!(result, Err(DiskError::NoSpace { .. })) {
-            self.has_run_full.store(true, Ordering::Release);
+            self.is_disk_full.store(true, Ordering::Release);
         }
         result.map_err(to_io)
     }
@@ -42,8 +43,8 @@ impl fmt::Debug for DiskBackend {
 
 impl StorageBackend for DiskBackend {
     fn len(&self) -> io::Result<u64> {
-        // Where the power failed while the file grew, it may end within a page, which the engine takes for damage. Nothing
-        // that was flushed lies there.
+        // After a power failure during growth, the file may end within a page, which `redb` treats as corruption. That
+        // partial page holds no flushed data.
         let len = self.file.len().map_err(to_io)?;
         Ok(len - len % PAGE_BYTES)
     }
@@ -53,15 +54,15 @@ impl StorageBackend for DiskBackend {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.changed(self.file.set_len(len))
+        self.record_result(self.file.set_len(len))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.changed(self.file.sync_data())
+        self.record_result(self.file.sync_data())
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.changed(self.file.write_at(offset, data))
+        self.record_result(self.file.write_at(offset, data))
     }
 }
 

@@ -1,16 +1,16 @@
-//! Panics of the engine, borne.
+//! Converts `redb` panics on a corrupt file into errors.
 //!
-//! The engine panics on a file that contradicts itself: some are found when they are opened, some when they are read,
-//! written or closed. That is a finding about a file, and no defect of this process. Owns the one place where such a panic
-//! is caught, and the judgement by which the process's own hook, which lets no panic pass, knows one. Nothing that panicked
-//! is asked again: whoever is told of it gives the file up.
+//! `redb` panics on an inconsistent file when it is opened, read, written or closed. That indicates corruption, not a
+//! bug in this process. This module is the only place that catches such a panic, and it lets the process's panic hook,
+//! which otherwise aborts, recognise one. A database that has panicked is never called again: the caller abandons the
+//! file.
 //!
-//! **What is doubted is not closed.** The engine writes when it is closed, which a damaged file may make it panic over, and
-//! once more while it cleans up after that: then nobody can catch it, and the process is gone before the member is
-//! quarantined. So it is left as it is, with an open file and its memory, for what little time the process has left.
+//! **A corrupt database is not closed.** `redb` writes on close, which may panic, and may panic again while unwinding.
+//! A double panic can't be caught, and would abort the process before the member is quarantined. The database is leaked
+//! instead, with its open file and memory, for the short time until the process exits.
 //!
-//! **A will** is for the damage that shows first while the engine writes, and ends the process in the same way. It is
-//! carried out at the first panic, before anything is cleaned up.
+//! **A panic callback** covers corruption that first appears during a write, which can abort the process in the same
+//! way. It runs at the first panic, before unwinding.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;
@@ -18,113 +18,113 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// What is to be done if the engine panics.
-type Will = Box<dyn FnOnce()>;
+/// A callback to run if `redb` panics.
+type PanicCallback = Box<dyn FnOnce()>;
 
 thread_local! {
-    static ASKED: Cell<Asked> = const { Cell::new(Asked::Nothing) };
-    static WILL: RefCell<Option<Will>> = const { RefCell::new(None) };
+    static CALL_STATE: Cell<CallState> = const { Cell::new(CallState::Idle) };
+    static PANIC_CALLBACK: RefCell<Option<PanicCallback>> = const { RefCell::new(None) };
 }
 
-/// What this thread wants of an engine.
+/// Whether this thread is in a `redb` call.
 #[derive(Clone, Copy)]
-enum Asked {
-    Nothing,
-    Something,
-    /// Something that made the engine panic, and now it is cleaned up after that.
-    TooMuch,
+enum CallState {
+    Idle,
+    InCall,
+    /// The call has panicked and is unwinding.
+    Unwinding,
 }
 
-/// The engine panicked: its file contradicts itself.
+/// `redb` panicked because its file is inconsistent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the state's database is inconsistent")]
 pub struct Contradiction;
 
-/// What a panic says.
+/// The classification of a panic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Panic {
-    /// This process has a defect.
+    /// A bug in this process.
     Defect,
-    /// A database is damaged, and whoever asked it will be told so.
+    /// A database is corrupt. The panic will be caught, and the caller gets an error.
     Borne,
-    /// A database is damaged, and the engine panicked again while it cleaned up after itself. This ends the process.
+    /// A database is corrupt, and `redb` panicked again while unwinding. This aborts the process.
     Unbearable,
 }
 
-/// Judges a panic of this thread, from within the process's hook.
+/// Classifies the current thread's panic. Must be called from the process's panic hook.
 pub fn judge_panic() -> Panic {
-    match ASKED.get() {
-        Asked::Nothing => Panic::Defect,
-        Asked::Something => {
-            ASKED.set(Asked::TooMuch);
-            if let Some(will) = WILL.take() {
-                will();
+    match CALL_STATE.get() {
+        CallState::Idle => Panic::Defect,
+        CallState::InCall => {
+            CALL_STATE.set(CallState::Unwinding);
+            if let Some(callback) = PANIC_CALLBACK.take() {
+                callback();
             }
             Panic::Borne
         }
-        Asked::TooMuch => Panic::Unbearable,
+        CallState::Unwinding => Panic::Unbearable,
     }
 }
 
-/// Acts on a database, and has something done if the engine panics meanwhile. The process may not outlive the panic, so
-/// this comes before whoever asked is told of it; it needs a hook that judges panics.
-pub(crate) fn with_will<T>(will: impl FnOnce() + 'static, act: impl FnOnce() -> T) -> T {
-    WILL.set(Some(Box::new(will)));
+/// Runs `act`, and calls `callback` if `redb` panics during it. The callback runs before the caller gets the error,
+/// because the process may not survive the panic. Requires a panic hook that calls [`judge_panic`].
+pub(crate) fn with_panic_callback<T>(callback: impl FnOnce() + 'static, act: impl FnOnce() -> T) -> T {
+    PANIC_CALLBACK.set(Some(Box::new(callback)));
     let done = act();
-    WILL.set(None);
+    PANIC_CALLBACK.set(None);
     done
 }
 
-/// Asks the engine for something, whatever its file is like.
-pub(super) fn bear<T>(ask: impl FnOnce() -> T) -> Result<T, Contradiction> {
-    let before = ASKED.replace(Asked::Something);
-    let answer = std::panic::catch_unwind(AssertUnwindSafe(ask));
-    ASKED.set(before);
+/// Calls `redb`, and converts a panic into an error.
+pub(super) fn catch_panic<T>(call: impl FnOnce() -> T) -> Result<T, Contradiction> {
+    let before = CALL_STATE.replace(CallState::InCall);
+    let answer = std::panic::catch_unwind(AssertUnwindSafe(call));
+    CALL_STATE.set(before);
     answer.map_err(|_| Contradiction)
 }
 
-/// Something of the engine's, whose end may panic as its use may.
-pub(super) struct Kept<T> {
-    kept: Option<T>,
-    /// The file was found damaged; all that is kept of one engine knows it.
-    is_doubted: Arc<AtomicBool>,
+/// A `redb` object whose drop may panic, like any other call on it.
+pub(super) struct Guarded<T> {
+    inner: Option<T>,
+    /// Whether the file is known to be corrupt. Shared by all objects of one database.
+    is_corrupt: Arc<AtomicBool>,
 }
 
-impl<T> Kept<T> {
-    pub(super) fn new(kept: T) -> Self {
-        Self { kept: Some(kept), is_doubted: Arc::default() }
+impl<T> Guarded<T> {
+    pub(super) fn new(inner: T) -> Self {
+        Self { inner: Some(inner), is_corrupt: Arc::default() }
     }
 
-    /// Something else of the same engine.
-    pub(super) fn beside<U>(&self, kept: U) -> Kept<U> {
-        Kept { kept: Some(kept), is_doubted: Arc::clone(&self.is_doubted) }
+    /// Wraps another object of the same database.
+    pub(super) fn beside<U>(&self, inner: U) -> Guarded<U> {
+        Guarded { inner: Some(inner), is_corrupt: Arc::clone(&self.is_corrupt) }
     }
 
-    /// Notes that the file is damaged, if it is.
-    pub(super) fn doubt_if(&self, is_damaged: bool) {
+    /// Marks the database as corrupt if `is_damaged` is set.
+    pub(super) fn mark_corrupt_if(&self, is_damaged: bool) {
         if is_damaged {
-            self.is_doubted.store(true, Ordering::Release);
+            self.is_corrupt.store(true, Ordering::Release);
         }
     }
 }
 
-impl<T> Deref for Kept<T> {
+impl<T> Deref for Guarded<T> {
     type Target = T;
 
     #[expect(clippy::expect_used, reason = "it is there until it is dropped, and nobody has it then")]
     fn deref(&self) -> &T {
-        self.kept.as_ref().expect("it is kept")
+        self.inner.as_ref().expect("it is kept")
     }
 }
 
-impl<T> Drop for Kept<T> {
+impl<T> Drop for Guarded<T> {
     fn drop(&mut self) {
-        let kept = self.kept.take();
-        if self.is_doubted.load(Ordering::Acquire) {
-            std::mem::forget(kept);
+        let inner = self.inner.take();
+        if self.is_corrupt.load(Ordering::Acquire) {
+            std::mem::forget(inner);
             return;
         }
-        if let Err(error) = bear(|| drop(kept)) {
+        if let Err(error) = catch_panic(|| drop(inner)) {
             tracing::warn!(%error, "the state's database could not be closed cleanly");
         }
     }

@@ -1,17 +1,17 @@
-//! A state that is being made, under a name that no member opens.
+//! Builds a new state file under a temporary name that no member opens.
 //!
-//! Owns the way of rows into a file of this member's own, wherever they come from: all in one transaction, which takes
-//! them page by page and writes what its memory does not hold. A crash leaves a file that nobody names.
+//! Rows from any source are written page by page in a single transaction, which spills to disk when it exceeds the
+//! cache. A crash leaves only an unreferenced file.
 
 use std::sync::Arc;
 
 use redb::Durability;
 use strongroom_platform::disk::{Disk, DurableFile};
 
-use super::{DIR, ROWS, Store, StoreError, discard, engine, sealed};
+use super::{DIR, ROWS, Store, StoreError, discard, engine, checksummed};
 use crate::state::{Layer, RawRows};
 
-/// A state that is being made.
+/// A state that is being built.
 pub struct Building {
     disk: Arc<dyn Disk>,
     path: String,
@@ -19,7 +19,7 @@ pub struct Building {
 }
 
 impl Building {
-    /// Begins a state of these rows under a name. What is left of an earlier attempt is removed.
+    /// Starts a state with these rows at `path`. Any file left by an earlier attempt is removed.
     pub fn begin(disk: &Arc<dyn Disk>, path: String, rows: &Layer) -> Result<Self, StoreError> {
         discard(disk, &path)?;
         DurableFile::create(disk, &path)?.commit()?;
@@ -27,7 +27,7 @@ impl Building {
         Ok(Self { disk: Arc::clone(disk), path, store })
     }
 
-    /// Puts rows into it, all of them or none.
+    /// Adds rows atomically.
     pub fn fill<E: From<StoreError>>(&self, pages: impl Iterator<Item = Result<RawRows, E>>) -> Result<(), E> {
         self.store.fill(pages)
     }
@@ -37,7 +37,8 @@ impl Building {
         &self.store
     }
 
-    /// Gives the state its name, durably, which must be free. Nobody may hold the store any more.
+    /// Durably renames the state to `path`, which must not exist. All other references to the store must have been
+    /// dropped.
     pub fn finish(self, path: &str) -> Result<(), StoreError> {
         let Self { disk, path: building, store } = self;
         drop(store);
@@ -58,7 +59,7 @@ impl Store {
             let mut table = engine(transaction.open_table(ROWS))?;
             for page in pages {
                 for (key, value) in page? {
-                    engine(table.insert(key.as_slice(), sealed(&key, &value).as_slice()))?;
+                    engine(table.insert(key.as_slice(), checksummed(&key, &value).as_slice()))?;
                 }
             }
         }

@@ -1,14 +1,14 @@
-//! A copy of the state's file, to be read while the state goes on.
+//! Copies the state's file, so that the copy can be read while the state keeps changing.
 //!
-//! Owns the copying. Nothing may be flushed meanwhile: the engine changes the file in place. The copy is gone with the
-//! process that made it, so it is not synced.
+//! No flush may run during the copy, because `redb` modifies the file in place. The copy need not outlive the process,
+//! so it is not synced.
 
 use strongroom_platform::disk::{Disk, DiskError, Pieces};
 
-/// Bytes that are copied at once.
+/// Bytes copied at a time.
 const PIECE_BYTES: usize = 256 * 1024;
 
-/// Copies a file, under a name that is free.
+/// Copies a file to `to`, which must not exist.
 pub fn copy(disk: &dyn Disk, from: &str, to: &str) -> Result<(), DiskError> {
     let source = disk.open_read(from)?;
     let mut target = disk.create_new(to)?;

@@ -1,76 +1,76 @@
-//! The rows of the file, counted anew while it is in use.
+//! The integrity scan, which recomputes the digest of all rows while the store is in use.
 //!
 //! ```text
-//!   first key ───────── counted ─────────► next ─────── not yet ───────► last key: compared with what the notes promise
-//!                          ▲
-//!                flushes change it here, too
+//! first key ───────── scanned ─────────► next ─────── not yet ───────► last key: compared with the stored digest
+//!                        ▲
+//!            flushes update this part too
 //! ```
 //!
-//! A row that rotted is noticed when it is read, which may be never; one that a rotten key hides is not. Owns a count that
-//! goes through all rows a few at a time, whatever is flushed meanwhile: a change of a row that was counted already changes
-//! the count as it changes the digest that is kept.
+//! A corrupt value is detected only when it is read, which may be never, and a row hidden by a corrupt key is not
+//! detected by reads at all. The scan covers all rows, a few at a time, concurrently with flushes: a change to a row
+//! that was already scanned updates the scan's digest in the same way as the stored one.
 
 use std::ops::ControlFlow;
 
-use super::page::{Room, walk};
-use super::{Store, unreadable, unsealed, value_in};
+use super::page::{Budget, walk};
+use super::{Store, unreadable, verified, value_in};
 use crate::state::base::rows::count_change;
 use crate::state::machine::promised_digest;
 use crate::state::{StateDigest, Unreadable};
 
-/// How far a count has come.
+/// The progress of a scan.
 #[derive(Clone, Default)]
 pub(super) struct Count {
-    /// Rows before this key are counted.
+    /// Rows before this key have been scanned.
     next: Vec<u8>,
     digest: StateDigest,
 }
 
 impl Count {
-    /// Whether the row of a key is counted already.
+    /// Whether the row with this key has been scanned.
     pub(super) fn has(&self, key: &[u8]) -> bool {
         key < self.next.as_slice()
     }
 
-    /// Takes the change of a row in that is counted already.
+    /// Applies a change to a row that has been scanned.
     pub(super) fn change(&mut self, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) {
         count_change(&mut self.digest, key, old, new);
     }
 }
 
-/// What all rows came to.
+/// The result of a complete scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counted {
-    /// The digest of the rows that are there.
+    /// The digest of the rows that were found.
     pub found: StateDigest,
-    /// The digest that was kept as they changed.
+    /// The stored digest, which is updated with every change.
     pub kept: StateDigest,
 }
 
 impl Counted {
-    /// Whether the rows are those that were written.
+    /// Whether the rows match the stored digest.
     pub fn is_right(&self) -> bool {
         self.found == self.kept
     }
 }
 
 impl Store {
-    /// Forgets what was counted so far.
+    /// Restarts the scan.
     pub fn count_anew(&self) {
         *self.lock_changes() = Count::default();
     }
 
-    /// Counts at most `rows` more, and fewer if they are long; what all came to, once the last one is counted. The next
-    /// call begins anew then.
+    /// Scans up to `rows` more rows, or fewer if they are large. Returns the result after the last row; the next call
+    /// then starts a new scan.
     pub fn count_on(&self, rows: usize) -> Result<Option<Counted>, Unreadable> {
         let mut count = self.lock_changes();
-        let (mut digest, mut room) = (count.digest, Room::of_page(rows));
-        let counted = self.ask(|view| {
+        let (mut digest, mut budget) = (count.digest, Budget::of_page(rows));
+        let counted = self.try_read(|view| {
             walk(view, &count.next, |key, value| {
-                if room.take(key, value).is_break() {
+                if budget.take(key, value).is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
-                count_change(&mut digest, key, None, Some(unsealed(key, value)?));
+                count_change(&mut digest, key, None, Some(verified(key, value)?));
                 Ok(ControlFlow::Continue(()))
             })
         })?;
@@ -80,8 +80,8 @@ impl Store {
         }
         *count = Count::default();
         let found = digest;
-        let kept = promised_digest(|key| self.ask(|view| value_in(view, key))?.map_err(unreadable))?;
-        self.view().doubt_if(found != kept);
+        let kept = promised_digest(|key| self.try_read(|view| value_in(view, key))?.map_err(unreadable))?;
+        self.view().mark_corrupt_if(found != kept);
         Ok(Some(Counted { found, kept }))
     }
 }

@@ -1,30 +1,29 @@
-//! Rows of the file, a part at a time.
+//! Reads the rows in key order, one page at a time.
 //!
-//! Owns the walk over them in key order, and its bounds. A few rows are as long as a request may be, so that their number
-//! alone bounds no memory.
+//! Pages are limited in bytes as well as in rows, because some rows are as large as a request.
 
 use std::ops::ControlFlow;
 
 use redb::StorageError;
 
-use super::{Store, View, unsealed};
+use super::{Store, View, verified};
 use crate::portable::{PAGE_BYTES, ROWS_AT_ONCE};
 use crate::state::{RawRows, Unreadable};
 
-/// How much may still be looked at.
+/// The rows and bytes that may still be read.
 #[derive(Clone, Copy)]
-pub(super) struct Room {
+pub(super) struct Budget {
     pub(super) rows: usize,
     pub(super) bytes: usize,
 }
 
-impl Room {
-    /// So many rows, and no more bytes than a page has.
+impl Budget {
+    /// A budget of `rows` rows and one page of bytes.
     pub(super) const fn of_page(rows: usize) -> Self {
         Self { rows, bytes: PAGE_BYTES }
     }
 
-    /// Takes the room of a row, if there is any left. The last row may be longer than that.
+    /// Charges a row to the budget, or breaks if it is used up. The last row may exceed the remaining bytes.
     pub(super) fn take(&mut self, key: &[u8], value: &[u8]) -> ControlFlow<()> {
         if self.rows == 0 || self.bytes == 0 {
             return ControlFlow::Break(());
@@ -35,14 +34,14 @@ impl Room {
     }
 }
 
-/// Rows, and where those behind them begin, if there may be any.
+/// A page of rows, and the start key of the next page, if there may be one.
 pub(super) struct Page {
     pub(super) rows: RawRows,
     pub(super) next: Option<Vec<u8>>,
 }
 
-/// Shows rows as they lie in the file, in key order, until there are no more or `look` breaks off: then it gives the place
-/// to go on from.
+/// Visits the stored rows in key order, with their checksums attached. If `look` breaks, returns the key from which to
+/// resume.
 pub(super) fn walk(
     view: &View,
     from: &[u8],
@@ -65,26 +64,26 @@ pub(super) fn walk(
     Ok(None)
 }
 
-/// The rows from a key on that begin with a prefix, as far as there is room.
-pub(super) fn rows_in(view: &View, prefix: &[u8], from: &[u8], mut room: Room) -> Result<Page, StorageError> {
+/// Returns the rows with `prefix`, starting at `from`, within the budget.
+pub(super) fn rows_in(view: &View, prefix: &[u8], from: &[u8], mut budget: Budget) -> Result<Page, StorageError> {
     let mut rows = RawRows::new();
     let next = walk(view, from, |key, value| {
-        if !key.starts_with(prefix) || room.take(key, value).is_break() {
+        if !key.starts_with(prefix) || budget.take(key, value).is_break() {
             return Ok(ControlFlow::Break(()));
         }
-        rows.push((key.to_vec(), unsealed(key, value)?.to_vec()));
+        rows.push((key.to_vec(), verified(key, value)?.to_vec()));
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(Page { rows, next })
 }
 
 impl Store {
-    /// All rows of a state that nobody changes meanwhile, in key order.
+    /// All rows in key order. The state must not change during the iteration.
     pub fn pages(&self) -> impl Iterator<Item = Result<RawRows, Unreadable>> {
         let mut next = Some(Vec::new());
         std::iter::from_fn(move || {
             let from = next.take()?;
-            let page = self.look(|view| rows_in(view, &[], &from, Room::of_page(ROWS_AT_ONCE)));
+            let page = self.look(|view| rows_in(view, &[], &from, Budget::of_page(ROWS_AT_ONCE)));
             Some(page.map(|page| {
                 next = page.next;
                 page.rows

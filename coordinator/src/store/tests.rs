@@ -1,4 +1,4 @@
-//! What becomes of a state whose file is damaged.
+//! Tests of the state store with a corrupt file.
 
 use strongroom_core::id::ClientSession;
 use strongroom_platform::disk::{Disk, DurableFile, SimDisk, durable_write};
@@ -19,8 +19,8 @@ fn disk() -> Arc<dyn Disk> {
     disk
 }
 
-/// A disk with a state of these bytes.
-fn holding(bytes: &[u8]) -> SimDisk {
+/// Returns a disk whose state file has these bytes.
+fn disk_with_file(bytes: &[u8]) -> SimDisk {
     let sim = SimDisk::from_seed(1);
     sim.create_dir_all(DIR).unwrap();
     durable_write(&(Arc::new(sim.clone()) as Arc<dyn Disk>), PATH, bytes).unwrap();
@@ -31,7 +31,7 @@ fn key(number: u64) -> Vec<u8> {
     [&[50], number.to_be_bytes().as_slice()].concat()
 }
 
-/// So many rows of one table.
+/// Returns `count` rows of one table.
 fn rows(count: u64) -> Layer {
     let mut rows = Layer::default();
     for number in 0..count {
@@ -40,7 +40,7 @@ fn rows(count: u64) -> Layer {
     rows
 }
 
-/// Counts to the end, a few rows at a time, with something done after each step.
+/// Runs a full scan a few rows at a time, and calls `between` after each step.
 fn counted(store: &Store, mut between: impl FnMut(u64)) -> Result<Counted, Unreadable> {
     for step in 0.. {
         if let Some(counted) = store.count_on(7)? {
@@ -52,13 +52,13 @@ fn counted(store: &Store, mut between: impl FnMut(u64)) -> Result<Counted, Unrea
 }
 
 #[test]
-fn a_count_goes_on_while_rows_change() {
+fn scan_stays_correct_while_rows_change() {
     let disk = disk();
     Store::create(&disk, PATH, &rows(100)).unwrap();
     let store = Store::open(disk.as_ref(), PATH).unwrap();
     let mut expected = StateDigest::default();
     let counted = counted(&store, |step| {
-        // One row that is counted already, one that is not, a new one in front, one that goes.
+        // Change a scanned row and an unscanned one, insert a row before the cursor, and delete one.
         let mut layer = Layer::default();
         layer.set(key(step), Some(vec![1, 2, 3]));
         layer.set(key(99), Some(step.to_be_bytes().to_vec()));
@@ -70,25 +70,25 @@ fn a_count_goes_on_while_rows_change() {
         expected.add(&key, &value);
     }
     assert_eq!(counted.unwrap().found, expected);
-    // There are no notes, and so they promise nothing.
+    // There is no metadata row, so the stored digest is the default.
     assert_eq!(store.count_on(1_000).unwrap().unwrap().kept, StateDigest::default());
 }
 
 #[test]
-fn a_row_that_is_not_as_it_was_written_is_not_given_out() {
+fn corrupt_row_is_never_returned() {
     let disk = disk();
     Store::create(&disk, PATH, &rows(1)).unwrap();
     let bytes = disk.read(PATH, u64::MAX).unwrap();
     let value = [0; 60];
     let place = bytes.windows(value.len() + 9).rposition(|it| it.ends_with(&value) && it.starts_with(&key(0))).unwrap();
-    let sim = holding(&bytes);
+    let sim = disk_with_file(&bytes);
     sim.flip_bit(PATH, (place as u64 + 20) * 8).unwrap();
     let store = Store::open(&sim, PATH).unwrap();
     assert!(store.get(&key(0)).is_err() && store.scan(&[], &[], 10).is_err() && store.count_on(10).is_err());
 }
 
 #[test]
-fn a_row_that_rotted_can_be_written_over() {
+fn corrupt_row_can_be_overwritten() {
     let sim = SimDisk::from_seed(1);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     disk.create_dir_all(DIR).unwrap();
@@ -96,11 +96,11 @@ fn a_row_that_rotted_can_be_written_over() {
     let store = Store::open(disk.as_ref(), PATH).unwrap();
     assert_eq!(store.count_on(7).unwrap(), None);
     let bytes = disk.read(PATH, u64::MAX).unwrap();
-    let written = sealed(&key(3), &[3; 60]);
+    let written = checksummed(&key(3), &[3; 60]);
     for (place, _) in bytes.windows(written.len()).enumerate().filter(|(_, window)| *window == written) {
         sim.flip_bit(PATH, place as u64 * 8).unwrap();
     }
-    // A flush without space has the engine opened anew, which forgets what it had read.
+    // A flush on a full disk reopens the database, which clears its page cache.
     sim.set_capacity(disk.list(DIR).unwrap().iter().map(|entry| entry.len).sum());
     let mut large = Layer::default();
     large.set(key(1_000), Some(vec![7; 8 * 1024 * 1024]));
@@ -118,7 +118,7 @@ fn a_row_that_rotted_can_be_written_over() {
 }
 
 #[test]
-fn long_rows_are_looked_at_a_few_at_a_time() {
+fn large_rows_are_read_a_few_at_a_time() {
     let disk = disk();
     let mut long = Layer::default();
     for number in 0..12 {
@@ -133,7 +133,7 @@ fn long_rows_are_looked_at_a_few_at_a_time() {
 }
 
 #[test]
-fn a_state_of_an_earlier_build_is_told_from_a_damaged_one() {
+fn state_of_an_earlier_build_is_not_treated_as_corrupt() {
     let disk = disk();
     Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SimEntropy::from_seed(1)).unwrap();
     disk.remove(PATH).unwrap();
@@ -153,9 +153,9 @@ fn a_state_of_an_earlier_build_is_told_from_a_damaged_one() {
     }
 }
 
-/// A state as a machine leaves it, in a file that a medium then changes in a few places.
-fn rotten(seed: u64, whole: &[u8]) -> SimDisk {
-    let sim = holding(whole);
+/// Returns a disk with the state file `whole`, corrupted in a few random places.
+fn corrupted(seed: u64, whole: &[u8]) -> SimDisk {
+    let sim = disk_with_file(whole);
     let entropy = SimEntropy::from_seed(seed);
     let below = |bound: usize| usize::from_be_bytes(random_array(&entropy).unwrap()) % bound;
     let written: Vec<usize> = whole
@@ -174,7 +174,7 @@ fn rotten(seed: u64, whole: &[u8]) -> SimDisk {
     sim
 }
 
-/// Opens a state, counts it, changes it and closes it; whether it was found to be as it was written.
+/// Opens, scans, changes and closes a state. Returns whether it was found intact.
 fn is_sound(disk: &SimDisk, digest: StateDigest) -> bool {
     let Ok(store) = Store::open(disk, PATH) else { return false };
     let Ok(counted) = counted(&store, |_| {}) else { return false };
@@ -188,7 +188,7 @@ fn is_sound(disk: &SimDisk, digest: StateDigest) -> bool {
 }
 
 #[test]
-fn slow_a_file_that_rotted_is_found_damaged_or_is_as_it_was_and_never_ends_the_process() {
+fn slow_random_corruption_is_detected_or_harmless_and_never_aborts() {
     let disk = disk();
     let me = MemberId::from_number(1).unwrap();
     let mut founded = Layer::default();
@@ -209,14 +209,15 @@ fn slow_a_file_that_rotted_is_found_damaged_or_is_as_it_was_and_never_ends_the_p
     assert_eq!(counted(&store, |_| {}).unwrap(), Counted { found: digest, kept: digest });
     drop((machine, store));
     let whole = disk.read(PATH, u64::MAX).unwrap();
-    // Each panic that is borne says so on stderr, and that takes longer than all else. Other tests have theirs meanwhile.
+    // Silence the caught panics, because printing them would dominate the run time. Panics of other tests are still
+    // printed.
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if judge_panic() == Panic::Defect {
             before(panic);
         }
     }));
-    let sound = (0..2_000).filter(|seed| is_sound(&rotten(*seed, &whole), digest)).count();
+    let sound = (0..2_000).filter(|seed| is_sound(&corrupted(*seed, &whole), digest)).count();
     drop(std::panic::take_hook());
     println!("{sound} of 2000 files had rotted where nothing was, the others were found damaged");
     assert!((1..1_900).contains(&sound), "{sound}");

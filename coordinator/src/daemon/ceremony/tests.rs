@@ -1,4 +1,4 @@
-//! Operators that are certified beside the root's key.
+//! Tests of signing with the offline root key.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ fn name(role: &str) -> SpiffeId {
 }
 
 #[test]
-fn the_folder_of_a_certified_operator_is_an_identity_with_its_root() {
+fn operator_directory_contains_identity_and_root() {
     let (machine, folder) = (machine(), TempDir::new().unwrap());
     let made = operator_folder(&folder.path().join("ann"), &root(&machine), &name("operator"), &machine).unwrap();
     let home = Home::open(&folder.path().join("ann")).unwrap();
@@ -37,13 +37,13 @@ fn the_folder_of_a_certified_operator_is_an_identity_with_its_root() {
     let now = SystemClock.wall();
     let (half_a_day, a_day) = (WallTime(now.0 + 11 * 3_600_000_000), WallTime(now.0 + 13 * 3_600_000_000));
     assert!(made.validity().holds_at(half_a_day) && !made.validity().holds_at(a_day));
-    // It lies there with a key: nothing is put in its place.
+    // An existing identity is not overwritten.
     let again = operator_folder(&folder.path().join("ann"), &root(&machine), &name("operator"), &machine);
     assert_eq!(again.unwrap_err().code(), Code::IdentityExists);
 }
 
 #[test]
-fn nobody_but_operators_of_the_roots_own_domain_is_certified() {
+fn only_operators_in_the_roots_trust_domain_are_certified() {
     let (machine, folder) = (machine(), TempDir::new().unwrap());
     let path = folder.path().join("other");
     for role in ["coordinator", "agent", "depot", "issuer"] {
@@ -57,7 +57,7 @@ fn nobody_but_operators_of_the_roots_own_domain_is_certified() {
 }
 
 #[test]
-fn an_issuer_is_signed_for_the_name_that_was_heard_and_no_other() {
+fn issuer_is_signed_only_for_the_expected_id() {
     let machine = machine();
     let pending = PendingIdentity::new(name("issuer")).unwrap();
     let request = pending.request().to_pem();

@@ -1,15 +1,15 @@
-//! What several clocks say together.
+//! Majority vote on the wall time.
 //!
-//! Owns the rule: a time counts if the clocks of a majority of voters lie within a minute of each other around it. Two
-//! majorities have a member in common, so there is one such time at most. The rule is that of elections, since whoever has
-//! the keys of a majority can do worse than set a clock.
+//! A time is accepted if the clocks of a majority of voters are within a minute of each other around it. Any two
+//! majorities overlap, so there is at most one such time. The quorum is the same as for elections, because an attacker
+//! with a majority's keys can do worse than set a clock.
 
 use std::time::Duration;
 
 use strongroom_core::time::WallTime;
 use strongroom_platform::clock::MonotonicTime;
 
-/// What a wall clock said, and when that was.
+/// A wall clock reading, and the monotonic time at which it was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Reading {
     pub(super) at: MonotonicTime,
@@ -17,93 +17,93 @@ pub(super) struct Reading {
 }
 
 impl Reading {
-    /// What that clock says at a later moment, if it goes on as it should.
+    /// Extrapolates the reading to `now` by the monotonic clock.
     pub(super) fn on(self, now: MonotonicTime) -> WallTime {
         let passed = i64::try_from(now.since(self.at).as_micros()).unwrap_or(i64::MAX);
         WallTime(self.wall.0.saturating_add(passed))
     }
 }
 
-/// What another member said of the time.
+/// The times that a peer reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Word {
-    /// The clock of its machine.
+pub(super) struct PeerTime {
+    /// The peer's machine time.
     pub(super) machine: Reading,
-    /// What it goes by.
+    /// The peer's corrected time.
     pub(super) member: Reading,
 }
 
-/// What a majority says of a machine's clock.
+/// The result of a vote on a machine's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    /// It is right.
+pub(super) enum VoteResult {
+    /// The clock is right.
     Right,
-    /// It is wrong, and this is the time.
+    /// The clock is wrong. Contains the majority's time.
     Wrong(WallTime),
     /// There is no majority.
     None,
 }
 
-/// How far two times lie from each other.
-pub(super) const fn apart(one: WallTime, other: WallTime) -> Duration {
+/// Returns the absolute difference between two times.
+pub(super) const fn distance(one: WallTime, other: WallTime) -> Duration {
     Duration::from_micros(one.0.abs_diff(other.0))
 }
 
-/// Judges a machine's clock by those of the voters: `own` is that clock if its member is one of them.
-pub(super) fn judge(
+/// Checks a machine's clock against the voters' clocks. `own` is that clock if its member is a voter.
+pub(super) fn check_clock(
     voters: usize,
     own: Option<WallTime>,
     others: &[WallTime],
     machine: WallTime,
     near: Duration,
-) -> Verdict {
+) -> VoteResult {
     let majority = voters / 2 + 1;
     let mut clocks: Vec<WallTime> = others.iter().copied().chain(own).collect();
     clocks.sort_unstable();
     let agreeing = clocks.windows(majority).filter(|clocks| match clocks {
-        [first, .., last] => apart(*first, *last) < near,
+        [first, .., last] => distance(*first, *last) < near,
         _ => !clocks.is_empty(),
     });
     let mut times = agreeing.filter_map(|clocks| clocks.get(majority / 2)).copied().peekable();
-    let Some(time) = times.peek().copied() else { return Verdict::None };
-    if times.any(|time| apart(time, machine) < near) { Verdict::Right } else { Verdict::Wrong(time) }
+    let Some(time) = times.peek().copied() else { return VoteResult::None };
+    if times.any(|time| distance(time, machine) < near) { VoteResult::Right } else { VoteResult::Wrong(time) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const NEAR: Duration = Duration::from_mins(1);
+    const TOLERANCE: Duration = Duration::from_mins(1);
     const YEAR: i64 = 365 * 24 * 60 * 60;
 
     fn at(seconds: i64) -> WallTime {
         WallTime((50 * YEAR + seconds) * 1_000_000)
     }
 
-    fn of_voter(voters: usize, own: i64, others: &[i64]) -> Verdict {
+    fn of_voter(voters: usize, own: i64, others: &[i64]) -> VoteResult {
         let others: Vec<_> = others.iter().map(|seconds| at(*seconds)).collect();
-        judge(voters, Some(at(own)), &others, at(own), NEAR)
+        check_clock(voters, Some(at(own)), &others, at(own), TOLERANCE)
     }
 
     #[test]
-    fn a_majority_decides_and_nobody_else() {
-        assert_eq!(of_voter(1, 0, &[]), Verdict::Right, "whoever is alone goes by its own clock");
-        assert_eq!(of_voter(2, 0, &[YEAR]), Verdict::None);
-        assert_eq!(of_voter(3, 0, &[]), Verdict::None);
-        assert_eq!(of_voter(3, 0, &[YEAR]), Verdict::None);
-        assert_eq!(of_voter(3, 0, &[30]), Verdict::Right);
-        assert_eq!(of_voter(3, 0, &[30, YEAR]), Verdict::Right);
-        assert_eq!(of_voter(3, 0, &[YEAR, YEAR + 7]), Verdict::Wrong(at(YEAR + 7)));
-        assert_eq!(of_voter(3, 0, &[YEAR, -YEAR]), Verdict::None);
-        assert_eq!(of_voter(5, 0, &[YEAR, YEAR + 1]), Verdict::None);
-        assert_eq!(of_voter(5, 0, &[-YEAR, YEAR, YEAR + 1, YEAR + 2]), Verdict::Wrong(at(YEAR + 1)));
+    fn only_a_majority_decides() {
+        assert_eq!(of_voter(1, 0, &[]), VoteResult::Right, "whoever is alone goes by its own clock");
+        assert_eq!(of_voter(2, 0, &[YEAR]), VoteResult::None);
+        assert_eq!(of_voter(3, 0, &[]), VoteResult::None);
+        assert_eq!(of_voter(3, 0, &[YEAR]), VoteResult::None);
+        assert_eq!(of_voter(3, 0, &[30]), VoteResult::Right);
+        assert_eq!(of_voter(3, 0, &[30, YEAR]), VoteResult::Right);
+        assert_eq!(of_voter(3, 0, &[YEAR, YEAR + 7]), VoteResult::Wrong(at(YEAR + 7)));
+        assert_eq!(of_voter(3, 0, &[YEAR, -YEAR]), VoteResult::None);
+        assert_eq!(of_voter(5, 0, &[YEAR, YEAR + 1]), VoteResult::None);
+        assert_eq!(of_voter(5, 0, &[-YEAR, YEAR, YEAR + 1, YEAR + 2]), VoteResult::Wrong(at(YEAR + 1)));
     }
 
     #[test]
-    fn whoever_has_no_vote_has_none_here() {
-        let judge = |others: &[WallTime]| judge(3, None, others, at(0), NEAR);
-        assert_eq!(judge(&[at(1)]), Verdict::None);
-        assert_eq!(judge(&[at(1), at(2)]), Verdict::Right);
-        assert_eq!(judge(&[at(YEAR), at(YEAR)]), Verdict::Wrong(at(YEAR)));
+    fn clock_of_a_non_voter_does_not_count() {
+        let check_clock = |others: &[WallTime]| check_clock(3, None, others, at(0), TOLERANCE);
+        assert_eq!(check_clock(&[at(1)]), VoteResult::None);
+        assert_eq!(check_clock(&[at(1), at(2)]), VoteResult::Right);
+        assert_eq!(check_clock(&[at(YEAR), at(YEAR)]), VoteResult::Wrong(at(YEAR)));
     }
 }

@@ -1,8 +1,8 @@
-//! Asks the other voters what their clocks say.
+//! Polls the other voters for their time.
 //!
-//! Owns when they are asked: at the start, soon after a leap, more often while this machine's clock is wrong, and now and
-//! then. The one question for which a certificate may be over or not good yet, since this end can't tell; its chain, its
-//! name and the deny-list count as ever.
+//! Polls run at startup, soon after a jump, and periodically (more often while this machine's clock is wrong). This is
+//! the only request for which the peer's certificate may be expired or not yet valid, because the local clock can't be
+//! trusted to tell. The chain, the name and the deny-list are checked as usual.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,25 +13,25 @@ use strongroom_proto::peers::v1::neighbours_client::NeighboursClient;
 use strongroom_proto::peers::v1::{ReadClockReply, ReadClockRequest};
 use tokio::task::JoinSet;
 
-use super::vote::{Reading, Verdict, Word};
-use super::{Course, MemberClock};
+use super::vote::{Reading, VoteResult, PeerTime};
+use super::{TimeSource, MemberClock};
 use crate::id::MemberId;
 use crate::server::dial::dial_member;
 use crate::server::peers::Links;
 use crate::server::{Engine, EngineError};
 
-/// How often it is looked whether the clock has leapt.
-const LOOK: Duration = Duration::from_millis(250);
-/// How soon the others are asked again when they did not decide.
-const AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// How soon they are asked again while this machine's clock is wrong.
-const WRONG_AGAIN_AFTER: Duration = Duration::from_secs(15);
-/// How soon they are asked again when nothing is wrong.
-const RIGHT_AGAIN_AFTER: Duration = Duration::from_mins(10);
-/// How long one may take to answer.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+/// Interval between checks for a clock jump.
+const JUMP_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Poll interval after a vote without a majority.
+const POLL_INTERVAL_UNDECIDED: Duration = Duration::from_secs(1);
+/// Poll interval while this machine's clock is wrong.
+const POLL_INTERVAL_WRONG: Duration = Duration::from_secs(15);
+/// Poll interval while this machine's clock is right.
+const POLL_INTERVAL_RIGHT: Duration = Duration::from_mins(10);
+/// Timeout for one peer's response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What asking takes.
+/// The task that polls the peers' clocks.
 pub(crate) struct ClockWatch {
     pub(in crate::daemon) clock: Arc<MemberClock>,
     pub(in crate::daemon) engine: Engine,
@@ -40,31 +40,31 @@ pub(crate) struct ClockWatch {
 }
 
 impl ClockWatch {
-    /// Keeps the member's clock right for as long as the engine lasts.
-    pub(in crate::daemon) async fn keep(self) {
+    /// Keeps the member's clock corrected until the engine stops.
+    pub(in crate::daemon) async fn run(self) {
         let mut next = self.clock.monotonic();
         loop {
-            let has_leapt = matches!(self.clock.course(), Course::Leapt { .. });
+            let has_jumped = matches!(self.clock.time_source(), TimeSource::Jumped { .. });
             let now = self.clock.monotonic();
-            if has_leapt || now >= next {
-                next = match self.ask().await {
-                    Ok(verdict) => now.plus(again_after(verdict)),
-                    Err(EngineError::Overloaded) => now.plus(AGAIN_AFTER),
+            if has_jumped || now >= next {
+                next = match self.poll_voters().await {
+                    Ok(verdict) => now.plus(poll_interval(verdict)),
+                    Err(EngineError::Overloaded) => now.plus(POLL_INTERVAL_UNDECIDED),
                     Err(EngineError::Ended) => return,
                 };
             }
-            pause(LOOK).await;
+            pause(JUMP_CHECK_INTERVAL).await;
         }
     }
 
-    async fn ask(&self) -> Result<Verdict, EngineError> {
+    async fn poll_voters(&self) -> Result<VoteResult, EngineError> {
         let (me, mut voters) = self
             .engine
             .inspect(|member| (member.identity().member, member.machine().configuration().voters.clone()))
             .await?;
         let known = self.links.known();
         if voters.is_empty() {
-            // It has not heard of the group yet, but of where its members are.
+            // The member has no Raft configuration yet, but knows its peers' addresses.
             voters = known.iter().map(|(member, _)| *member).collect();
         }
         let mut asked = JoinSet::new();
@@ -72,39 +72,39 @@ impl ClockWatch {
             let (clock, tls) = (Arc::clone(&self.clock), Arc::clone(&self.tls));
             asked.spawn(async move {
                 let read = read(member, &address, tls, clock.as_ref());
-                tokio::time::timeout(ANSWER_TIME_MAX, read).await.ok().flatten()
+                tokio::time::timeout(RESPONSE_TIMEOUT, read).await.ok().flatten()
             });
         }
-        let mut words = Vec::new();
+        let mut peer_times = Vec::new();
         while let Some(answered) = asked.join_next().await {
-            words.extend(answered.ok().flatten());
+            peer_times.extend(answered.ok().flatten());
         }
-        Ok(self.clock.weigh(voters.len(), voters.contains(&me), &words))
+        Ok(self.clock.apply_vote(voters.len(), voters.contains(&me), &peer_times))
     }
 }
 
-const fn again_after(verdict: Verdict) -> Duration {
+const fn poll_interval(verdict: VoteResult) -> Duration {
     match verdict {
-        Verdict::None => AGAIN_AFTER,
-        Verdict::Wrong(_) => WRONG_AGAIN_AFTER,
-        Verdict::Right => RIGHT_AGAIN_AFTER,
+        VoteResult::None => POLL_INTERVAL_UNDECIDED,
+        VoteResult::Wrong(_) => POLL_INTERVAL_WRONG,
+        VoteResult::Right => POLL_INTERVAL_RIGHT,
     }
 }
 
-/// What one member says of the time.
-async fn read(member: MemberId, address: &str, tls: Arc<ClientConfig>, own: &MemberClock) -> Option<Word> {
+/// Reads one peer's clocks.
+async fn read(member: MemberId, address: &str, tls: Arc<ClientConfig>, own: &MemberClock) -> Option<PeerTime> {
     let channel = dial_member(member, address, tls).await.ok()?;
     let asked = own.monotonic();
     let reply = NeighboursClient::new(channel).read_clock(ReadClockRequest {}).await.ok()?.into_inner();
-    word(asked, own.monotonic(), &reply)
+    peer_time(asked, own.monotonic(), &reply)
 }
 
-/// An answer that came at some moment. One that was long on its way tells an earlier time: a process that stood still finds
-/// it when it goes on, and no time limit has struck meanwhile.
-fn word(asked: MonotonicTime, now: MonotonicTime, reply: &ReadClockReply) -> Option<Word> {
+/// Timestamps a reply with `now`, or drops it as stale if it took too long. A suspended process can find an old reply
+/// when it resumes, without any timeout having fired.
+fn peer_time(asked: MonotonicTime, now: MonotonicTime, reply: &ReadClockReply) -> Option<PeerTime> {
     let reading = |wall_us| Reading { at: now, wall: WallTime(wall_us) };
-    let word = Word { machine: reading(reply.machine_us), member: reading(reply.member_us) };
-    (now.since(asked) <= ANSWER_TIME_MAX).then_some(word)
+    let peer_time = PeerTime { machine: reading(reply.machine_us), member: reading(reply.member_us) };
+    (now.since(asked) <= RESPONSE_TIMEOUT).then_some(peer_time)
 }
 
 #[cfg(test)]
@@ -114,14 +114,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_that_waited_for_a_process_that_stood_still_is_dropped() {
+    fn reply_delayed_by_a_suspended_process_is_dropped() {
         let clock = SimClock::starting_at(WallTime(0));
         let asked = clock.monotonic();
         let reply = ReadClockReply { machine_us: 7, member_us: 8 };
-        clock.advance(ANSWER_TIME_MAX);
-        let heard = word(asked, clock.monotonic(), &reply).map(|word| (word.machine.wall, word.member.wall));
+        clock.advance(RESPONSE_TIMEOUT);
+        let heard = peer_time(asked, clock.monotonic(), &reply).map(|peer_time| (peer_time.machine.wall, peer_time.member.wall));
         assert_eq!(heard, Some((WallTime(7), WallTime(8))));
         clock.advance(Duration::from_millis(1));
-        assert_eq!(word(asked, clock.monotonic(), &reply), None);
+        assert_eq!(peer_time(asked, clock.monotonic(), &reply), None);
     }
 }

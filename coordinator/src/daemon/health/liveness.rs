@@ -21,7 +21,7 @@ pub(super) struct Host {
     liveness: Liveness,
 }
 
-/// The depots and agents that should be running, up to a page of each; none unless the member leads.
+/// Returns the depots and agents that should be running, up to a page of each. Empty unless the member is the leader.
 pub(super) fn hosts(member: &Member, detectors: &HostLiveness) -> Vec<Host> {
     if member.standing().role != Role::Leader {
         return Vec::new();

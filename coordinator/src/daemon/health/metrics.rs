@@ -1,7 +1,7 @@
-//! How a member stands, in numbers.
+//! A member's metrics.
 //!
-//! Owns the names, which dashboards rely on: they grow and are never given another meaning. All come from one look at the
-//! member, so that they fit together.
+//! Dashboards depend on the metric names, so names may be added but never change meaning. The values come from a single
+//! inspection of the member, so they are consistent with each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use strongroom_host::health::Page;
 use strongroom_retention::journal::JournalState;
 
-use super::sources::OfSource;
+use super::sources::SourceMetrics;
 use crate::id::MemberId;
 use crate::member::Member;
 use crate::raft::{Progress, Role};
@@ -19,49 +19,49 @@ use crate::server::engine::Histogram;
 use crate::state::base::counters::Counter;
 use crate::state::query;
 
-/// How a member stands at one moment.
+/// A member's metrics at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Reading(Page);
+pub(super) struct Metrics(Page);
 
-/// What is known around a member.
+/// Metric inputs that are collected outside the member's thread.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Around {
-    /// Orders that wait for its thread.
+pub(super) struct MetricInputs {
+    /// Number of requests queued for the member's thread.
     pub(super) queued: usize,
-    /// Connections that are open.
+    /// Number of open connections.
     pub(super) connections: usize,
-    /// What became of proposals, by family and result.
+    /// Proposal counts by command family and result.
     pub(super) proposals: BTreeMap<(&'static str, &'static str), u64>,
-    /// How long those took that were agreed on and applied.
+    /// Latency of proposals that were committed and applied.
     pub(super) commits: Histogram,
-    /// How long the log's syncs took.
+    /// Latency of log syncs.
     pub(super) syncs: Histogram,
-    /// How often another member began to lead.
+    /// Number of leader changes.
     pub(super) leader_changes: u64,
-    /// Snapshots of the state that were sent, by member and result.
+    /// Number of state snapshots sent, by member and result.
     pub(super) snapshots: BTreeMap<(MemberId, &'static str), u64>,
-    /// Who is denied is not known, and nobody is let in.
+    /// Whether the deny-list is unavailable, so that all connections are rejected.
     pub(super) is_closed: bool,
-    /// No leader is heard, and only members are let in.
+    /// Whether contact with the leader is lost, so that only members may connect.
     pub(super) is_cut_off: bool,
-    /// What is told of sources one by one.
-    pub(super) sources: Vec<OfSource>,
+    /// Per-source metrics.
+    pub(super) sources: Vec<SourceMetrics>,
     /// Seconds since the state was flushed.
     pub(super) flush_age_s: u64,
-    /// What the scheduler sees coming, while this member leads.
+    /// The scheduler's current plan, while this member is the leader.
     pub(super) outlook: Arc<Outlook>,
 }
 
-impl Reading {
-    /// Looks at a member and what is around it.
-    pub(super) fn of(member: &Member, around: &Around) -> Self {
+impl Metrics {
+    /// Collects the metrics of a member and adds the other inputs.
+    pub(super) fn of(member: &Member, inputs: &MetricInputs) -> Self {
         let mut reading = Self::default();
-        reading.look(member);
-        reading.look_around(around);
+        reading.put_member(member);
+        reading.put_inputs(inputs);
         reading
     }
 
-    fn look(&mut self, member: &Member) {
+    fn put_member(&mut self, member: &Member) {
         let (standing, machine, group) = (member.standing(), member.machine(), member.group());
         let configuration = machine.configuration();
         let mut gauge = |name, help, value| self.put(name, help, value);
@@ -87,21 +87,21 @@ impl Reading {
             u64::from(configuration.is_joint()),
         );
         if standing.role == Role::Leader {
-            self.look_at_peers(member);
+            self.put_peers(member);
         }
         for (part, number) in [("voter", configuration.voters.len()), ("learner", configuration.learners.len())] {
             self.put_of("strongroom_raft_members", "Members of the cluster.", &[("state", part)], number as u64);
         }
         for (counter, value) in query::counts(machine.rows()).unwrap_or_default() {
-            if let Some((name, help, label)) = counted(counter) {
+            if let Some((name, help, label)) = counter_metric(counter) {
                 let labels = [("state", label)];
                 self.put_of(name, help, if label.is_empty() { &[] } else { &labels }, value);
             }
         }
     }
 
-    /// How far the others are, as their leader sees it.
-    fn look_at_peers(&mut self, member: &Member) {
+    /// Adds the peers' replication progress, as the leader sees it.
+    fn put_peers(&mut self, member: &Member) {
         let (me, last) = (member.identity().member, member.standing().last.0);
         let peers: Vec<_> = member.group().progress().into_iter().filter(|peer| peer.member != me).collect();
         let mut of = |name, help, value: fn(&Progress, u64) -> u64| {
@@ -117,7 +117,8 @@ impl Reading {
         of("strongroom_raft_peer_needs_snapshot", snapshot, |peer, _| u64::from(peer.needs_snapshot));
     }
 
-    /// How long this member's issuer lasts, if it has one. No page lacks the number because the issuer has ended.
+    /// Adds the remaining lifetime of this member's issuer, if it has one. An expired issuer is reported as 0, not
+    /// omitted.
     pub(super) fn put_issuer(&mut self, left: Option<Duration>) {
         let name = "strongroom_coordinator_issuer_expires_seconds";
         if let Some(left) = left {
@@ -125,7 +126,7 @@ impl Reading {
         }
     }
 
-    /// By how much the clock of this member's machine is wrong, if that is looked at.
+    /// Adds the offset of this machine's clock, if it is monitored.
     pub(super) fn put_clock_error(&mut self, error: Option<Duration>) {
         if let Some(error) = error {
             let help = "Offset of this machine's clock from the majority of members.";
@@ -133,40 +134,40 @@ impl Reading {
         }
     }
 
-    fn look_around(&mut self, around: &Around) {
-        self.put("strongroom_raft_queue", "Requests queued for the member's thread.", around.queued as u64);
+    fn put_inputs(&mut self, inputs: &MetricInputs) {
+        self.put("strongroom_raft_queue", "Requests queued for the member's thread.", inputs.queued as u64);
         let flushed = "Seconds since the state was flushed, or since the member was opened.";
-        self.put("strongroom_raft_flush_age_seconds", flushed, around.flush_age_s);
-        self.put("strongroom_connections", "Connections that are open.", around.connections as u64);
+        self.put("strongroom_raft_flush_age_seconds", flushed, inputs.flush_age_s);
+        self.put("strongroom_connections", "Connections that are open.", inputs.connections as u64);
         let closed = "Whether all connections are rejected because the deny-list is unavailable.";
-        self.put("strongroom_denials_closed", closed, u64::from(around.is_closed));
+        self.put("strongroom_denials_closed", closed, u64::from(inputs.is_closed));
         let cut_off = "Whether only members may connect because there was no recent contact with a leader.";
-        self.put("strongroom_raft_is_cut_off", cut_off, u64::from(around.is_cut_off));
+        self.put("strongroom_raft_is_cut_off", cut_off, u64::from(inputs.is_cut_off));
         let changes = "Leader changes seen by this member.";
-        self.put("strongroom_raft_leader_changes_total", changes, around.leader_changes);
+        self.put("strongroom_raft_leader_changes_total", changes, inputs.leader_changes);
         let commits = "Time taken to commit and apply proposals.";
-        self.put_histogram("strongroom_raft_commit_seconds", commits, &around.commits);
-        self.put_histogram("strongroom_raft_sync_seconds", "How long syncs of the log took.", &around.syncs);
-        for ((member, result), value) in &around.snapshots {
+        self.put_histogram("strongroom_raft_commit_seconds", commits, &inputs.commits);
+        self.put_histogram("strongroom_raft_sync_seconds", "How long syncs of the log took.", &inputs.syncs);
+        for ((member, result), value) in &inputs.snapshots {
             let labels = [("member", member.to_string()), ("result", (*result).to_owned())];
             let labels = labels.each_ref().map(|(label, of)| (*label, of.as_str()));
             let help = "Snapshots of the state that were sent to a member.";
             self.put_of("strongroom_raft_snapshots_sent_total", help, &labels, *value);
         }
-        for ((family, result), value) in &around.proposals {
+        for ((family, result), value) in &inputs.proposals {
             let labels = [("class", *family), ("result", *result)];
             let help = "Proposals that were answered since the member was opened.";
             self.put_of("strongroom_raft_proposals_total", help, &labels, *value);
         }
-        self.put_backups(&around.sources);
-        self.look_ahead(around);
+        self.put_backups(&inputs.sources);
+        self.put_plan(inputs);
     }
 
-    /// What the scheduler sees coming.
-    fn look_ahead(&mut self, around: &Around) {
-        let (plan, outlook) = (&around.outlook.plan, &around.outlook);
+    /// Adds the metrics of the scheduler's plan.
+    fn put_plan(&mut self, inputs: &MetricInputs) {
+        let (plan, outlook) = (&inputs.outlook.plan, &inputs.outlook);
         if outlook.as_of.0 == 0 {
-            // It does not lead, or knows nothing yet: no number is better than a wrong one.
+            // The member is not the leader, or has no plan yet. Omit the metrics rather than report wrong values.
             return;
         }
         self.put("strongroom_runs_waiting", "Sources that wait for other runs.", plan.queue.len() as u64);
@@ -177,16 +178,16 @@ impl Reading {
         let unplannable = "Sources whose backup policy can't be scheduled with this host's time zone data.";
         self.put("strongroom_sources_unplannable", unplannable, outlook.unplannable.len() as u64);
         let stalled =
-            around.sources.iter().filter(|it| it.journal.is_some() && it.debt_s.is_some()).map(|it| it.source);
+            inputs.sources.iter().filter(|it| it.journal.is_some() && it.debt_s.is_some()).map(|it| it.source);
         let overdue: BTreeSet<_> = plan.debts.iter().map(|it| it.source).chain(stalled).collect();
         self.put("strongroom_sources_in_debt", "Sources with an overdue snapshot or journal.", overdue.len() as u64);
         let help = "Seconds by which the newest recovery point exceeds the RPO, for the most overdue sources.";
-        self.put_of_sources("strongroom_rpo_debt_seconds", help, &around.sources, |it| it.debt_s);
+        self.put_of_sources("strongroom_rpo_debt_seconds", help, &inputs.sources, |it| it.debt_s);
     }
 
-    /// What is known of the runs of each source.
-    fn put_backups(&mut self, sources: &[OfSource]) {
-        let mut of = |name, help, value: fn(&OfSource) -> Option<u64>| self.put_of_sources(name, help, sources, value);
+    /// Adds the backup metrics of each source.
+    fn put_backups(&mut self, sources: &[SourceMetrics]) {
+        let mut of = |name, help, value: fn(&SourceMetrics) -> Option<u64>| self.put_of_sources(name, help, sources, value);
         let attempts = "Runs started by this member.";
         of("strongroom_backup_attempts_total", attempts, |it| Some(it.counts?.attempts));
         let successes = "Runs that ended with a complete snapshot, as recorded by this member.";
@@ -194,7 +195,7 @@ impl Reading {
         let failures = "Runs that ended without a complete snapshot, as recorded by this member.";
         of("strongroom_backup_failures_total", failures, |it| Some(it.counts?.failures));
         let last = "Snapshot time of the newest protected snapshot, by the wall clock.";
-        let seconds = |it: &OfSource| u64::try_from(it.last_success?.0 / 1_000_000).ok();
+        let seconds = |it: &SourceMetrics| u64::try_from(it.last_success?.0 / 1_000_000).ok();
         of("strongroom_backup_last_success_timestamp_seconds", last, seconds);
         let reachable = "Reachable depots that hold the newest snapshot.";
         of("strongroom_copies_reachable", reachable, |it| Some(it.copies?.0));
@@ -213,8 +214,8 @@ impl Reading {
         &mut self,
         name: &'static str,
         help: &'static str,
-        sources: &[OfSource],
-        value: impl Fn(&OfSource) -> Option<u64>,
+        sources: &[SourceMetrics],
+        value: impl Fn(&SourceMetrics) -> Option<u64>,
     ) {
         for it in sources {
             if let Some(value) = value(it) {
@@ -238,14 +239,14 @@ impl Reading {
         self.0.put_of(name, help, labels, value);
     }
 
-    /// The page.
+    /// Returns the rendered page.
     pub(super) fn into_page(self) -> Page {
         self.0
     }
 }
 
-/// How a counter of the state is called, if it is for people: name, help and label.
-const fn counted(counter: Counter) -> Option<(&'static str, &'static str, &'static str)> {
+/// Returns the metric name, help text and label of a state counter, or `None` if it is not exported.
+const fn counter_metric(counter: Counter) -> Option<(&'static str, &'static str, &'static str)> {
     let agents = "Agents that are not retired.";
     let depots = "Depots.";
     Some(match counter {
@@ -284,12 +285,12 @@ mod tests {
 
     #[test]
     fn no_two_counters_share_a_name_and_a_label() {
-        let named: Vec<_> = Counter::ALL.iter().filter_map(|counter| counted(*counter)).collect();
+        let named: Vec<_> = Counter::ALL.iter().filter_map(|counter| counter_metric(*counter)).collect();
         let distinct: BTreeSet<_> = named.iter().map(|(name, _, label)| (name, label)).collect();
         assert_eq!(distinct.len(), named.len());
     }
 
-    fn owing(sources: u8) -> Around {
+    fn with_overdue_sources(sources: u8) -> MetricInputs {
         let debt = |source| Debt {
             source: SourceId([source; 16]),
             rpo_debt_s: 60,
@@ -299,7 +300,7 @@ mod tests {
         };
         let plan = Plan { debts: (0..sources).map(debt).collect(), ..Plan::default() };
         let outlook = Arc::new(Outlook { as_of: AccruedMs(1), plan, ..Outlook::default() });
-        let of = |number| OfSource {
+        let of = |number| SourceMetrics {
             source: SourceId([number; 16]),
             site: "rack-1".to_owned(),
             region: "berlin".to_owned(),
@@ -311,13 +312,13 @@ mod tests {
             suspect_snapshots: Some(2),
         };
         let sources = (0..sources).map(of).collect();
-        Around { outlook, sources, proposals: [(("run", "done"), 3)].into(), ..Around::default() }
+        MetricInputs { outlook, sources, proposals: [(("run", "done"), 3)].into(), ..MetricInputs::default() }
     }
 
     #[test]
-    fn sources_are_told_by_id_and_place() {
-        let mut reading = Reading::default();
-        reading.look_around(&owing(2));
+    fn source_metrics_are_labelled_by_id_site_and_region() {
+        let mut reading = Metrics::default();
+        reading.put_inputs(&with_overdue_sources(2));
         let text = reading.into_page().to_text();
         let labels = format!("{{source=\"{}\",site=\"rack-1\",region=\"berlin\"}}", "00".repeat(16));
         for line in [
@@ -338,9 +339,9 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_does_not_plan_tells_nothing_of_plans() {
-        let mut reading = Reading::default();
-        reading.look_around(&Around::default());
+    fn member_without_a_plan_omits_scheduler_metrics() {
+        let mut reading = Metrics::default();
+        reading.put_inputs(&MetricInputs::default());
         assert!(!reading.into_page().to_text().contains("debt"));
     }
 }

@@ -1,7 +1,7 @@
-//! Which sources the page of numbers tells one by one, and where they lie.
+//! Selects the sources that get per-source metrics, and looks up their site and region.
 //!
-//! Owns the bound on them: each costs a dashboard several series. A source is told by its id, its site and the region of
-//! that; its name stands nowhere.
+//! The number of sources is limited, because each adds several time series. A source is labelled with its id, its site
+//! and that site's region, never with its name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,36 +17,36 @@ use crate::state::catalog::retention::suspects;
 use crate::state::placement::snapshot_holders;
 use crate::state::{Rows, query};
 
-/// Sources that are told one by one. Those of a larger installation are in the numbers of all.
+/// Maximum number of sources with per-source metrics. Any others appear only in the totals.
 pub(super) const SOURCES_MAX: usize = 4_096;
-/// Sources whose debt is told one by one: the deepest in debt.
-const DEBTORS_MAX: usize = 100;
+/// Maximum number of sources whose overdue time is reported. The most overdue come first.
+const OVERDUE_SOURCES_MAX: usize = 100;
 
-/// Sources whose places one look finds: the member's thread waits meanwhile.
-pub(super) const PLACED_AT_ONCE: usize = 256;
+/// Number of sources looked up per inspection, which blocks the member's thread.
+pub(super) const LOOKUP_BATCH: usize = 256;
 
-/// What is told of one source.
+/// The metrics of one source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct OfSource {
+pub(super) struct SourceMetrics {
     pub(super) source: SourceId,
-    /// Empty where it is not known.
+    /// Empty if unknown.
     pub(super) site: String,
     pub(super) region: String,
-    /// Of this process, where it has brought about any run.
+    /// The runs counted by this process, if any.
     pub(super) counts: Option<BackupCounts>,
-    /// When the cut of the newest protected snapshot was taken, for a leader.
+    /// The snapshot time of the newest protected snapshot. Set only on the leader.
     pub(super) last_success: Option<WallTime>,
-    /// Seconds of debt, for a leader.
+    /// The overdue time in seconds. Set only on the leader.
     pub(super) debt_s: Option<u64>,
-    /// The reachable copies of its newest snapshot and the copies that its policy requires, for a leader.
+    /// The reachable copies of the newest snapshot, and the copies that the policy requires. Set only on the leader.
     pub(super) copies: Option<(u64, u64)>,
-    /// Its suspect snapshots that are neither accepted nor repaired, for a leader.
+    /// The suspect snapshots that are neither accepted nor repaired. Set only on the leader.
     pub(super) suspect_snapshots: Option<u64>,
-    /// Its journal, for a leader. [`told`] only marks that it has one.
+    /// The journal's status. Set only on the leader. [`select_sources`] only marks that the source has a journal.
     pub(super) journal: Option<JournalStatus>,
 }
 
-/// By how much a source exceeds its RPO by the wall clock. The scheduler's debt omits the time that the cluster was off.
+/// Seconds by which a source exceeds its RPO on the wall clock. The scheduler's figure omits cluster downtime.
 fn wall_clock_debt_s(view: &SourceView, now: WallTime) -> Option<u64> {
     let newest =
         view.last_success.filter(|_| view.standing != Standing::Disabled && !view.terms.contract().is_imported())?;
@@ -54,19 +54,19 @@ fn wall_clock_debt_s(view: &SourceView, now: WallTime) -> Option<u64> {
     age_s.checked_sub(view.terms.contract().snapshot_rpo_s()).filter(|debt_s| *debt_s > 0)
 }
 
-/// What may be told, without places: those in debt first.
-pub(super) fn told(
+/// Returns the sources to report, overdue ones first, without their site and region.
+pub(super) fn select_sources(
     counts: &BTreeMap<SourceId, BackupCounts>,
     outlook: &Outlook,
     forecast: &Forecast,
     now: WallTime,
-) -> Vec<OfSource> {
+) -> Vec<SourceMetrics> {
     let mut debts: BTreeMap<SourceId, u64> =
-        outlook.plan.debts.iter().take(DEBTORS_MAX).map(|debt| (debt.source, debt.rpo_debt_s)).collect();
+        outlook.plan.debts.iter().take(OVERDUE_SOURCES_MAX).map(|debt| (debt.source, debt.rpo_debt_s)).collect();
     for (source, debt_s) in
         forecast.views.values().filter_map(|view| Some((view.source, wall_clock_debt_s(view, now)?)))
     {
-        if debts.len() < DEBTORS_MAX || debts.contains_key(&source) {
+        if debts.len() < OVERDUE_SOURCES_MAX || debts.contains_key(&source) {
             debts.entry(source).and_modify(|known| *known = debt_s.max(*known)).or_insert(debt_s);
         }
     }
@@ -77,7 +77,7 @@ pub(super) fn told(
     let in_debt = debts.keys().copied();
     let others = counts.keys().chain(forecast.views.keys()).copied().collect::<BTreeSet<_>>();
     let others: Vec<SourceId> = others.into_iter().filter(|source| !debts.contains_key(source)).collect();
-    let of = |source| OfSource {
+    let of = |source| SourceMetrics {
         source,
         counts: counts.get(&source).copied(),
         last_success: success(&source),
@@ -95,10 +95,10 @@ pub(super) fn told(
     in_debt.chain(others).map(of).collect()
 }
 
-/// The same with the places that the rows know. Of a source that is gone nothing is told any more.
-pub(super) fn placed(rows: &Rows, told: Vec<OfSource>, now: Observation<'_>) -> Vec<OfSource> {
+/// Adds the site, region and other details from the state. Drops sources that no longer exist.
+pub(super) fn add_details(rows: &Rows, selected: Vec<SourceMetrics>, now: Observation<'_>) -> Vec<SourceMetrics> {
     let depots = now.depots;
-    let place = |it: OfSource| {
+    let place = |it: SourceMetrics| {
         let row = query::source(rows, &it.source).ok().flatten()?;
         let site = query::agent(rows, &row.facts.agent).ok().flatten().map(|agent| agent.site);
         let region = site.as_ref().and_then(|site| query::site(rows, site).ok().flatten()).map(|site| site.region);
@@ -111,7 +111,7 @@ pub(super) fn placed(rows: &Rows, told: Vec<OfSource>, now: Observation<'_>) -> 
         let policy = it.journal.as_ref().and_then(|_| query::contract(rows, &it.source).ok()?);
         let journal = policy.and_then(|policy| now.status(rows, it.source, &row, policy.contract()).ok()?);
         let debt_s = journal.as_ref().map_or(it.debt_s, |it| (it.debt_ms > 0).then(|| it.debt_ms.div_ceil(1_000)));
-        Some(OfSource {
+        Some(SourceMetrics {
             site,
             region,
             copies,
@@ -121,7 +121,7 @@ pub(super) fn placed(rows: &Rows, told: Vec<OfSource>, now: Observation<'_>) -> 
             ..it
         })
     };
-    told.into_iter().filter_map(place).collect()
+    selected.into_iter().filter_map(place).collect()
 }
 
 #[cfg(test)]
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn those_in_debt_are_told_first_up_to_a_bound_and_nobody_twice() {
+    fn overdue_sources_come_first_up_to_a_limit_without_duplicates() {
         let debt = |number: u16| Debt {
             source: id(60_000 + number),
             rpo_debt_s: 60,
@@ -150,11 +150,11 @@ mod tests {
         let plan = Plan { debts: (0..200).map(debt).collect(), ..Plan::default() };
         let outlook = Outlook { plan, ..Outlook::default() };
         let counts = (0..5_000).map(|number| (id(number), BackupCounts::default())).collect();
-        let told = told(&counts, &outlook, &Arc::<Forecast>::default(), WallTime(0));
-        assert_eq!(told.len(), 5_000 + DEBTORS_MAX);
-        assert!(told.iter().take(DEBTORS_MAX).all(|it| it.debt_s.is_some()));
-        assert_eq!(told.iter().filter(|it| it.debt_s.is_some()).count(), DEBTORS_MAX);
-        let distinct: BTreeSet<_> = told.iter().map(|it| it.source).collect();
-        assert_eq!(distinct.len(), told.len());
+        let selected = select_sources(&counts, &outlook, &Arc::<Forecast>::default(), WallTime(0));
+        assert_eq!(selected.len(), 5_000 + OVERDUE_SOURCES_MAX);
+        assert!(selected.iter().take(OVERDUE_SOURCES_MAX).all(|it| it.debt_s.is_some()));
+        assert_eq!(selected.iter().filter(|it| it.debt_s.is_some()).count(), OVERDUE_SOURCES_MAX);
+        let distinct: BTreeSet<_> = selected.iter().map(|it| it.source).collect();
+        assert_eq!(distinct.len(), selected.len());
     }
 }

@@ -1,7 +1,7 @@
-//! How long the log's syncs take.
+//! Measures the latency of log syncs.
 //!
-//! Owns a disk over the member's own that measures and changes nothing. Only the log's files are measured: a commit waits
-//! for them, and for nothing else on the disk.
+//! A `Disk` wrapper times the syncs and changes no behaviour. Only the log's files are measured, because a commit waits
+//! for no other disk operation.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,20 +10,20 @@ use strongroom_platform::disk::{DirEntry, Disk, DiskError, DiskFile, DiskLock, D
 
 use crate::server::engine::Histogram;
 
-/// Where the log lies in a member's folder.
+/// The log's path within a member's data directory.
 const LOG: &str = "log/";
 
-/// How long syncs of the log took since the process began.
+/// Latency of log syncs since the process started.
 #[derive(Clone, Default)]
 pub struct Syncs(Arc<Mutex<Histogram>>);
 
 impl Syncs {
-    /// The numbers so far.
+    /// Returns the current histogram.
     pub fn histogram(&self) -> Histogram {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The disk, measured from here on.
+    /// Wraps `disk` so that its log syncs are measured.
     pub fn over(&self, disk: Arc<dyn Disk>, clock: Arc<dyn Clock>) -> Arc<dyn Disk> {
         Arc::new(Measured { disk, clock, syncs: self.clone() })
     }
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn syncs_of_the_log_are_measured_and_no_others() {
+    fn only_log_syncs_are_measured() {
         let syncs = Syncs::default();
         let disk = syncs.over(Arc::new(SimDisk::from_seed(1)), Arc::new(SystemClock));
         for folder in ["log", "state"] {

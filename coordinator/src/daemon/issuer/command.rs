@@ -108,7 +108,7 @@ impl Renewal<'_> {
                 Err(error) => Err(HostError::NoAnswer { last: chain_of(&error) }.into()),
             };
             match report {
-                // A member that has just joined knows nobody yet.
+                // A member that has just joined has no member list yet.
                 Ok(report) if report.members.is_empty() => {}
                 Ok(report) => return Ok(report.members),
                 Err(error) => last = error,

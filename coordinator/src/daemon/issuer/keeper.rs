@@ -1,5 +1,5 @@
-//! A running member's periodic care of issuers: it loads a newly installed one, records those of the other members, renews
-//! all of them if it holds the root key, and logs a warning before its own expires.
+//! Periodic issuer maintenance on a running member: loads a newly installed issuer, records the other members' issuers,
+//! renews all of them if this member holds the root key, and logs a warning before its own expires.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,8 +23,8 @@ pub(crate) fn renew_stopped(home: &Home, machine: &Machine) -> Result<(), Daemon
     Renewer::of_member(&IssuerStore::of(home.clone()), machine).map(drop)
 }
 
-/// Runs for as long as the member does.
-pub(crate) async fn keep(store: IssuerStore, links: Arc<Links>, machine: Machine) {
+/// Runs the maintenance loop for as long as the member runs.
+pub(crate) async fn maintain_issuers(store: IssuerStore, links: Arc<Links>, machine: Machine) {
     let (mut interval, mut expiry, mut failure) = (Duration::from_secs(1), Daily::default(), Daily::default());
     loop {
         let renewer = store.reload().and_then(|()| Renewer::of_member(&store, &machine)).unwrap_or_else(|error| {

@@ -17,15 +17,15 @@ use crate::daemon::{DaemonError, Machine, home};
 
 /// How long before its expiry a certificate is renewed. That is earlier than any warning.
 const RENEW_BEFORE: Duration = Duration::from_hours(400 * 24);
-/// How long one member may take to answer.
+/// Timeout for one member's response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Which issuers to renew.
 #[derive(Clone, Copy)]
 pub(super) enum Selection {
-    /// Those that expire soon.
+    /// The issuers that expire soon.
     Due,
-    /// All, for this lifetime.
+    /// All issuers, with this lifetime.
     All(Duration),
 }
 
@@ -50,7 +50,8 @@ impl<'a> Renewer<'a> {
         Ok(Self { root, is_root_renewed, selection, machine })
     }
 
-    /// The renewer of a member whose directory holds the root key. It has renewed that member's certificates, if they were due.
+    /// Returns a renewer if the member's directory holds the root key, after renewing that member's certificates if
+    /// they are due.
     pub(super) fn of_member(store: &IssuerStore, machine: &'a Machine) -> Result<Option<Self>, DaemonError> {
         let Some(root_pem) = store.home.read_if_there(home::ROOT_KEY)?.map(Zeroizing::new) else { return Ok(None) };
         let renewer = Self::new(&root_pem, Selection::Due, machine)?;
@@ -85,7 +86,7 @@ impl<'a> Renewer<'a> {
         Ok(Some(request).filter(|request| *request != InstallIssuerRequest::default()))
     }
 
-    /// Renews the certificates of the member that gave a report, and returns its report after that.
+    /// Renews the certificates of the member that sent `report`, and returns its updated report.
     pub(super) async fn renew(&self, channel: Channel, report: IssuerReport) -> Result<IssuerReport, DaemonError> {
         let Some(request) = self.sign(&report)? else { return Ok(report) };
         answer(IssuersClient::new(channel).install_issuer(request)).await

@@ -54,7 +54,7 @@ impl IssuerStore {
         self.reload()
     }
 
-    /// Has the running member sign with the issuer that is on disk.
+    /// Makes the running member sign with the issuer that is on disk.
     pub(super) fn reload(&self) -> Result<(), DaemonError> {
         if let Some((certifier, issuer)) = self.certifier.as_ref().zip(home::issuer(&self.home)?) {
             certifier.replace_issuer(issuer);

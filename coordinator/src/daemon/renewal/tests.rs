@@ -1,4 +1,4 @@
-//! A member whose issuer ended, and the one that gives it its next certificate all the same. Time is virtual.
+//! Tests that a member whose issuer expires can renew its certificate through another member. The clock is simulated.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ use crate::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp};
 const NOON: WallTime = WallTime(1_700_000_000_000_000);
 const SESSION: strongroom_core::id::ClientSession = strongroom_core::id::ClientSession([7; 16]);
 
-/// So many days after the first issuers expire.
+/// Returns the time `days` days after the first issuers expire.
 fn after_expiry(days: i64) -> WallTime {
     WallTime(NOON.0 + i64::try_from(ISSUER_TTL.as_micros()).unwrap() + days * 86_400_000_000)
 }
@@ -55,18 +55,18 @@ fn leaf(issuer: &Issuer, subject: [u8; 16], at: WallTime) -> Identity {
     pending.into_identity(chain).unwrap()
 }
 
-/// The identity of a member that got it at some time.
+/// Returns a member identity issued at `at`.
 pub(in crate::daemon) fn identity_of(at: WallTime) -> Identity {
     let root = RootAuthority::found(&"acme.example".parse().unwrap(), at, &SimEntropy::from_seed(1)).unwrap();
     leaf(&issuer(&root, [1; 16], at), [2; 16], at)
 }
 
-/// Which issuer signed an identity.
+/// Returns the id of the issuer that signed `identity`.
 fn signer(identity: &Identity) -> SpiffeId {
     NamedCertificate::read(identity.chain().issuer()).unwrap().id
 }
 
-/// A member that runs, with an issuer that is good, and the folder of another one.
+/// A running member with a valid issuer, and the directory of a second member.
 struct World {
     clock: SimClock,
     root: RootAuthority,
@@ -121,8 +121,8 @@ impl World {
         assert!(matches!(answer, Answer::Applied { outcome: Outcome::Done(_), .. }), "{answer:?}");
     }
 
-    /// The second member's way to its next certificate: its own issuer, and an identity that the group has noted. It
-    /// knows the first member, or nobody.
+    /// Creates the second member's renewal task, with its own issuer and an identity that the cluster has recorded. The
+    /// task has the first member's address only if `is_known` is set.
     async fn second(&self, own: Issuer, identity: Identity, is_known: bool) -> Renewal {
         let second = MemberId::from_number(2).unwrap();
         self.done(0, OpenSession { session: SESSION }).await;
@@ -165,7 +165,7 @@ fn second() -> [u8; 16] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_issuer_ended_gets_its_next_certificate_from_another() {
+async fn member_with_expired_issuer_renews_through_another() {
     let world = World::at(after_expiry(1)).await;
     let ended = issuer(&world.root, second(), NOON);
     let identity = leaf(&ended, second(), WallTime(after_expiry(0).0 - 3_600_000_000));
@@ -182,7 +182,7 @@ async fn a_member_whose_issuer_ended_gets_its_next_certificate_from_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_issuer_ends_soon_asks_another_before_it_signs_what_is_left() {
+async fn member_with_expiring_issuer_tries_another_before_signing_itself() {
     let now = WallTime(after_expiry(0).0 - 3_600_000_000);
     for is_known in [true, false] {
         let world = World::at(now).await;

@@ -1,4 +1,4 @@
-//! Who may write in a member's folder.
+//! Tests of the lock on a member's directory.
 
 use strongroom_platform::disk::SimDisk;
 use strongroom_platform::rng::SimEntropy;
@@ -7,7 +7,7 @@ use super::world::{CONFIG, leader, open, shared};
 use crate::member::{Founding, Member, OpenError};
 
 #[test]
-fn a_folder_has_one_member_at_a_time() {
+fn directory_can_be_opened_only_once_at_a_time() {
     let disk = SimDisk::from_seed(1);
     let (member, _) = leader(&disk);
     let boot = member.identity().boot;
@@ -15,18 +15,18 @@ fn a_folder_has_one_member_at_a_time() {
     let again = Member::create(&shared(&disk), Founding::Group, &CONFIG, &SimEntropy::from_seed(2));
     assert!(matches!(again, Err(OpenError::InUse)));
     drop(member);
-    // Whoever was refused has counted no start.
+    // The rejected attempts did not increment the boot number.
     assert_eq!(open(&disk).unwrap().identity().boot, boot + 1);
 }
 
 #[test]
-fn a_flush_that_goes_on_keeps_the_folder() {
+fn running_flush_keeps_the_directory_locked() {
     let disk = SimDisk::from_seed(1);
-    let (mut member, mut wanted) = leader(&disk);
-    wanted.submit(&mut member, 1);
-    wanted.ticks(&mut member, 2);
-    let flush = wanted.flushes.pop().unwrap();
-    wanted.others.clear();
+    let (mut member, mut outbox) = leader(&disk);
+    outbox.submit(&mut member, 1);
+    outbox.ticks(&mut member, 2);
+    let flush = outbox.flushes.pop().unwrap();
+    outbox.others.clear();
     let folder = member.folder();
     drop(member);
     assert!(matches!(open(&disk), Err(OpenError::InUse)));
@@ -37,7 +37,7 @@ fn a_flush_that_goes_on_keeps_the_folder() {
 }
 
 #[test]
-fn a_folder_is_free_when_its_process_is_dead() {
+fn lock_is_released_when_the_process_dies() {
     let disk = SimDisk::from_seed(1);
     let (member, _) = leader(&disk);
     disk.crash();
@@ -46,7 +46,7 @@ fn a_folder_is_free_when_its_process_is_dead() {
 }
 
 #[test]
-fn a_folder_that_holds_a_member_gets_no_other_one() {
+fn create_fails_if_the_directory_contains_a_member() {
     let disk = SimDisk::from_seed(1);
     drop(leader(&disk));
     let again = Member::create(&shared(&disk), Founding::Group, &CONFIG, &SimEntropy::from_seed(2));

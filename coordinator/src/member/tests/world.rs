@@ -1,4 +1,4 @@
-//! A member on a simulated disk, and a collection of what it wants done.
+//! Test helpers: a member on a simulated disk, and an outbox that records its effects.
 
 use std::sync::Arc;
 
@@ -17,20 +17,20 @@ use crate::raft::{Role, Standing};
 use crate::state::cluster::session;
 use crate::state::{Actor, Decision, Outcome, Request, Rows, Sequence, Stamp};
 
-/// What a member wants done.
+/// An outbox that records a member's effects.
 #[derive(Default)]
-pub(super) struct Wanted {
+pub(super) struct TestOutbox {
     pub(super) sent: Vec<Envelope>,
     pub(super) answers: Vec<(Ticket, Answer)>,
     pub(super) flushes: Vec<FlushJob>,
     pub(super) copies: Vec<CopyJob>,
-    /// Copies to be packed, and rows to be counted.
+    /// Pack and scan jobs.
     pub(super) others: Vec<Job>,
     pub(super) copied: Vec<PassingFile>,
     pub(super) snapshots: Vec<SnapshotJob>,
 }
 
-impl Outbox for Wanted {
+impl Outbox for TestOutbox {
     fn send(&mut self, envelope: Envelope) {
         self.sent.push(envelope);
     }
@@ -75,17 +75,17 @@ pub(super) fn id(number: u64) -> MemberId {
     MemberId::from_number(number).unwrap()
 }
 
-/// What the receiver of an envelope says back.
+/// Builds the reply to an envelope.
 pub(super) fn reply(to: &Envelope, content: Content) -> Envelope {
     Envelope { from: to.to, to: to.from, boot: 1, content: Some(content), ..to.clone() }
 }
 
-/// Bytes that the disk holds.
+/// Returns the bytes used on the disk.
 pub(super) fn used(disk: &SimDisk) -> u64 {
     ["", "log", "state"].iter().flat_map(|dir| disk.list(dir).unwrap()).map(|entry| entry.len).sum()
 }
 
-/// Whether the request of this number has taken effect.
+/// Whether the request with this number has been applied.
 pub(super) fn has_session(member: &Member, number: u64) -> bool {
     member.machine().rows().get::<session::ClientSessions>(&session_id(number)).unwrap().is_some()
 }
@@ -104,21 +104,21 @@ pub(super) fn open(disk: &SimDisk) -> Result<Member, OpenError> {
     Member::open(&shared(disk), CONFIG, &SimEntropy::from_seed(7))
 }
 
-/// The first member of a new group, leading it.
-pub(super) fn leader(disk: &SimDisk) -> (Member, Wanted) {
+/// Creates the first member of a new cluster, and ticks it until it is the leader.
+pub(super) fn leader(disk: &SimDisk) -> (Member, TestOutbox) {
     Member::create(&shared(disk), Founding::Group, &CONFIG, &SimEntropy::from_seed(1)).unwrap();
     let mut member = open(disk).unwrap();
-    let mut wanted = Wanted::default();
+    let mut outbox = TestOutbox::default();
     for _ in 0..100 {
-        member.handle(Event::Tick, &mut wanted).unwrap();
+        member.handle(Event::Tick, &mut outbox).unwrap();
         if member.standing().role == Role::Leader {
-            return (member, wanted);
+            return (member, outbox);
         }
     }
     panic!("a group of one has a leader within a few ticks");
 }
 
-/// A request that changes one row: it opens the session of this number.
+/// A request that changes one row: it opens the session with this number.
 pub(super) fn request(number: u64) -> Request {
     Request {
         session: None,
@@ -130,15 +130,15 @@ pub(super) fn request(number: u64) -> Request {
     }
 }
 
-impl Wanted {
-    /// Asks for one command, and gives what it was answered, if it was.
+impl TestOutbox {
+    /// Submits one request, and returns its answer if there is one yet.
     pub(super) fn submit(&mut self, member: &mut Member, number: u64) -> Option<Answer> {
         let ticket = Ticket(number);
         member.handle(Event::Submit { ticket, request: request(number) }, self).unwrap();
         self.answers.iter().rev().find(|(asked, _)| *asked == ticket).map(|(_, answer)| answer.clone())
     }
 
-    /// Lets ticks pass.
+    /// Runs `count` ticks.
     pub(super) fn ticks(&mut self, member: &mut Member, count: u32) {
         for _ in 0..count {
             member.handle(Event::Tick, self).unwrap();

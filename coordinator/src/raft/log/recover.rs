@@ -1,12 +1,12 @@
-//! Opening a log after whatever happened: which frames count, and whether one that counted is gone.
+//! Opens a log after a clean stop or a crash: finds the valid frames, and detects the loss of acknowledged ones.
 //!
-//! Owns the verdict between torn and corrupt, and that what was read is durable before anything relies on it. A process
-//! that ended after a failed sync leaves bytes that are shown to its successor and were given up by the system: a sync
-//! alone would prove nothing. So the last frame is written again, as it is, and then synced; all frames before it were
-//! durable before it was written. The register is written again behind it, and a spare segment gets its name again.
+//! This module tells a torn write from corruption, and makes what it reads durable before anything relies on it. After
+//! a failed sync, the page cache can show the next process data that the kernel will never write, so another sync alone
+//! proves nothing. The last frame is therefore rewritten unchanged and then synced; all earlier frames were durable
+//! before it was written. The register is then rewritten too, and a spare segment is renamed to make its name durable.
 //!
-//! A log that lost what it acknowledged is not opened. What stands before the damage can be salvaged, by those who look
-//! at it and never speak for it.
+//! A log that has lost acknowledged data is not opened. The frames before the corruption can be salvaged by recovery
+//! tools, which only read them and never act as the member.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -22,11 +22,11 @@ use super::{DIR, Damage, Log, LogError, LogIdentity, Recovered, Segment};
 use crate::id::LogIndex;
 use crate::raft::frame::{Address, Floor, HEADER_BYTES, Hard, Header, Link, Payload, SECTOR_BYTES};
 
-/// What is read at once where frames are looked for: a segment is mostly zeros.
+/// Read size when searching for frames. A segment is mostly zeros.
 const PIECE_BYTES: usize = 64 * 1024;
 
 impl Log {
-    /// Opens the log, and says what it holds.
+    /// Opens the log and returns its contents.
     pub(in crate::raft) fn open(
         disk: &Arc<dyn Disk>,
         identity: LogIdentity,
@@ -38,16 +38,16 @@ impl Log {
         clear_temporaries(disk.as_ref(), DIR)?;
         let numbers = segment::list(disk.as_ref())?;
         let mut register = Register::open(disk.as_ref())?;
-        let mut reading = Reading::new(disk.as_ref(), identity);
+        let mut reading = FrameReader::new(disk.as_ref(), identity);
         let mut end = None;
         for number in &numbers {
             match reading.segment(*number)? {
                 Some(found) => end = Some(found),
-                // Frames come no more: this segment and those behind it can only be spares.
+                // No more frames: this segment and any later ones can only be spares.
                 None => break,
             }
         }
-        // A segment has its name only once its first frame is durable.
+        // A segment gets its final name only after its first frame is durable.
         let first = numbers.first().copied().ok_or(LogError::Absent)?;
         let end = end.ok_or(damaged(first, 0, Damage::FirstFrame))?;
         let is_torn = mutant::is_active(Mutant::DamageTakenForTorn);
@@ -57,12 +57,12 @@ impl Log {
         if !is_torn && register.sequence() > reading.link.sequence {
             return Err(damaged(end.number, end.offset, Damage::Register));
         }
-        let Reading { link, state, segments, .. } = reading;
+        let FrameReader { link, state, segments, .. } = reading;
         let recovered = state.finish(&end)?;
-        end.write_last_again()?;
+        end.rewrite_last_frame()?;
         register.renew(link.sequence)?;
         let active_len = end.file.len()?;
-        let spare = spare_behind(disk.as_ref(), &numbers, end.number)?;
+        let spare = recover_spare(disk.as_ref(), &numbers, end.number)?;
         let (hard, floor) = (recovered.hard, recovered.floor);
         let log = Self {
             disk: Arc::clone(disk),
@@ -83,9 +83,10 @@ impl Log {
 }
 
 impl Log {
-    /// What the frames before the first damage say; nothing, if there is none. Nothing is written.
+    /// Reads the frames before the first corruption, without writing anything. Returns `None` if there are no such
+    /// frames.
     pub(in crate::raft) fn salvage(disk: &dyn Disk, identity: LogIdentity) -> Result<Option<Recovered>, LogError> {
-        let mut reading = Reading::new(disk, identity);
+        let mut reading = FrameReader::new(disk, identity);
         for number in segment::list(disk)? {
             match reading.segment(number) {
                 Ok(Some(_)) => {}
@@ -97,18 +98,18 @@ impl Log {
     }
 }
 
-/// Where the frames end.
+/// The end of the valid frames.
 struct End {
     number: u64,
     offset: u64,
-    /// Where the last frame begins.
+    /// The offset of the last frame.
     last: u64,
     file: Box<dyn DiskUpdate>,
 }
 
 impl End {
-    /// Makes the last frame durable, whoever wrote it, and whatever the system believes of it.
-    fn write_last_again(&self) -> Result<(), LogError> {
+    /// Rewrites and syncs the last frame, so that it is durable even if an earlier sync failed.
+    fn rewrite_last_frame(&self) -> Result<(), LogError> {
         let bytes = usize::try_from(self.offset - self.last).unwrap_or_default();
         let mut frame = vec![0; bytes];
         self.file.read_at(self.last, &mut frame)?;
@@ -117,23 +118,23 @@ impl End {
     }
 }
 
-/// The frames so far.
-struct Reading<'a> {
+/// Reads the frames of a log in order.
+struct FrameReader<'a> {
     disk: &'a dyn Disk,
     identity: LogIdentity,
     link: Link,
     is_begun: bool,
-    state: Gathered,
+    state: Contents,
     segments: VecDeque<Segment>,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> FrameReader<'a> {
     fn new(disk: &'a dyn Disk, identity: LogIdentity) -> Self {
-        let (state, segments) = (Gathered::default(), VecDeque::new());
+        let (state, segments) = (Contents::default(), VecDeque::new());
         Self { disk, identity, link: Link::default(), is_begun: false, state, segments }
     }
 
-    /// Reads the frames of a segment; nothing if its first is none that follows.
+    /// Reads the frames of a segment. Returns `None` if its first frame does not continue the chain.
     fn segment(&mut self, number: u64) -> Result<Option<End>, LogError> {
         let file = self.disk.open_update(&segment::path(number))?;
         let len = file.len()?;
@@ -161,7 +162,7 @@ impl<'a> Reading<'a> {
         Ok(Some(end))
     }
 
-    /// The frame at an offset, if one verifies there.
+    /// Returns the frame at an offset, if it is valid.
     fn frame(&self, end: &End, offset: u64, len: u64) -> Result<Option<(Header, Vec<u8>)>, LogError> {
         let mut bytes = [0; HEADER_BYTES];
         if offset + HEADER_BYTES as u64 > len || !read(end.file.as_ref(), offset, &mut bytes)? {
@@ -178,7 +179,7 @@ impl<'a> Reading<'a> {
         Ok(header.verifies(&self.identity, address, &payload).then_some((header, payload)))
     }
 
-    /// Looks behind the last frame that counts for one that verifies: then something between was acknowledged.
+    /// Searches for a valid frame past the end of the chain, which would mean that an acknowledged frame is corrupt.
     fn check_rest(&self, numbers: &[u64], end: &End) -> Result<(), LogError> {
         let later = numbers.iter().filter(|number| **number > end.number);
         let mut places = vec![(end.number, end.offset)];
@@ -193,7 +194,7 @@ impl<'a> Reading<'a> {
         Ok(())
     }
 
-    /// Whether a frame behind a place verifies, and is later than all that count.
+    /// Whether a valid frame at or after `place` has a higher sequence number than the end of the chain.
     fn is_followed(&self, place: &End) -> Result<bool, LogError> {
         let len = place.file.len()?;
         let mut piece = vec![0; PIECE_BYTES];
@@ -213,15 +214,15 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// What the frames add up to.
+/// The log's contents, accumulated from its frames.
 #[derive(Default)]
-struct Gathered {
+struct Contents {
     hard: Hard,
     floor: Floor,
     entries: BTreeMap<u64, Entry>,
 }
 
-impl Gathered {
+impl Contents {
     fn take(&mut self, payload: Payload) {
         self.hard = payload.hard.unwrap_or(self.hard);
         self.floor = payload.floor.unwrap_or(self.floor);
@@ -234,7 +235,7 @@ impl Gathered {
         self.entries.extend(payload.entries.into_iter().map(|entry| (entry.index, entry)));
     }
 
-    /// The entries behind the floor, up to the first gap.
+    /// Returns the entries after the compaction index, up to the first gap.
     fn salvaged(mut self) -> Recovered {
         let first = self.floor.position.index.next().0;
         let entries = self.entries.split_off(&first).into_values().zip(first..);
@@ -253,7 +254,7 @@ impl Gathered {
     }
 }
 
-/// The sectors of a piece that begin as frames do; the piece lies at `offset`.
+/// Returns the offsets of the sectors in `piece` that start with a frame header. `piece` was read at `offset`.
 fn headers(offset: u64, piece: &[u8]) -> impl Iterator<Item = u64> {
     let sector_bytes = usize::try_from(SECTOR_BYTES).unwrap_or(512);
     let is_header = |bytes: &[u8; HEADER_BYTES]| Header::parse(bytes).is_some();
@@ -261,8 +262,8 @@ fn headers(offset: u64, piece: &[u8]) -> impl Iterator<Item = u64> {
     sectors.filter(move |(_, sector)| sector.first_chunk().is_some_and(is_header)).map(|(at, _)| at)
 }
 
-/// Reads bytes; `false` if the file ends before them. A disk that refuses to read says nothing of what was written: that
-/// ends this start, and no more.
+/// Reads bytes, or returns `false` if the file is too short. An I/O error says nothing about the stored data, so it
+/// only fails this start.
 fn read(file: &dyn DiskUpdate, offset: u64, bytes: &mut [u8]) -> Result<bool, LogError> {
     match file.read_at(offset, bytes) {
         Ok(()) => Ok(true),
@@ -271,13 +272,13 @@ fn read(file: &dyn DiskUpdate, offset: u64, bytes: &mut [u8]) -> Result<bool, Lo
     }
 }
 
-/// The segment behind the active one, if it was made ready before the process ended.
-fn spare_behind(disk: &dyn Disk, numbers: &[u64], active: u64) -> Result<Spare, LogError> {
+/// Returns the spare segment after the active one, if the previous process finished preparing it.
+fn recover_spare(disk: &dyn Disk, numbers: &[u64], active: u64) -> Result<Spare, LogError> {
     if !numbers.contains(&(active + 1)) {
         return Ok(Spare::default());
     }
-    // Its bytes were durable before it had its name, which may have been given up.
-    segment::name_again(disk, active + 1)?;
+    // Its data was durable before the rename, but the rename itself may not be.
+    segment::make_name_durable(disk, active + 1)?;
     Ok(Spare::ready(disk.open_read(&segment::path(active + 1))?.len()?))
 }
 

@@ -1,7 +1,7 @@
-//! The register: the number of a frame that is known to be durable, apart from the frames.
+//! The register: the sequence number of a frame that is known to be durable, stored separately from the frames.
 //!
-//! Owns one file of two sectors that are written in turn, so that a torn write leaves the other. It is what tells a log
-//! whose end was damaged from one whose end was never written.
+//! The file has two sectors that are written alternately, so a torn write leaves one intact. The register distinguishes
+//! a log whose tail is corrupt from one whose tail was never written.
 
 use std::sync::Arc;
 
@@ -12,19 +12,19 @@ use crate::raft::frame::{NUMBER_MAX, SECTOR_BYTES};
 
 const PATH: &str = "log/register";
 const MAGIC: [u8; 4] = *b"SRR1";
-/// Magic, number and checksum.
+/// Size of a slot: magic, sequence number and checksum.
 const SLOT_BYTES: usize = 16;
 
 /// The open register.
 pub(super) struct Register {
     file: Box<dyn DiskUpdate>,
     sequence: u64,
-    /// The slot that the newest number is not in.
+    /// The slot that does not hold the newest number.
     next_slot: u64,
 }
 
 impl Register {
-    /// Makes the register of a new log.
+    /// Creates the register of a new log.
     pub(super) fn create(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
         let mut bytes = slot(0).to_vec();
         bytes.resize(usize::try_from(2 * SECTOR_BYTES).unwrap_or_default(), 0);
@@ -41,18 +41,18 @@ impl Register {
         Ok(Self { file, sequence, next_slot: 1 - slot })
     }
 
-    /// The newest number that was noted.
+    /// The newest recorded sequence number.
     pub(super) const fn sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// Notes that the frame of this number is durable.
+    /// Records that the frame with this sequence number is durable.
     pub(super) fn raise(&mut self, sequence: u64) -> Result<(), LogError> {
         if sequence > self.sequence { self.renew(sequence) } else { Ok(()) }
     }
 
-    /// Writes the number, or the one that was read if that is higher, whether it is new or not: what was read may be what
-    /// the system shows and has given up.
+    /// Writes the higher of `sequence` and the current number, even if it is unchanged. The value read at startup may
+    /// exist only in the page cache after a failed sync.
     pub(super) fn renew(&mut self, sequence: u64) -> Result<(), LogError> {
         let sequence = sequence.max(self.sequence);
         self.file.write_at(self.next_slot * SECTOR_BYTES, &slot(sequence))?;
@@ -73,7 +73,7 @@ fn slot(sequence: u64) -> [u8; SLOT_BYTES] {
     bytes
 }
 
-/// The number in a slot, if one is there.
+/// Returns the sequence number in a slot, if the slot is valid.
 fn read(file: &dyn DiskUpdate, number: u64) -> Result<Option<u64>, LogError> {
     let mut bytes = [0; SLOT_BYTES];
     file.read_at(number * SECTOR_BYTES, &mut bytes)?;

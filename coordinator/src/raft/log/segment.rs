@@ -1,6 +1,6 @@
-//! The files of the log, and the one that is made ready before it is needed.
+//! Segment files, and the preallocation of the next one.
 //!
-//! Owns their names and their making. A segment has its name only when all of its zeros are durable.
+//! A segment gets its final name only after all its zeros are durable.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use strongroom_platform::disk::{Disk, DiskError, DurableFile};
 
 use super::{DIR, LogError};
 
-/// Zeros that are written at once, so that preparing a segment never holds up a turn for long.
+/// Zeros written per step, so that preallocation never blocks the Ready loop for long.
 const ZEROS_BYTES: usize = 512 * 1024;
 
 /// The path of a segment.
@@ -16,7 +16,7 @@ pub(super) fn path(number: u64) -> String {
     format!("{DIR}/{number:016x}.seg")
 }
 
-/// The numbers of the segments that are there, in order.
+/// Returns the numbers of the existing segments, in order.
 pub(super) fn list(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
     let entries = disk.list(DIR)?;
     let numbers = entries.iter().filter_map(|entry| {
@@ -26,15 +26,15 @@ pub(super) fn list(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
     Ok(numbers.collect())
 }
 
-/// Gives a segment its name anew, durably. A crash in between leaves a temporary file, and so no segment of this number.
-pub(super) fn name_again(disk: &dyn Disk, number: u64) -> Result<(), LogError> {
+/// Renames a segment away and back to make its name durable. A crash in between leaves a temporary file and no segment.
+pub(super) fn make_name_durable(disk: &dyn Disk, number: u64) -> Result<(), LogError> {
     let (path, aside) = (path(number), format!("{DIR}/.{number:016x}.seg.aside.tmp"));
     disk.rename_no_replace(&path, &aside)?;
     disk.rename_no_replace(&aside, &path)?;
     Ok(disk.sync_dir(DIR)?)
 }
 
-/// Makes a segment that begins with `start`, durably.
+/// Durably creates a segment that begins with `start`.
 pub(super) fn create(disk: &Arc<dyn Disk>, number: u64, len: u64, start: &[u8]) -> Result<(), LogError> {
     let mut file = DurableFile::create(disk, &path(number))?;
     file.write_all(start)?;
@@ -55,11 +55,11 @@ fn write_zeros(file: &mut DurableFile, len: u64) -> Result<(), DiskError> {
     file.write_all(ZEROS.get(..missing.min(ZEROS_BYTES)).unwrap_or(&ZEROS))
 }
 
-/// The next segment, on its way.
+/// The next segment, while it is being preallocated.
 #[derive(Default)]
 pub(super) struct Spare {
     stage: Stage,
-    /// The disk was full when it was tried last, and it has not been made since.
+    /// Whether the last attempt failed on a full disk, and none has succeeded since.
     is_full: bool,
 }
 
@@ -69,12 +69,12 @@ enum Stage {
     None,
     /// Some of its zeros are written.
     Growing(DurableFile),
-    /// It has its name, and this length.
+    /// It has its final name, and this length.
     Ready(u64),
 }
 
 impl Spare {
-    /// A segment that is there already.
+    /// A spare segment that already exists.
     pub(super) fn ready(len: u64) -> Self {
         Self { stage: Stage::Ready(len), is_full: false }
     }
@@ -83,7 +83,7 @@ impl Spare {
         self.is_full
     }
 
-    /// Writes a part of the segment; on a full disk it is given up until the next call.
+    /// Writes part of the segment. On a full disk the segment is abandoned until the next call.
     pub(super) fn advance(&mut self, disk: &Arc<dyn Disk>, number: u64, len: u64) -> Result<(), LogError> {
         match self.grow(disk, number, len) {
             Err(DiskError::NoSpace { .. }) => {
@@ -95,7 +95,7 @@ impl Spare {
         }
     }
 
-    /// Makes the segment now, at least `len` bytes long, and takes it.
+    /// Completes the segment now, with at least `len` bytes, and consumes the spare.
     pub(super) fn finish(&mut self, disk: &Arc<dyn Disk>, number: u64, len: u64) -> Result<(), LogError> {
         match std::mem::take(&mut self.stage) {
             Stage::Ready(ready) if ready >= len => return Ok(()),

@@ -1,4 +1,4 @@
-//! The log across crashes, failed operations, rot and a full disk.
+//! Tests of the log under crashes, failed operations, corruption and a full disk.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ fn entry(index: u64, term: u64, len: usize) -> Entry {
     Entry { index, term, data, ..Entry::default() }
 }
 
-fn begun(disk: &Arc<dyn Disk>) -> Log {
+fn new_log(disk: &Arc<dyn Disk>) -> Log {
     Log::create(disk, identity(), SEGMENT_BYTES, Hard::default(), Floor::default()).unwrap();
     open(disk).unwrap().0
 }
@@ -41,10 +41,10 @@ fn indexes(recovered: &Recovered) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn what_was_appended_is_there_after_a_crash_across_segments() {
+fn appended_entries_survive_a_crash_across_segments() {
     let sim = SimDisk::from_seed(1);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
-    let mut log = begun(&disk);
+    let mut log = new_log(&disk);
     for index in 1..=60 {
         append(&mut log, index, 1, 1, 700).unwrap();
     }
@@ -56,9 +56,9 @@ fn what_was_appended_is_there_after_a_crash_across_segments() {
 }
 
 #[test]
-fn entries_of_a_later_term_take_the_place_of_earlier_ones() {
+fn entries_of_a_later_term_replace_earlier_ones() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    let mut log = begun(&disk);
+    let mut log = new_log(&disk);
     append(&mut log, 1, 1, 5, 10).unwrap();
     append(&mut log, 3, 2, 2, 10).unwrap();
     drop(log);
@@ -67,9 +67,9 @@ fn entries_of_a_later_term_take_the_place_of_earlier_ones() {
 }
 
 #[test]
-fn a_raised_floor_drops_segments_and_survives() {
+fn compaction_removes_segments_and_survives_reopening() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    let mut log = begun(&disk);
+    let mut log = new_log(&disk);
     for index in 1..=60 {
         append(&mut log, index, 1, 1, 700).unwrap();
     }
@@ -85,9 +85,9 @@ fn a_raised_floor_drops_segments_and_survives() {
 }
 
 #[test]
-fn a_reset_forgets_every_entry() {
+fn reset_discards_every_entry() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    let mut log = begun(&disk);
+    let mut log = new_log(&disk);
     append(&mut log, 1, 1, 9, 10).unwrap();
     let floor = Floor { position: Position { index: LogIndex(100), term: Term(4) }, generation: 2 };
     log.reset(Hard { term: Term(4), vote: None, commit: LogIndex(100) }, floor).unwrap();
@@ -100,24 +100,24 @@ fn a_reset_forgets_every_entry() {
 #[test]
 fn the_log_of_another_member_is_refused() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    drop(begun(&disk));
+    drop(new_log(&disk));
     let other = LogIdentity { member: MemberId::from_number(10).unwrap(), ..identity() };
     assert!(matches!(Log::open(&disk, other, SEGMENT_BYTES), Err(LogError::Damaged { what: Damage::FirstFrame, .. })));
 }
 
 #[test]
-fn a_frame_that_was_torn_is_dropped_and_one_that_was_acknowledged_is_missed() {
+fn torn_last_frame_is_dropped_and_earlier_frames_are_kept() {
     for seed in 0..200 {
         let sim = SimDisk::from_seed(seed);
         let counting: Arc<dyn Disk> = Arc::new(sim.clone());
-        let mut log = begun(&counting);
+        let mut log = new_log(&counting);
         append(&mut log, 1, 1, 3, 900).unwrap();
         drop(log);
-        // The power goes before the fourth entry is synced: it may be there, be torn, or be gone.
+        // Power is lost before the fourth entry is synced, so it may be intact, torn or missing.
         let (log, _) = open(&counting).unwrap();
         let address = Address { segment: log.active_number(), offset: log.offset };
         let payload = Payload { entries: vec![entry(4, 1, 1_500)], ..Payload::default() }.encode();
-        let (bytes, _) = frame::seal(&identity(), address, log.link, &payload);
+        let (bytes, _) = frame::encode_frame(&identity(), address, log.link, &payload);
         log.active.write_at(log.offset, &bytes).unwrap();
         sim.crash();
         let (_, recovered) = open(&counting).unwrap();
@@ -125,7 +125,7 @@ fn a_frame_that_was_torn_is_dropped_and_one_that_was_acknowledged_is_missed() {
     }
 }
 
-/// The places of all whole frames in the first segment.
+/// Returns the offset and size of each frame in the first segment.
 fn frames(disk: &dyn Disk) -> Vec<(u64, u64)> {
     let file = disk.open_read(&segment::path(1)).unwrap();
     let mut places = Vec::new();
@@ -140,11 +140,11 @@ fn frames(disk: &dyn Disk) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn every_rotten_bit_of_what_was_acknowledged_is_found() {
+fn bit_flip_in_any_acknowledged_byte_is_detected() {
     let made = |seed| {
         let sim = SimDisk::from_seed(seed);
         let disk: Arc<dyn Disk> = Arc::new(sim.clone());
-        let mut log = begun(&disk);
+        let mut log = new_log(&disk);
         for index in 1..=4 {
             append(&mut log, index, 1, 1, 40).unwrap();
         }
@@ -186,10 +186,10 @@ fn a_later_frame_is_found_however_long_the_damaged_one_is() {
 }
 
 #[test]
-fn a_lost_end_is_missed_by_the_register() {
+fn register_detects_a_lost_tail() {
     let sim = SimDisk::from_seed(1);
     let disk: Arc<dyn Disk> = Arc::new(sim);
-    let mut log = begun(&disk);
+    let mut log = new_log(&disk);
     append(&mut log, 1, 1, 1, 40).unwrap();
     append(&mut log, 2, 1, 1, 40).unwrap();
     log.attest().unwrap();
@@ -203,7 +203,7 @@ fn a_lost_end_is_missed_by_the_register() {
 fn a_log_whose_first_frame_is_gone_is_damaged_and_not_absent() {
     let sim = SimDisk::from_seed(1);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
-    let mut log = begun(&disk);
+    let mut log = new_log(&disk);
     append(&mut log, 1, 1, 3, 10).unwrap();
     drop(log);
     sim.lose_write(&segment::path(1), 0).unwrap();
@@ -211,9 +211,9 @@ fn a_log_whose_first_frame_is_gone_is_damaged_and_not_absent() {
 }
 
 #[test]
-fn a_missing_segment_is_missed() {
+fn missing_segment_is_detected() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    let mut log = begun(&disk);
+    let mut log = new_log(&disk);
     for index in 1..=40 {
         append(&mut log, index, 1, 1, 700).unwrap();
     }
@@ -227,10 +227,10 @@ fn a_missing_segment_is_missed() {
 }
 
 #[test]
-fn a_full_disk_is_told_in_time_and_heals() {
+fn full_disk_is_reported_early_and_clears_when_space_returns() {
     let sim = SimDisk::from_seed(1);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
-    let mut log = begun(&disk);
+    let mut log = new_log(&disk);
     sim.set_capacity(2 * SEGMENT_BYTES + 4 * 1024);
     let mut index = 1;
     while log.has_room() {
@@ -242,7 +242,7 @@ fn a_full_disk_is_told_in_time_and_heals() {
         log.prepare().unwrap();
         assert!(!log.has_room());
     }
-    // What was under way still fits.
+    // An append that was in progress still fits.
     append(&mut log, index, 1, 1, 700).unwrap();
     sim.set_capacity(1 << 30);
     for _ in 0..10 {
@@ -251,7 +251,7 @@ fn a_full_disk_is_told_in_time_and_heals() {
     assert!(log.has_room());
 }
 
-/// What a member does to its log in a life, until the disk fails; the entries that were acknowledged.
+/// Runs a typical workload on the log until the disk fails. Returns the acknowledged entries and the compaction index.
 fn scenario(disk: &Arc<dyn Disk>) -> (BTreeMap<u64, u64>, LogIndex) {
     let mut acknowledged = BTreeMap::new();
     let mut floored = LogIndex(0);
@@ -279,7 +279,7 @@ fn scenario(disk: &Arc<dyn Disk>) -> (BTreeMap<u64, u64>, LogIndex) {
 }
 
 #[test]
-fn whatever_fails_and_wherever_what_was_acknowledged_is_there() {
+fn acknowledged_entries_survive_any_fault_at_any_operation() {
     let counting = Arc::new(FailpointDisk::counting(Arc::new(SimDisk::from_seed(0))));
     let disk: Arc<dyn Disk> = counting.clone();
     scenario(&disk);
@@ -309,7 +309,7 @@ fn whatever_fails_and_wherever_what_was_acknowledged_is_there() {
 }
 
 #[test]
-fn what_is_read_after_a_failed_sync_is_durable() {
+fn entries_recovered_after_a_failed_sync_are_durable() {
     let counting = Arc::new(FailpointDisk::counting(Arc::new(SimDisk::from_seed(1))));
     let disk: Arc<dyn Disk> = counting.clone();
     scenario(&disk);
@@ -332,7 +332,7 @@ fn what_is_read_after_a_failed_sync_is_durable() {
 
 proptest! {
     #[test]
-    fn a_payload_is_read_as_it_was_written(term in 1..NUMBER_MAX, index in 1..NUMBER_MAX, sizes in proptest::collection::vec(0..300_usize, 0..6)) {
+    fn payload_round_trips(term in 1..NUMBER_MAX, index in 1..NUMBER_MAX, sizes in proptest::collection::vec(0..300_usize, 0..6)) {
         let numbered = sizes.iter().zip(index..);
         let entries = numbered.map(|(len, index)| entry(index, term, *len)).collect();
         let floor = Floor { position: Position { index: LogIndex(index), term: Term(term) }, generation: 8 };
@@ -341,7 +341,7 @@ proptest! {
     }
 
     #[test]
-    fn a_number_that_no_group_reaches_is_not_believed(beyond in NUMBER_MAX + 1..) {
+    fn numbers_above_the_maximum_are_rejected(beyond in NUMBER_MAX + 1..) {
         let hard = Hard { term: Term(beyond), ..Hard::default() };
         let position = Position { index: LogIndex(beyond), term: Term(1) };
         let floor = Floor { position, generation: 1 };
@@ -355,12 +355,12 @@ proptest! {
             prop_assert!(Payload::decode(&payload.encode()).is_err());
         }
         let address = Address { segment: 1, offset: 0 };
-        let (bytes, _) = frame::seal(&identity(), address, Link { sequence: beyond - 1, crc: 0 }, &[0]);
+        let (bytes, _) = frame::encode_frame(&identity(), address, Link { sequence: beyond - 1, crc: 0 }, &[0]);
         prop_assert!(frame::Header::parse(bytes.first_chunk().unwrap()).is_none());
     }
 
     #[test]
-    fn no_bytes_upset_the_decoder(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn decoder_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         drop(Payload::decode(&bytes));
     }
 }

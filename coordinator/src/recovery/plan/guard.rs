@@ -1,40 +1,40 @@
-//! Whether the members that are left could elect a leader by themselves.
+//! Determines whether the survivors could elect a leader on their own.
 //!
-//! Owns the guard. It asks what Raft itself would do if the sound survivors were started, and nothing else:
+//! This models exactly what Raft would do if the intact survivors were started:
 //!
-//! - A survivor campaigns with the members of the last change that it has applied, which is never one that it does not
-//!   know to be agreed on. A later change that merely stands in its log counts for nothing: it may be the very one that
-//!   broke off.
-//! - What one survivor knows to be agreed on the others learn from its votes, as far as their logs have it.
-//! - A vote goes to nobody whose log is behind (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.6.1).
+//! - A survivor campaigns with the last configuration that it has applied, which it always knows to be committed. A
+//!   later change that is only in its log does not count, because it may be the one that was interrupted.
+//! - Survivors learn each other's commit index from vote messages, as far as their own logs reach.
+//! - A member does not vote for a candidate whose log is behind its own (Ongaro, "Consensus: Bridging Theory and
+//!   Practice", 2014, §3.6.1).
 //!
-//! One that lacks what another knows to be agreed on is no candidate, though it might elect itself: starting it would
-//! lose what need not be lost.
+//! A survivor that lacks entries which another knows to be committed is not a candidate, even if it could win: starting
+//! it would lose data unnecessarily.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::id::{LogIndex, MemberId, Position};
 use crate::recovery::survey::{FoundConfiguration, Survey};
 
-/// Who could elect whom.
+/// A majority that could elect a leader.
 pub(super) struct Majority {
-    /// Sound survivors that vote.
+    /// The intact survivors that would vote.
     pub(super) sound: BTreeSet<MemberId>,
-    /// Voters of the group that they would be.
+    /// The number of voters in their configuration.
     pub(super) voters: usize,
 }
 
-/// The sound survivors that could elect a leader by themselves, if they could.
+/// Returns the intact survivors that could elect a leader on their own, if there are enough.
 pub(super) fn majority_of(members: &BTreeMap<MemberId, &Survey>) -> Option<Majority> {
     let mut sound: Vec<&Survey> = members.values().copied().filter(|survey| survey.is_sound()).collect();
-    sound.sort_by_key(|survey| std::cmp::Reverse(place_of(survey.last())));
+    sound.sort_by_key(|survey| std::cmp::Reverse(log_rank(survey.last())));
     let known = sound.iter().map(|survey| survey.agreed.index).max()?;
     let has_all = |candidate: &Survey| sound.iter().all(|other| candidate.common(other) >= other.agreed.index);
     sound.iter().filter(|candidate| has_all(candidate)).find_map(|candidate| {
-        let last = place_of(candidate.last());
-        let would_vote = sound.iter().filter(|voter| place_of(voter.last()) <= last);
+        let last = log_rank(candidate.last());
+        let would_vote = sound.iter().filter(|voter| log_rank(voter.last()) <= last);
         let granting: BTreeSet<MemberId> = would_vote.map(|voter| voter.member).collect();
-        // It campaigns with what it knows itself, unless an earlier vote has told it more.
+        // It campaigns with its own commit index, or with a higher one learned in an earlier election.
         let asked = [candidate.agreed.index, known].map(|at| applied_at(candidate, at));
         asked.into_iter().flatten().find_map(|applied| elected(candidate.member, &granting, applied))
     })
@@ -46,13 +46,13 @@ fn elected(candidate: MemberId, granting: &BTreeSet<MemberId>, applied: &FoundCo
     is_elected.then(|| Majority { sound: voters.intersection(granting).copied().collect(), voters: voters.len() })
 }
 
-/// Whom the survivor counts, once it knows that all up to this entry is agreed on.
+/// Returns the configuration that the survivor uses once it knows that `at` is committed.
 fn applied_at(survey: &Survey, at: LogIndex) -> Option<&FoundConfiguration> {
-    // The first is as of what the survivor knows itself.
+    // The first configuration is the one at the survivor's own commit index.
     survey.configurations.iter().enumerate().rev().find(|(number, it)| *number == 0 || it.at <= at).map(|(_, it)| it)
 }
 
-/// What Raft compares of two logs.
-const fn place_of(last: Position) -> (u64, u64) {
+/// The key by which Raft compares two logs.
+const fn log_rank(last: Position) -> (u64, u64) {
     (last.term.0, last.index.0)
 }

@@ -1,33 +1,33 @@
-//! Why there is no plan.
+//! The reasons for refusing a recovery plan.
 
 use crate::id::MemberId;
 
-/// Why there is no plan.
+/// Why a recovery plan is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanRefused {
-    /// Nothing was surveyed.
+    /// No survivor was inspected.
     #[error("no surviving member was examined")]
     NoSurvivor,
-    /// The surveys are of different groups.
+    /// The surveys belong to different clusters.
     #[error("the directories belong to different clusters: {one} and {other}")]
     OtherGroup {
-        /// One of them.
+        /// The id of one cluster.
         one: String,
-        /// Another.
+        /// The id of the other.
         other: String,
     },
-    /// The group was founded anew twice, and the surveys are of both.
+    /// Two new clusters were forced from the same epoch, and the surveys include both.
     #[error(
         "a new cluster was forced twice, by members {one} and {other}: specify directories of only one of the \
          two clusters"
     )]
     OtherFounding {
-        /// The founder of one.
+        /// The founder of one cluster.
         one: MemberId,
         /// The founder of the other.
         other: MemberId,
     },
-    /// A member was surveyed twice, and not in the same way: one of the folders is a copy, or it ran meanwhile.
+    /// Two surveys of one member differ: one directory is a copy, or the member ran in between.
     #[error("member {member} was found twice, with different contents")]
     Twice {
         /// The member.
@@ -36,9 +36,9 @@ pub enum PlanRefused {
     /// Enough members are left to elect a leader by themselves.
     #[error("{sound} of {voters} voters are intact and can elect a leader by themselves: start them instead")]
     QuorumIsThere {
-        /// Sound survivors that would vote.
+        /// The number of intact survivors that would vote.
         sound: usize,
-        /// Voters of the group, as the one counts them who would be elected.
+        /// The number of voters in the winning candidate's configuration.
         voters: usize,
     },
 }

@@ -1,4 +1,4 @@
-//! Plans of groups of five.
+//! Tests of recovery plans, mostly for a cluster of five.
 
 use super::*;
 use crate::id::Term;
@@ -24,7 +24,7 @@ fn voters(at: u64, ids: &[u64], outgoing: &[u64]) -> FoundConfiguration {
     FoundConfiguration { at: LogIndex(at), members }
 }
 
-/// A survivor of a group of five, whose first hundred entries are of the first term and agreed on.
+/// A survivor of a cluster of five, whose first hundred entries are committed and of term 1.
 fn survivor(member: u64, term: u64, index: u64) -> Survey {
     let last = place(term, index);
     Survey {
@@ -61,7 +61,7 @@ fn the_log_that_would_be_elected_is_chosen() {
 }
 
 #[test]
-fn a_majority_is_told_to_start() {
+fn plan_is_refused_if_a_majority_survives() {
     let surveys = [survivor(1, 4, 900), survivor(2, 5, 120), survivor(3, 1, 100)];
     assert_eq!(Plan::of(&surveys), Err(PlanRefused::QuorumIsThere { sound: 3, voters: 5 }));
     let plan = Plan::of(&[survivor(1, 4, 900), survivor(2, 5, 120)]).unwrap();
@@ -76,25 +76,25 @@ fn in_a_joint_configuration_both_halves_count() {
     assert!(matches!(Plan::of(&[joint(1), joint(3), joint(4)]), Err(PlanRefused::QuorumIsThere { .. })));
 }
 
-/// A survivor of a group of three that stands at entry 120 of the fourth term, with changes of the members that it does
-/// not know to be agreed on.
+/// A survivor of a cluster of three at entry 120 of term 4, with membership changes that it does not know to be
+/// committed.
 fn changing(member: u64, later: &[FoundConfiguration]) -> Survey {
     let configurations = [&[voters(100, &[1, 2, 3], &[])], later].concat();
     Survey { configurations, ..survivor(member, 4, 120) }
 }
 
 #[test]
-fn a_change_that_nobody_knows_to_be_agreed_on_is_not_what_a_survivor_campaigns_with() {
-    // Two of three are there, whatever became of the change that adds two more.
+fn survivor_does_not_campaign_with_an_uncommitted_configuration() {
+    // Two of three voters survive, whatever happened to the change that adds two more.
     let grown = [voters(110, &[1, 2, 3, 4, 5], &[1, 2, 3]), voters(111, &[1, 2, 3, 4, 5], &[])];
     let surveys = [changing(1, &grown), changing(2, &[])];
     assert_eq!(Plan::of(&surveys), Err(PlanRefused::QuorumIsThere { sound: 2, voters: 3 }));
-    // The removal of dying members that broke off: one of three can't elect itself, and is not told to start.
+    // An interrupted removal of failing members: one of three can't elect itself, so the plan is not refused.
     let alone = [voters(110, &[1], &[1, 2, 3]), voters(111, &[1], &[])];
     let plan = Plan::of(&[changing(1, &alone)]).unwrap();
     assert_eq!((from(&plan), plan.absent), (id(1), [2, 3].map(id).into()));
     assert!(plan.warnings.iter().any(|it| it.contains("no other member is running")), "{:?}", plan.warnings);
-    // Once it knows the change to be agreed on, it can.
+    // Once it knows that the change is committed, it can elect itself.
     let known = Survey { agreed: place(4, 111), configurations: vec![voters(111, &[1], &[])], ..changing(1, &[]) };
     assert_eq!(Plan::of(&[known]), Err(PlanRefused::QuorumIsThere { sound: 1, voters: 1 }));
     let plan = Plan::of(&[changing(1, &grown)]).unwrap();
@@ -103,8 +103,9 @@ fn a_change_that_nobody_knows_to_be_agreed_on_is_not_what_a_survivor_campaigns_w
 }
 
 #[test]
-fn what_one_knows_to_be_agreed_on_the_others_learn_by_its_vote() {
-    // The group shrank from five to three. Only the second knows that it was agreed on; the first has the longer log.
+fn survivors_learn_the_commit_index_from_votes() {
+    // The cluster shrank from five to three. Only the second survivor knows that this committed; the first has the
+    // longer log.
     let five = voters(100, &[1, 2, 3, 4, 5], &[]);
     let three = voters(110, &[1, 2, 3], &[]);
     let logs = |survey: Survey| Survey { terms: vec![place(1, 1), place(4, 101)], ..survey };
@@ -115,8 +116,8 @@ fn what_one_knows_to_be_agreed_on_the_others_learn_by_its_vote() {
 }
 
 #[test]
-fn a_vote_goes_to_nobody_whose_log_is_behind() {
-    // Those whose votes would do are behind the one that does not belong to their group any more.
+fn candidate_with_an_older_log_gets_no_vote() {
+    // In the second case, the survivor whose vote is needed has a newer log and another configuration.
     let members = vec![voters(100, &[1, 2, 3], &[])];
     let one = |member, last| Survey { configurations: members.clone(), ..survivor(member, 4, last) };
     assert!(matches!(Plan::of(&[one(1, 120), one(2, 110)]), Err(PlanRefused::QuorumIsThere { sound: 2, .. })));
@@ -126,7 +127,7 @@ fn a_vote_goes_to_nobody_whose_log_is_behind() {
 }
 
 #[test]
-fn a_survivor_that_lacks_what_another_knows_to_be_agreed_on_is_not_told_to_start() {
+fn survivor_that_lacks_committed_entries_is_not_a_candidate() {
     let lagging = Survey { agreed: place(1, 50), configurations: vec![voters(50, &[1], &[])], ..survivor(1, 1, 60) };
     let known = Survey { agreed: place(4, 110), ..survivor(2, 4, 120) };
     let plan = Plan::of(&[lagging, known]).unwrap();
@@ -134,7 +135,7 @@ fn a_survivor_that_lacks_what_another_knows_to_be_agreed_on_is_not_told_to_start
 }
 
 #[test]
-fn a_majority_is_given_up_by_an_order_and_by_nothing_else() {
+fn majority_is_abandoned_only_on_explicit_request() {
     let surveys = [survivor(1, 4, 900), survivor(2, 5, 120), survivor(3, 1, 100)];
     assert_eq!(Plan::of(&surveys), Err(PlanRefused::QuorumIsThere { sound: 3, voters: 5 }));
     let plan = Plan::forsaking(&surveys).unwrap();
@@ -142,7 +143,7 @@ fn a_majority_is_given_up_by_an_order_and_by_nothing_else() {
     assert_eq!(plan.absent, [4, 5].map(id).into());
     assert_eq!(plan.dropped.iter().map(|dropped| dropped.member).collect::<Vec<_>>(), [id(1)]);
     assert!(plan.warnings.iter().any(|it| it.contains("are abandoned")), "{:?}", plan.warnings);
-    // The order alone changes what is consented to; where it is not needed, it changes nothing.
+    // Abandoning members changes the digest. If there is no majority to abandon, the plan is the same.
     let unordered = Plan { forsaken: BTreeSet::new(), ..plan.clone() };
     assert_ne!(plan.digest(), unordered.digest());
     let few = &surveys[..2];
@@ -150,7 +151,7 @@ fn a_majority_is_given_up_by_an_order_and_by_nothing_else() {
 }
 
 #[test]
-fn of_a_log_that_the_state_can_not_take_in_all_is_lost_and_told() {
+fn entries_that_the_state_can_not_apply_are_reported_as_dropped() {
     let broken = Survey {
         damage: Some("its state is of an earlier day".into()),
         stands: place(1, 100),
@@ -161,7 +162,7 @@ fn of_a_log_that_the_state_can_not_take_in_all_is_lost_and_told() {
     let [lost] = plan.dropped.as_slice() else { panic!("{:?}", plan.dropped) };
     assert_eq!((lost.member, lost.first, lost.last), (id(1), LogIndex(101), LogIndex(120)));
     assert_eq!((lost.unsettled["source.pause"], plan.unsettled.len()), (20, 0));
-    // Of two that are damaged, the one whose state stands further is taken; what both logs have is compared by entry.
+    // Of two corrupt survivors, the one with the more advanced state is chosen. Their logs are still compared by entry.
     let other = Survey { damage: Some("its log ends early".into()), ..survivor(2, 4, 110) };
     let plan = Plan::of(&[broken, other]).unwrap();
     let [lost] = plan.dropped.as_slice() else { panic!("{:?}", plan.dropped) };
@@ -169,14 +170,14 @@ fn of_a_log_that_the_state_can_not_take_in_all_is_lost_and_told() {
 }
 
 #[test]
-fn a_configuration_that_was_followed_by_another_is_not_asked() {
+fn superseded_configuration_is_ignored() {
     let old = Survey { agreed: place(1, 50), configurations: vec![voters(50, &[1], &[])], ..survivor(1, 1, 60) };
     let plan = Plan::of(&[old, survivor(2, 4, 120)]).unwrap();
     assert_eq!(from(&plan), id(2));
 }
 
 #[test]
-fn one_that_forgot_or_is_damaged_is_taken_only_when_there_is_no_other() {
+fn quarantined_or_corrupt_survivor_is_the_last_choice() {
     let quarantined = Survey { quarantine: Some("it forgot".into()), ..survivor(1, 9, 900) };
     let damaged = Survey { damage: Some("it can't be opened".into()), ..survivor(3, 9, 901) };
     let plan = Plan::of(&[quarantined.clone(), survivor(2, 5, 120), damaged.clone()]).unwrap();
@@ -191,7 +192,7 @@ fn one_that_forgot_or_is_damaged_is_taken_only_when_there_is_no_other() {
 }
 
 #[test]
-fn what_can_not_be_compared_is_refused() {
+fn incompatible_surveys_are_refused() {
     let other = Survey { cluster: "cd".repeat(16), ..survivor(2, 5, 120) };
     assert!(matches!(Plan::of(&[survivor(1, 4, 109), other]), Err(PlanRefused::OtherGroup { .. })));
     let other = Survey { founder: id(2), ..survivor(2, 5, 120) };
@@ -203,7 +204,7 @@ fn what_can_not_be_compared_is_refused() {
 }
 
 #[test]
-fn an_epoch_that_is_over_is_left_out() {
+fn survivors_of_an_earlier_epoch_are_ignored() {
     let old = Survey { epoch: 1, ..survivor(1, 99, 900) };
     let new =
         Survey { epoch: 2, founder: id(2), configurations: vec![voters(100, &[2, 3, 4], &[])], ..survivor(2, 5, 120) };
@@ -213,14 +214,14 @@ fn an_epoch_that_is_over_is_left_out() {
 }
 
 #[test]
-fn states_that_differ_at_one_place_are_told() {
+fn different_states_at_the_same_index_cause_a_warning() {
     let other = Survey { state_digest: "other".into(), ..survivor(2, 5, 120) };
     let plan = Plan::of(&[survivor(1, 5, 120), other]).unwrap();
     assert_eq!(plan.warnings, ["member 0000000000000002 has a different state at the same entry"]);
 }
 
 #[test]
-fn a_survivor_that_knows_more_to_be_agreed_on_than_is_kept_is_told() {
+fn dropping_committed_entries_causes_a_warning() {
     let more = Survey { agreed: place(4, 150), ..survivor(1, 4, 150) };
     let plan = Plan::of(&[more, survivor(2, 5, 120)]).unwrap();
     assert_eq!(from(&plan), id(2));
@@ -228,7 +229,7 @@ fn a_survivor_that_knows_more_to_be_agreed_on_than_is_kept_is_told() {
 }
 
 #[test]
-fn logs_have_in_common_what_is_of_one_term() {
+fn common_prefix_ends_at_the_last_entry_with_the_same_term() {
     let log = |last: Position, terms: &[(u64, u64)]| Survey {
         log: Some(LogSurvey { term: last.term, last }),
         terms: terms.iter().map(|(term, index)| place(*term, *index)).collect(),
@@ -240,7 +241,7 @@ fn logs_have_in_common_what_is_of_one_term() {
         (log(place(3, 85), &[(1, 1), (3, 40)]), 79),
         (log(place(4, 85), &[(1, 1), (3, 40), (4, 60)]), 59),
         (log(place(2, 200), &[(1, 1), (2, 30)]), 29),
-        // It has shed what is not there any more.
+        // This log has compacted its earlier entries.
         (log(place(3, 30), &[(3, 50)]), 30),
     ] {
         assert_eq!(one.common(&other), LogIndex(common));

@@ -1,8 +1,8 @@
-//! What the log adds to the state of a survivor.
+//! Replays a survivor's log on top of its state.
 //!
-//! Owns the reading of entries behind the place at which the state stands: they are applied, agreed on or not, and it is
-//! noted which of them are known to be agreed on, whom each change of the members leads to, and where terms begin. A log
-//! that the state can't go on with is only listed.
+//! All entries after the state's position are applied, committed or not. The replay records which are known to be
+//! committed, the configuration after each membership change, and where each term starts. A log that does not continue
+//! the state is only summarised.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use crate::raft::{Found, ReadLog};
 use crate::recovery::survey::FoundConfiguration;
 use crate::state::{Configuration, Machine, Request};
 
-/// First entries of terms that a survey lists: a group elects a few times a day, and a log is kept for hours.
+/// Maximum number of terms in a survey. A cluster holds a few elections a day, and its log covers hours.
 const TERMS_MAX: usize = 1_024;
 
-/// Why the log does not go on where the state stands.
+/// Why the log does not continue from the state's position.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Gap {
     #[error("the state is at entry {state} of term {term}, which is not in the log")]
@@ -25,24 +25,24 @@ pub(super) enum Gap {
     Between { before: LogIndex, found: LogIndex },
 }
 
-/// What the log adds to the state.
-pub(super) struct Taken {
-    /// The last entry that is known to be agreed on.
+/// The result of replaying the log.
+pub(super) struct Replay {
+    /// The last entry known to be committed.
     pub(super) agreed: Position,
     pub(super) configurations: Vec<FoundConfiguration>,
     pub(super) unsettled: BTreeMap<String, u64>,
     pub(super) terms: Vec<Position>,
 }
 
-impl Taken {
-    /// Nothing yet. The state holds what was agreed on and nothing else.
+impl Replay {
+    /// The result before any entry is replayed. The stored state contains only committed entries.
     pub(super) fn none(machine: &Machine) -> Self {
         let (agreed, members) = (machine.position(), machine.configuration().clone());
         let configurations = vec![FoundConfiguration { at: agreed.index, members }];
         Self { agreed, configurations, unsettled: BTreeMap::new(), terms: Vec::new() }
     }
 
-    /// Notes what a log holds that the state can't take in, so that it can be compared all the same.
+    /// Summarises a log that can't be applied to the state, so that it can still be compared.
     pub(super) fn list(&mut self, log: &ReadLog) {
         self.terms = terms_of(log);
         for asked in log.asked_behind(log.hard().commit.min(log.last())) {
@@ -50,8 +50,8 @@ impl Taken {
         }
     }
 
-    /// Applies what the log has beyond the state, agreed on or not, as long as entry follows entry.
-    pub(super) fn take_in(
+    /// Applies the entries after the state's position, committed or not, up to the first gap.
+    pub(super) fn replay_log(
         &mut self,
         machine: &mut Machine,
         log: &ReadLog,
@@ -85,7 +85,7 @@ impl Taken {
                     machine.apply(at, bytes)?;
                 }
                 Found::Change { configuration, context } => {
-                    self.follow(at.index, is_settled, configuration.clone());
+                    self.record_change(at.index, is_settled, configuration.clone());
                     machine.apply_configuration(at, configuration, context)?;
                 }
             }
@@ -93,8 +93,8 @@ impl Taken {
         Ok(None)
     }
 
-    /// A change that was agreed on leaves nothing of what was before it.
-    fn follow(&mut self, at: LogIndex, is_settled: bool, members: Configuration) {
+    /// Records a membership change. A committed change supersedes all earlier configurations.
+    fn record_change(&mut self, at: LogIndex, is_settled: bool, members: Configuration) {
         if is_settled {
             self.configurations.clear();
         }
@@ -102,7 +102,7 @@ impl Taken {
     }
 }
 
-/// What policies call the command of an entry; nothing is a change of the members.
+/// Returns the action name of an entry's command. `None` stands for a membership change.
 fn kind_of(asked: Option<&[u8]>) -> String {
     match asked {
         None => "member.change".to_owned(),
@@ -127,6 +127,6 @@ fn terms_of(log: &ReadLog) -> Vec<Position> {
 
 /// The last entry of a log.
 pub(super) fn last_of(log: &ReadLog) -> Position {
-    // The last entry's term is always known: the floor's stands in the log.
+    // The last entry's term is always known, because the log stores the term at the compaction index.
     Position { index: log.last(), term: log.term_at(log.last()).unwrap_or_default() }
 }

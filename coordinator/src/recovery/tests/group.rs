@@ -1,4 +1,4 @@
-//! A few members in one thread, whose messages always arrive.
+//! A single-threaded test cluster with reliable message delivery.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::state::cluster::session;
 use crate::state::registry::places::PutJurisdiction;
 use crate::state::{Actor, Decision, Outcome, Request, Rows, Sequence, Stamp, query};
 
-/// Rounds in which everything that these tests want has long happened.
+/// Limit on the rounds of any wait, far above what these tests need.
 const ROUNDS_MAX: usize = 2_000;
 
 pub(crate) struct Group {
@@ -26,7 +26,7 @@ pub(crate) struct Group {
     disks: Vec<Arc<dyn Disk>>,
     session: u8,
     copied: Vec<PassingFile>,
-    /// The state that was sent last.
+    /// The last snapshot that was sent.
     carried: Option<(Envelope, Vec<u8>)>,
 }
 
@@ -68,7 +68,7 @@ impl Outbox for Effects {
 }
 
 impl Group {
-    /// A new group of so many voters.
+    /// Creates a cluster with this many voters.
     pub(crate) fn of(members: u64) -> Self {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
         Member::create(&disk, Founding::Group, &CONFIG, &SimEntropy::from_seed(1)).unwrap();
@@ -79,11 +79,11 @@ impl Group {
         group
     }
 
-    /// The group whose members lie on these disks.
+    /// Opens the cluster whose members are on these disks.
     pub(crate) fn over(disks: Vec<Arc<dyn Disk>>) -> Self {
         let open = |(number, disk)| Some(Member::open(disk, CONFIG, &SimEntropy::from_seed(number)).unwrap());
         let members: Vec<Option<Member>> = (50..).zip(&disks).map(open).collect();
-        // The state remembers the sessions of earlier epochs.
+        // The state keeps the sessions of earlier epochs, so their ids must not be reused.
         let session = members.iter().flatten().map(|it: &Member| it.identity().epoch.0 * 60).max().unwrap();
         let mut group =
             Self { members, disks, session: u8::try_from(session).unwrap(), copied: Vec::new(), carried: None };
@@ -103,7 +103,7 @@ impl Group {
         self.members.iter().position(|it| it.as_ref().is_some_and(|it| it.standing().role == Role::Leader))
     }
 
-    /// Takes one more member in, and gives it its vote.
+    /// Adds a member and promotes it to voter.
     pub(crate) fn grow(&mut self) {
         let number = self.disks.len() as u64;
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(100 + number));
@@ -119,9 +119,9 @@ impl Group {
         });
     }
 
-    /// A member that is yet to join a group, as the one of this number.
+    /// Creates a member that is ready to join a cluster. `number` seeds its id.
     pub(crate) fn newcomer(disk: &Arc<dyn Disk>, group: GroupIdentity, number: u64) -> Member {
-        // An id that has left is never taken in again.
+        // A removed id can't be added again, so the seed includes the epoch.
         let entropy = SimEntropy::from_seed(1_000 * group.epoch.0 + 200 + number);
         Member::create(disk, Founding::Joining(group), &CONFIG, &entropy).unwrap();
         Member::open(disk, CONFIG, &entropy).unwrap()
@@ -169,14 +169,14 @@ impl Group {
         panic!("no answer");
     }
 
-    /// A copy of a member's state, made while it runs.
+    /// Copies a running member's state.
     pub(crate) fn copy(&mut self, number: usize) -> PassingFile {
         self.feed(number, Event::Copy { ticket: Ticket(9) });
         self.run_until(|group| !group.copied.is_empty());
         self.copied.pop().unwrap()
     }
 
-    /// Lets time pass until the state is on the disk as well.
+    /// Runs until the member's state is flushed.
     pub(crate) fn flush(&mut self, member: usize) {
         self.run_until(|group| group.member(member).unflushed() == 0);
         for _ in 0..CONFIG.flush_ticks_max {
@@ -184,7 +184,7 @@ impl Group {
         }
     }
 
-    /// One tick for everybody.
+    /// Ticks every member once.
     fn round(&mut self) -> BTreeMap<Ticket, Answer> {
         let mut answers = BTreeMap::new();
         for number in 0..self.members.len() {
@@ -203,7 +203,7 @@ impl Group {
         panic!("it takes too long");
     }
 
-    /// Gives an event to a member, and follows whatever comes of it to its end.
+    /// Passes an event to a member, and processes all resulting effects.
     fn feed(&mut self, number: usize, event: Event) -> BTreeMap<Ticket, Answer> {
         let mut answers = BTreeMap::new();
         let mut events = VecDeque::from([(number, event)]);
@@ -214,13 +214,13 @@ impl Group {
             answers.append(&mut effects.answers);
             self.copied.append(&mut effects.copied);
             for envelope in effects.sent {
-                if let Some(to) = self.place(envelope.to) {
+                if let Some(to) = self.index_of(envelope.to) {
                     events.push_back((to, Event::Envelope(envelope)));
                 }
             }
             events.extend(effects.jobs.into_iter().map(|job| (number, job.run())));
             for job in effects.snapshots {
-                let is_done = match self.carry(number, &job) {
+                let is_done = match self.transfer_snapshot(number, &job) {
                     Some((to, event)) => {
                         events.push_back((to, event));
                         true
@@ -233,8 +233,8 @@ impl Group {
         answers
     }
 
-    fn carry(&mut self, from: usize, job: &SnapshotJob) -> Option<(usize, Event)> {
-        let to = self.place(job.to.number())?;
+    fn transfer_snapshot(&mut self, from: usize, job: &SnapshotJob) -> Option<(usize, Event)> {
+        let to = self.index_of(job.to.number())?;
         let bytes = self.disks[from].read(&job.path, u64::MAX).ok()?;
         self.carried = Some((job.envelope.clone(), bytes.clone()));
         let lock = self.member(to).folder().take()?;
@@ -243,22 +243,23 @@ impl Group {
         Some((to, Event::Staged(Box::new(incoming.stage().unwrap()))))
     }
 
-    fn place(&self, member: u64) -> Option<usize> {
+    fn index_of(&self, member: u64) -> Option<usize> {
         let is_it = |it: &Option<Member>| it.as_ref().is_some_and(|it| it.identity().member.number() == member);
         self.members.iter().position(is_it)
     }
 
-    /// The state that a member got when it joined, as it was sent.
+    /// Returns the snapshot that was sent to the last member that joined.
     pub(crate) fn carried(self) -> (Envelope, Vec<u8>) {
         self.carried.unwrap()
     }
 
-    /// Ends all members.
+    /// Stops all members and returns their disks.
     pub(crate) fn stop(self) -> Vec<Arc<dyn Disk>> {
         self.disks
     }
 
-    /// Cuts the leader off, and has it take a write and a change of the members that nobody else hears of. Its disk.
+    /// Isolates the leader, and submits a write and a membership change that are not replicated. Returns the leader's
+    /// disk.
     pub(crate) fn cut_off(mut self, name: &str) -> Arc<dyn Disk> {
         let leader = self.leader().unwrap();
         for (_, member) in self.members.iter_mut().enumerate().filter(|(number, _)| *number != leader) {
@@ -275,7 +276,7 @@ impl Group {
         Arc::clone(&self.disks[leader])
     }
 
-    /// Ends all members, and loses the disks of all but one: what is left, and who is gone.
+    /// Stops all members and discards all disks but one. Returns that disk and the ids of the lost members.
     pub(crate) fn lose_all_but(self, kept: usize) -> (Arc<dyn Disk>, Vec<MemberId>) {
         let ids = self.members.iter().flatten().map(|it| it.identity().member);
         let lost = ids.enumerate().filter(|(number, _)| *number != kept).map(|(_, id)| id).collect();

@@ -1,4 +1,5 @@
-//! A machine, a scheduler and agents, all from one seed. Each step is half a minute, and checks what must always hold.
+//! A seeded simulation of a state machine, a scheduler and agents. Each step lasts half a minute and checks the
+//! invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,9 +41,9 @@ const SESSION: ClientSession = ClientSession([7; 16]);
 /// 2027-01-01T00:00:00Z.
 const MIDNIGHT_S: i64 = 1_798_761_600;
 
-/// How runs end that agents take from now on, two minutes after they took them.
+/// How newly started runs end, two minutes after they start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum RunBehaviour {
     Succeeds,
     Fails,
     Hangs,
@@ -56,7 +57,7 @@ pub(super) fn run_id(number: u8) -> RunId {
     RunId([number; 16])
 }
 
-/// A contract for one copy in Germany.
+/// A backup policy that requires one copy in Germany.
 pub(super) fn contract(keys: &Value) -> Value {
     let mut whole = json!({
         "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": ["DE"], "copies": 1, "regions": 1,
@@ -73,14 +74,14 @@ pub(super) struct World {
     seed: u64,
     index: u64,
     now_ms: u64,
-    /// Agents that have a stream, with what they have and what they were told over it.
+    /// The connected agents, with the runs that they have or were told to cancel.
     attendance: Attendance,
-    /// Runs at work, by agent: source, when it ends and how.
-    at_work: BTreeMap<(AgentId, RunId), (SourceId, u64, Fate)>,
+    /// The active runs by agent, each with its source, end time and result.
+    active_runs: BTreeMap<(AgentId, RunId), (SourceId, u64, RunBehaviour)>,
     sequences: BTreeMap<SourceId, u64>,
     unfit: BTreeSet<SourceId>,
     pub(super) caps: Caps,
-    pub(super) fate: Fate,
+    pub(super) behaviour: RunBehaviour,
     pub(super) outlook: Outlook,
     pub(super) given: Vec<(AgentId, RunId)>,
     pub(super) called_off: Vec<(AgentId, RunId)>,
@@ -98,11 +99,11 @@ impl World {
             index: 0,
             now_ms: 1_000,
             attendance: Attendance::new(),
-            at_work: BTreeMap::new(),
+            active_runs: BTreeMap::new(),
             sequences: BTreeMap::new(),
             unfit: BTreeSet::new(),
             caps: Caps { runs_max: 8, host_group_runs_max: 1, host_groups: BTreeMap::new() },
-            fate: Fate::Succeeds,
+            behaviour: RunBehaviour::Succeeds,
             outlook: Outlook::default(),
             given: Vec::new(),
             called_off: Vec::new(),
@@ -124,7 +125,7 @@ impl World {
             let called = Name::new(&format!("agent-{agent}")).unwrap();
             let new = NewAgent { agent: AgentId([agent; 16]), name: called, subject: subject("agent", agent) };
             self.join(agent, JoinRole::Agent, Enrolment::Agent(new));
-            self.come(agent);
+            self.connect(agent);
         }
         let address = Address::new("depot:7000").unwrap();
         let facts = DepotFacts { capacity_bytes: 1 << 40, key: PublicKey::new(&[1; 32]).unwrap(), address };
@@ -155,8 +156,8 @@ impl World {
         self.done(RegisterSource { source: source_id(source), facts, contract });
     }
 
-    /// Numbers that follow from the seed (`SplitMix64`: Steele, Lea and Flood, 2014).
-    pub(super) fn dice(&mut self, bound: u8) -> u8 {
+    /// Returns a seeded random number below `bound` (`SplitMix64`: Steele, Lea and Flood, 2014).
+    pub(super) fn random_below(&mut self, bound: u8) -> u8 {
         self.seed = self.seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.seed;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -200,62 +201,62 @@ impl World {
         Scheduler::new(ClusterId([1; 16]), self.now())
     }
 
-    /// Another leader takes over, to which all agents come with what they have.
-    pub(super) fn reign(&mut self) {
+    /// Simulates a leader change. All connected agents reconnect and report their runs.
+    pub(super) fn change_leader(&mut self) {
         self.scheduler = self.scheduler();
         let agents: Vec<u8> = self.attendance.keys().map(|agent| agent.0[0]).collect();
         for agent in agents {
-            self.come(agent);
+            self.connect(agent);
         }
     }
 
-    /// An agent opens a stream, and says what it has.
-    pub(super) fn come(&mut self, agent: u8) {
+    /// An agent opens a stream and reports its runs.
+    pub(super) fn connect(&mut self, agent: u8) {
         let agent = AgentId([agent; 16]);
-        let holds = self.at_work.keys().filter(|(of, _)| *of == agent).map(|(_, run)| *run).collect();
+        let holds = self.active_runs.keys().filter(|(of, _)| *of == agent).map(|(_, run)| *run).collect();
         self.attendance.insert(agent, Attending { holds, ..Attending::default() });
     }
 
-    /// An agent is gone; what it has at work goes on, and it can't say how it ends.
-    pub(super) fn leave(&mut self, agent: u8) {
+    /// An agent disconnects. Its runs continue, but it can't report their results.
+    pub(super) fn disconnect(&mut self, agent: u8) {
         self.attendance.remove(&AgentId([agent; 16]));
     }
 
-    /// An agent's host is restored from before it took its runs.
-    pub(super) fn forget(&mut self, agent: u8) {
-        self.at_work.retain(|(of, _), _| of.0[0] != agent);
-        self.come(agent);
+    /// An agent's host is restored to a time before it started its runs.
+    pub(super) fn lose_runs(&mut self, agent: u8) {
+        self.active_runs.retain(|(of, _), _| of.0[0] != agent);
+        self.connect(agent);
     }
 
-    /// This host's zone data do not bear the contract of a source out any more.
+    /// Simulates time zone data with which a source's backup policy is no longer valid.
     pub(super) fn forget_zones(&mut self, source: u8) {
         self.terms = TermsCache::default();
         self.unfit.insert(source_id(source));
     }
 
-    pub(super) fn disturb(&mut self) {
-        let agent = 1 + self.dice(2);
-        match self.dice(12) {
-            0 => self.leave(agent),
-            1..4 => self.come(agent),
-            4 => self.forget(agent),
-            5 => self.reign(),
-            6 => self.fate = Fate::Fails,
-            7 => self.fate = Fate::Hangs,
-            8..10 => self.fate = Fate::Succeeds,
+    pub(super) fn inject_fault(&mut self) {
+        let agent = 1 + self.random_below(2);
+        match self.random_below(12) {
+            0 => self.disconnect(agent),
+            1..4 => self.connect(agent),
+            4 => self.lose_runs(agent),
+            5 => self.change_leader(),
+            6 => self.behaviour = RunBehaviour::Fails,
+            7 => self.behaviour = RunBehaviour::Hangs,
+            8..10 => self.behaviour = RunBehaviour::Succeeds,
             _ => {}
         }
     }
 
     pub(super) fn heal(&mut self) {
-        self.fate = Fate::Succeeds;
+        self.behaviour = RunBehaviour::Succeeds;
         for agent in [1, 2] {
-            self.forget(agent);
+            self.lose_runs(agent);
         }
     }
 
-    /// Lets time pass in steps.
-    pub(super) fn live(&mut self, ms: u64) {
+    /// Advances time in steps.
+    pub(super) fn run_for(&mut self, ms: u64) {
         for _ in 0..ms.div_ceil(STEP_MS) {
             self.now_ms += STEP_MS;
             self.done(PassTime);
@@ -287,40 +288,40 @@ impl World {
                 Order::Start(order) => {
                     assert!(attending.holds.insert(order.run), "told twice over one stream");
                     self.given.push((agent, order.run));
-                    let ends = (order.plan.source, self.now_ms + 120_000, self.fate);
-                    self.at_work.entry((agent, order.run)).or_insert(ends);
+                    let ends = (order.plan.source, self.now_ms + 120_000, self.behaviour);
+                    self.active_runs.entry((agent, order.run)).or_insert(ends);
                 }
                 Order::CallOff(run) => {
                     assert!(attending.called_off.insert(run), "told twice over one stream");
                     self.called_off.push((agent, run));
-                    self.at_work.remove(&(agent, run));
+                    self.active_runs.remove(&(agent, run));
                     attending.holds.remove(&run);
                 }
             }
         }
         for (_, command) in decided.commands {
-            // An agent may have been faster.
+            // The command may be rejected if an agent's report came first.
             self.apply(command);
         }
     }
 
     fn end_runs(&mut self) {
-        let is_over = |(agent, _): &(AgentId, RunId), (_, ends, fate): &mut (SourceId, u64, Fate)| {
-            self.attendance.contains_key(agent) && *ends <= self.now_ms && *fate != Fate::Hangs
+        let is_over = |(agent, _): &(AgentId, RunId), (_, ends, behaviour): &mut (SourceId, u64, RunBehaviour)| {
+            self.attendance.contains_key(agent) && *ends <= self.now_ms && *behaviour != RunBehaviour::Hangs
         };
-        let over: Vec<_> = self.at_work.extract_if(.., is_over).collect();
-        for ((agent, run), (source, _, fate)) in over {
-            let outcome = match fate {
-                Fate::Succeeds => self.snapshot(agent, run, source),
+        let over: Vec<_> = self.active_runs.extract_if(.., is_over).collect();
+        for ((agent, run), (source, _, behaviour)) in over {
+            let outcome = match behaviour {
+                RunBehaviour::Succeeds => self.snapshot(agent, run, source),
                 _ => Some(RunOutcome::Failed { code: 30 }),
             };
-            // A run that was called off meanwhile can't end otherwise.
+            // A run that was cancelled in the meantime keeps that outcome.
             outcome.map(|outcome| self.apply(FinishRun { run, outcome }.into()));
             self.attendance.get_mut(&agent).map(|attending| attending.holds.remove(&run));
         }
     }
 
-    /// Brings a protected snapshot, unless the run was called off.
+    /// Commits a protected snapshot, unless the run was cancelled.
     fn snapshot(&mut self, agent: AgentId, run: RunId, source: SourceId) -> Option<RunOutcome> {
         let sequence = self.sequences.get(&source).copied().unwrap_or(0) + 1;
         let mut id = source.0;
@@ -359,7 +360,7 @@ impl World {
         Some(RunOutcome::Succeeded { snapshot })
     }
 
-    /// What must hold after each step.
+    /// Checks the invariants after each step.
     fn check(&self) {
         let mut busy = BTreeSet::new();
         for (source, row) in query::sources(self.machine.rows(), None, 100).unwrap().rows {
@@ -385,7 +386,7 @@ impl World {
         self.rows_of(source).into_iter().map(|(run, _)| run).collect()
     }
 
-    /// Accrued times of starts, the first first.
+    /// Returns the cluster times at which runs started, oldest first.
     pub(super) fn starts(&self, source: u8) -> Vec<u64> {
         self.rows_of(source).into_iter().filter_map(|(_, row)| row.started_ms).collect()
     }
