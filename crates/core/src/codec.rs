@@ -1,7 +1,7 @@
-//! The byte primitives that all formats share: varints, and a reader that checks every bound.
+//! Byte primitives shared by all formats: varints and a bounds-checked reader.
 //!
-//! Varints are LEB128 of at most ten bytes, in their shortest form only: one value has one encoding. Nothing here
-//! allocates by a length that it has not checked against the bytes at hand.
+//! Varints are LEB128 of at most ten bytes, in their shortest form only, so each value has one encoding. A length is
+//! always checked against the remaining input before it is used for an allocation.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -9,18 +9,18 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed {what}")]
 pub struct Malformed {
-    /// The part of the format that the bytes break.
+    /// The part of the format that is invalid.
     pub what: &'static str,
 }
 
 impl Malformed {
-    /// An error that names the part.
+    /// Creates an error that names the invalid part.
     pub const fn new(what: &'static str) -> Self {
         Self { what }
     }
 }
 
-/// Bytes that stand in a document as lower-case hexadecimal.
+/// Bytes that are serialised as lower-case hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hex(pub Vec<u8>);
 
@@ -77,12 +77,12 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads `bytes`; errors say that `what` is malformed.
+    /// Creates a reader over `bytes`. Its errors report that `what` is malformed.
     pub const fn new(bytes: &'a [u8], what: &'static str) -> Self {
         Self { rest: bytes, what }
     }
 
-    /// The error of this reader, for checks that the caller makes.
+    /// Returns this reader's error, for checks that the caller makes.
     pub const fn malformed(&self) -> Malformed {
         Malformed::new(self.what)
     }
@@ -92,12 +92,12 @@ impl<'a> Reader<'a> {
         self.rest.len()
     }
 
-    /// Whether all is read.
+    /// Whether all bytes have been read.
     pub const fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// The bytes not yet read, left unread.
+    /// Returns the unread bytes without consuming them.
     pub const fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -172,7 +172,7 @@ impl<'a> Reader<'a> {
         Err(self.malformed())
     }
 
-    /// Takes a varint that counts things of at least one byte each, so it can't exceed what is left.
+    /// Takes a varint that counts items of at least one byte each, so it can't exceed the number of remaining bytes.
     #[inline]
     pub fn count(&mut self) -> Result<usize, Malformed> {
         self.bounded(self.rest.len() as u64)
@@ -188,14 +188,14 @@ impl<'a> Reader<'a> {
         usize::try_from(value).map_err(|_| self.malformed())
     }
 
-    /// Takes bytes behind their length.
+    /// Takes length-prefixed bytes.
     #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
         let len = self.count()?;
         self.take(len)
     }
 
-    /// Ends the reading: nothing may be left.
+    /// Fails if any bytes are left unread.
     pub fn finish(self) -> Result<(), Malformed> {
         if self.rest.is_empty() { Ok(()) } else { Err(self.malformed()) }
     }

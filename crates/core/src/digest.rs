@@ -1,11 +1,11 @@
-//! The keyed hash functions that name things.
+//! The keyed hash functions that compute ids and digests.
 //!
-//! One id key per source, fixed for the source's life; each kind of thing is hashed under a subkey of its own, so that
-//! an id of one kind can never pass for another. Two profiles: keyed BLAKE3 (the BLAKE3 paper, §2.3) and HMAC-SHA-256
-//! (RFC 2104, FIPS 198-1). The profile is fixed when the repository is made.
+//! Each source has one id key for its whole lifetime. Each kind of object is hashed under its own subkey, so an id of
+//! one kind is never valid as another kind. There are two cipher suites: keyed BLAKE3 (the BLAKE3 paper, §2.3) and
+//! HMAC-SHA-256 (RFC 2104, FIPS 198-1). The suite is fixed when the repository is created.
 //!
-//! Border hashes only spread the borders of leaves: they protect nothing, so SipHash-2-4 under a secret subkey serves
-//! in both profiles.
+//! Border hashes only distribute leaf borders and protect nothing, so both suites use SipHash-2-4 under a secret
+//! subkey.
 
 use std::hash::Hasher as _;
 
@@ -16,7 +16,7 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use crate::id::{BlobId, ChunkId, RecordDigest, SchemaDigest};
 
-/// Which algorithms a repository uses throughout. An incompatible flag of the format.
+/// The cipher suite that a repository uses throughout. The format stores it as an incompatible flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
@@ -53,7 +53,7 @@ enum Algorithm {
 }
 
 impl KeyedHash {
-    /// The function of a profile under a key.
+    /// Creates the cipher suite's hash function with the given key.
     pub fn new(profile: Profile, key: &[u8; 32]) -> Self {
         Self(match profile {
             Profile::Blake3 => Algorithm::Blake3(*key),
@@ -70,7 +70,7 @@ impl KeyedHash {
         }
     }
 
-    /// A digest that is fed piece by piece.
+    /// Starts an incremental digest.
     pub fn start(&self) -> Streaming {
         match &self.0 {
             Algorithm::Blake3(key) => Streaming(State::Blake3(Box::new(blake3::Hasher::new_keyed(key)))),
@@ -79,7 +79,7 @@ impl KeyedHash {
     }
 }
 
-/// A digest under way.
+/// An incremental digest.
 pub struct Streaming(State);
 
 enum State {
@@ -98,7 +98,7 @@ impl Streaming {
         }
     }
 
-    /// The digest of all that was fed.
+    /// Returns the digest of all bytes fed.
     pub fn finish(self) -> [u8; 32] {
         match self.0 {
             State::Blake3(hasher) => *hasher.finalize().as_bytes(),
@@ -152,7 +152,7 @@ impl IdFunctions {
         }
     }
 
-    /// The profile of these functions.
+    /// The cipher suite of these functions.
     pub const fn profile(&self) -> Profile {
         self.profile
     }
@@ -171,7 +171,7 @@ impl IdFunctions {
         BlobId(self.blob.digest(content))
     }
 
-    /// The id of a blob whose content is fed piece by piece; finish it with [`BlobId`].
+    /// Starts an incremental blob id. Wrap the finished digest in [`BlobId`].
     pub fn blob_start(&self) -> Streaming {
         self.blob.start()
     }
@@ -181,12 +181,12 @@ impl IdFunctions {
         ChunkId(self.chunk.digest(content))
     }
 
-    /// The digest of a class schema in its canonical bytes.
+    /// The digest of a class schema's canonical bytes.
     pub fn schema(&self, canonical: &[u8]) -> SchemaDigest {
         SchemaDigest(self.schema.digest(canonical))
     }
 
-    /// The border hash of a key at one level of a tree (0 for leaves). The smallest in a window ends a part.
+    /// The border hash of a key at one tree level (0 for leaves). A leaf or node ends at the smallest hash in a window.
     #[inline]
     pub fn border(&self, level: u8, key: &[u8]) -> u64 {
         let mut hasher = SipHasher24::new_with_key(&self.border);

@@ -1,17 +1,18 @@
-//! Where random bytes come from, as the core sees it.
+//! The core's interface to a source of random bytes.
 //!
-//! Keys, nonces and ids are drawn through this trait and never from the machine, so that a run is a function of its
-//! seed. The package `platform` implements it: once over the operating system, once over a seed.
+//! Keys, nonces and ids come from this trait, so that a simulated run is determined by its seed. The exception is the
+//! FIPS suite's nonces, which the cryptographic module generates. The `platform` crate has two implementations: the
+//! operating system's generator and a seeded one.
 
 use std::error::Error;
 
 /// A source of random bytes.
 pub trait Entropy: Send + Sync {
-    /// Fills `bytes`, whole or not at all.
+    /// Fills all of `bytes`, or fails.
     fn fill(&self, bytes: &mut [u8]) -> Result<(), EntropyError>;
 }
 
-/// No random bytes are to be had; nothing may be sealed until they are.
+/// Random bytes are unavailable. Nothing may be encrypted until they are available again.
 #[derive(Debug, thiserror::Error)]
 #[error("failed to get random bytes from the operating system")]
 pub struct EntropyError {
@@ -20,13 +21,13 @@ pub struct EntropyError {
 }
 
 impl EntropyError {
-    /// An error of the source below.
+    /// Wraps an error of the underlying source.
     pub fn new(source: impl Error + Send + Sync + 'static) -> Self {
         Self { source: Box::new(source) }
     }
 }
 
-/// Draws an array, for a key or an id.
+/// Returns a random array, for a key or an id.
 pub fn random_array<const N: usize>(entropy: &dyn Entropy) -> Result<[u8; N], EntropyError> {
     let mut bytes = [0; N];
     entropy.fill(&mut bytes)?;
@@ -35,13 +36,13 @@ pub fn random_array<const N: usize>(entropy: &dyn Entropy) -> Result<[u8; N], En
 
 #[cfg(test)]
 pub(crate) mod testing {
-    //! Entropy from a seed, for the core's own tests; `platform` has the one that simulations use.
+    //! Seeded entropy for the core's own tests. Simulations use the implementation in `platform`.
 
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::{Entropy, EntropyError};
 
-    /// BLAKE3 output under a seed, one stretch a call.
+    /// Returns BLAKE3 output derived from the seed and a call counter.
     pub(crate) struct Seeded {
         seed: u64,
         calls: AtomicU64,
@@ -62,7 +63,7 @@ pub(crate) mod testing {
             Ok(())
         }
     }
-    /// Numbers that follow from a seed (`SplitMix64`: Steele, Lea and Flood, 2014).
+    /// A seeded random generator (`SplitMix64`: Steele, Lea and Flood, 2014).
     pub(crate) struct Dice(u64);
 
     impl Dice {

@@ -1,7 +1,7 @@
-//! The stable codes of errors that people and scripts meet, and the exit code that goes with each.
+//! Stable error codes for users and scripts, and the exit code of each.
 //!
-//! A code names a fact that somebody can act upon. Codes are never reused or renumbered. The error types of the
-//! modules carry the details; each maps to one code here.
+//! A code identifies a condition that a user can act on. Codes are never reused or renumbered. Each module's error
+//! types carry the details and map to a code here.
 
 use std::fmt;
 
@@ -17,12 +17,12 @@ macro_rules! codes {
             /// All codes, ascending.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
-            /// The number behind `SR`.
+            /// The number after `SR`.
             pub const fn number(self) -> u16 {
                 match self { $(Self::$name => $number,)* }
             }
 
-            /// The code with a number, if this release knows it.
+            /// Returns the code with this number, if this release knows it.
             pub fn of_number(number: u16) -> Option<Self> {
                 Self::ALL.iter().copied().find(|code| code.number() == number)
             }
@@ -32,7 +32,7 @@ macro_rules! codes {
                 match self { $(Self::$name => $exit,)* }
             }
 
-            /// What has happened, in one sentence.
+            /// A one-sentence description of the error.
             pub const fn title(self) -> &'static str {
                 match self { $(Self::$name => $title.trim_ascii_start(),)* }
             }
@@ -247,7 +247,7 @@ mod tests {
     use super::Code;
 
     #[test]
-    fn codes_ascend_so_none_is_given_twice() {
+    fn codes_are_ascending_and_unique() {
         assert!(Code::ALL.windows(2).all(|pair| pair[0].number() < pair[1].number()));
     }
 }

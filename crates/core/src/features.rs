@@ -31,7 +31,7 @@ impl FeatureLevel {
     pub const ACCESS: Self = Self(7);
     /// The results of drills, and an audit event with the result of each backup run.
     pub const DRILLS: Self = Self(8);
-    /// Denials that outlast a long absence, and the renewal of a certificate whose record has been pruned.
+    /// Certificate denials that outlast a long absence, and the renewal of a certificate whose record has been pruned.
     pub const LONG_ABSENCE: Self = Self(9);
     /// Damaged copies, requests to check them, the deadlines of scheduled drills, and suspect snapshots.
     pub const DAMAGE: Self = Self(10);
@@ -39,8 +39,8 @@ impl FeatureLevel {
     pub const COMPACT_HISTORY: Self = Self(11);
     /// Continuous sources: their policy, grants and journal segments. Depots and agents must support it too.
     pub const CONTINUOUS: Self = Self(12);
-    /// Key epochs, erasures, detailed audit events, and approvals of whatever reduces protection. Depots and agents must
-    /// support it too.
+    /// Key epochs, erasures, detailed audit events, and approvals of changes that reduce protection. Depots and agents
+    /// must support it too.
     pub const GOVERNANCE: Self = Self(13);
     /// The audit event and the longer trash period after a source's retention is shortened.
     #[doc(hidden)]

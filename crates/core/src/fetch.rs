@@ -1,45 +1,45 @@
-//! Fetches: how what a depot holds of a source gets to whoever may read it.
+//! The protocol with which an authorised reader fetches a source's files from a depot.
 //!
 //! ```text
-//!   reader ──Open, then questions──► depot
-//!          ◄──one answer each, in their order──
+//!   reader ──Open, then requests──► depot
+//!          ◄──one response each, in order──
 //! ```
 //!
-//! Owns the bytes on the wire and every bound of them. A lane begins like one of an upload, and the kind of its first frame
-//! says which of the two it is. Nothing can be changed here, and what is read is sealed: the depot has no key to it. Who may
-//! read is judged outside. `docs/spec/wire-protocol.md` describes the frames to the byte.
+//! This module defines the wire encoding and its limits. A fetch connection starts like an upload connection, and the
+//! kind of its first frame distinguishes the two. The protocol is read-only, and the data is encrypted under keys that
+//! the depot lacks. The caller handles authorisation. `docs/spec/wire-protocol.md` specifies the frames byte by byte.
 
 use crate::codec::{Malformed, Reader};
 use crate::id::{PackId, SourceId};
 use crate::upload::{DATA_BYTES_MAX, FrameHead, ToAgent, framed};
 
-/// Manifests or packs that one answer lists.
+/// Maximum number of manifests or packs listed in one response.
 pub const LISTED_MAX: usize = 4_096;
-/// The length of what is not there.
-const NOT_THERE: u64 = u64::MAX;
-/// The first kind of a question, and the kind of a piece.
-const FIRST_QUESTION: u8 = 33;
+/// The length that is sent for a missing file.
+const MISSING_FILE_LEN: u64 = u64::MAX;
+/// The lowest frame kind of a request. `PIECE` is the frame kind of file data.
+const FIRST_REQUEST_KIND: u8 = 33;
 const PIECE: u8 = 101;
 
 /// A file of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// What the depot of the source is.
+    /// The format file of the source's depot.
     Format,
     /// The keyring.
     Keyring,
-    /// The manifest of a place in the chain.
+    /// The manifest with this sequence number.
     Manifest(u64),
     /// A pack.
     Pack(PackId),
 }
 
-/// The countries in which a reader may be: one bit for each pair of letters.
+/// The countries in which a reader may be located, as one bit per two-letter code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReaderPlace([u32; 26]);
 
 impl ReaderPlace {
-    /// The place with these ISO 3166-1 codes; `None` if there is none, or one is not two capital letters.
+    /// Builds the set from ISO 3166-1 codes. Returns `None` if there are no codes, or one is not two capital letters.
     pub fn of<'a>(codes: impl IntoIterator<Item = &'a [u8]>) -> Option<Self> {
         let mut place = Self::default();
         for code in codes {
@@ -49,7 +49,7 @@ impl ReaderPlace {
         (place != Self::default()).then_some(place)
     }
 
-    /// Its codes, in alphabetical order.
+    /// The country codes, in alphabetical order.
     pub fn codes(self) -> impl Iterator<Item = String> {
         (b'A'..).zip(self.0).flat_map(|(first, bits)| {
             let seconds = (b'A'..=b'Z').filter(move |second| bits >> (second - b'A') & 1 == 1);
@@ -58,70 +58,70 @@ impl ReaderPlace {
     }
 }
 
-/// What a reader asks.
+/// A reader's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// The first frame of each lane: whose files are to be read.
+    /// The first frame of each connection, which names the source to read.
     Open(SourceId),
-    /// The same from a reader that declares where it is.
+    /// Like `Open`, from a reader that declares its location.
     OpenIn(SourceId, ReaderPlace),
-    /// Which manifests are there, from this place in the chain on?
+    /// Lists the manifests from a sequence number onwards.
     Manifests {
-        /// The first place.
+        /// The first sequence number to list.
         from: u64,
     },
-    /// Which packs are there behind this one, in the order of their ids?
+    /// Lists the packs after a given pack, in id order.
     Packs {
-        /// The last one that is known; none at the beginning.
+        /// The last pack already listed; `None` to start from the beginning.
         after: Option<PackId>,
     },
-    /// Bytes of a file, as far as there are so many.
+    /// Reads a byte range of a file, truncated at the end of the file.
     Read {
         /// The file.
         part: Part,
-        /// Where they begin.
+        /// The start of the range.
         offset: u64,
-        /// How many are wanted; none, to learn of the length alone.
+        /// The length of the range; 0 requests only the file's length.
         bytes: u32,
     },
 }
 
-/// What a depot answers.
+/// A depot's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// To [`Question::Open`]: it may be read.
+    /// Response to [`Question::Open`]: the source may be read.
     Ready,
-    /// Manifests by their places, ascending. As many as [`LISTED_MAX`] may have others behind them.
+    /// Manifest sequence numbers, ascending. If there are [`LISTED_MAX`], more may follow.
     Manifests(Vec<u64>),
-    /// Packs and their lengths, ascending by id. As many as [`LISTED_MAX`] may have others behind them.
+    /// Packs and their lengths, ascending by id. If there are [`LISTED_MAX`], more may follow.
     Packs(Vec<(PackId, u64)>),
-    /// To [`Question::Read`]: the whole length of the file, or that it is not there. The bytes that were asked for follow in
-    /// pieces.
+    /// Response to [`Question::Read`]: the file's total length, or `None` if it is missing. The requested bytes follow
+    /// in `Piece` frames.
     Found(Option<u64>),
-    /// The next bytes.
+    /// The next part of the requested bytes.
     Piece(Vec<u8>),
-    /// There is no answer, and the lane is over.
+    /// The request was rejected, and the connection ends.
     Refused {
-        /// The number of the stable code behind `SR`.
+        /// The number of the stable error code, without `SR`.
         code: u16,
-        /// Whether the same may work later.
+        /// Whether a retry may succeed.
         may_retry: bool,
-        /// Why, for people.
+        /// A human-readable reason.
         message: String,
     },
 }
 
 impl Question {
-    /// Whether a frame that begins a lane asks to read.
+    /// Whether a connection's first frame is a fetch request.
     pub const fn is_one(head: FrameHead) -> bool {
-        head.kind >= FIRST_QUESTION && head.kind < FIRST_QUESTION + 4
+        head.kind >= FIRST_REQUEST_KIND && head.kind < FIRST_REQUEST_KIND + 4
     }
 
     /// Appends the frame.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Self::Open(source) => framed(out, FIRST_QUESTION, |out| out.extend_from_slice(&source.0)),
-            Self::OpenIn(source, place) => framed(out, FIRST_QUESTION, |out| {
+            Self::Open(source) => framed(out, FIRST_REQUEST_KIND, |out| out.extend_from_slice(&source.0)),
+            Self::OpenIn(source, place) => framed(out, FIRST_REQUEST_KIND, |out| {
                 out.extend_from_slice(&source.0);
                 out.extend(place.codes().flat_map(String::into_bytes));
             }),
@@ -141,12 +141,12 @@ impl Question {
     pub fn decode(head: FrameHead, content: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(content, "reader request");
         let question = match head.kind {
-            FIRST_QUESTION if content.len() > SourceId::LEN => {
+            FIRST_REQUEST_KIND if content.len() > SourceId::LEN => {
                 let (source, codes) = (SourceId(reader.array()?), reader.take(content.len() - SourceId::LEN)?);
                 let place = ReaderPlace::of(codes.chunks(2)).filter(|_| codes.chunks(2).is_sorted_by(|a, b| a < b));
                 Self::OpenIn(source, place.ok_or(reader.malformed())?)
             }
-            FIRST_QUESTION => Self::Open(SourceId(reader.array()?)),
+            FIRST_REQUEST_KIND => Self::Open(SourceId(reader.array()?)),
             34 => Self::Manifests { from: reader.u64()? },
             35 if reader.is_empty() => Self::Packs { after: None },
             35 => Self::Packs { after: Some(PackId(reader.array()?)) },
@@ -159,7 +159,7 @@ impl Question {
 }
 
 impl Answer {
-    /// Appends the frame. A piece has at most [`DATA_BYTES_MAX`], a list at most [`LISTED_MAX`].
+    /// Appends the frame. A piece has at most [`DATA_BYTES_MAX`] bytes, and a list at most [`LISTED_MAX`] entries.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Ready => framed(out, 97, |_| {}),
@@ -175,7 +175,7 @@ impl Answer {
                 }
             }),
             Self::Found(bytes) => {
-                framed(out, 100, |out| out.extend_from_slice(&bytes.unwrap_or(NOT_THERE).to_be_bytes()));
+                framed(out, 100, |out| out.extend_from_slice(&bytes.unwrap_or(MISSING_FILE_LEN).to_be_bytes()));
             }
             Self::Piece(bytes) => framed(out, PIECE, |out| out.extend_from_slice(bytes)),
             Self::Refused { code, may_retry, message } => {
@@ -205,7 +205,7 @@ impl Answer {
                 }
                 Self::Packs(packs)
             }
-            100 => Self::Found(Some(reader.u64()?).filter(|bytes| *bytes != NOT_THERE)),
+            100 => Self::Found(Some(reader.u64()?).filter(|bytes| *bytes != MISSING_FILE_LEN)),
             _ => match ToAgent::decode(head, &content)? {
                 ToAgent::Refused { code, may_retry, message } => return Ok(Self::Refused { code, may_retry, message }),
                 _ => return Err(reader.malformed()),
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn questions_are_read_as_they_were_written() {
+    fn requests_round_trip() {
         let parts = [Part::Format, Part::Keyring, Part::Manifest(7), Part::Pack(PackId([3; 16]))];
         let reads = parts.map(|part| Question::Read { part, offset: 1 << 40, bytes: 9 });
         let others = [
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_read_as_they_were_written() {
+    fn responses_round_trip() {
         let answers = [
             Answer::Ready,
             Answer::Manifests(vec![1, 2, 9]),
@@ -293,8 +293,8 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_of_an_upload_is_no_question() {
-        for kind in (0..FIRST_QUESTION).chain(FIRST_QUESTION + 4..=u8::MAX) {
+    fn an_upload_frame_is_not_a_fetch_request() {
+        for kind in (0..FIRST_REQUEST_KIND).chain(FIRST_REQUEST_KIND + 4..=u8::MAX) {
             let head = FrameHead { kind, len: 16 };
             assert!(!Question::is_one(head) && Question::decode(head, &[0; 16]).is_err(), "{kind}");
         }

@@ -1,20 +1,20 @@
-//! Frames: objects that are compressed and sealed together.
+//! Frames: groups of objects that are compressed and encrypted together.
 //!
-//! Small parts of trees compress two to three times better together than alone, so they share a frame of at most
-//! [`FRAME_BYTES_TARGET`] plaintext; a larger object has a frame to itself. Three pure steps, so that compression can
-//! run on any thread while packs are written in order:
+//! Small leaves and nodes compress two to three times better together than alone, so they share a frame of at most
+//! [`FRAME_BYTES_TARGET`] plaintext bytes. A larger object gets its own frame. Writing has three pure steps, so that
+//! compression can run on any thread while packs are written in order:
 //!
 //! ```text
-//!   objects ──FrameBuilder──► PlainFrame ──Compressor──► CompressedFrame ──PackWriter──► sealed bytes
-//!                                          (any thread)                 └──PackWriter──► sealed bytes (host's image)
-//!   sealed bytes ──PackReader──► compressed bytes ──Decompressor──► Frame ──► objects by slot
+//!   objects ──FrameBuilder──► PlainFrame ──Compressor──► CompressedFrame ──PackWriter──► ciphertext
+//!                                          (any thread)                 └──PackWriter──► ciphertext (local cache)
+//!   ciphertext ──PackReader──► compressed bytes ──Decompressor──► Frame ──► objects by slot
 //!
 //!   plain frame  = object*
 //!   object       = kind (1)  varint(body length)  body
 //! ```
 //!
-//! Nothing here is secret-dependent or keyed: ids and seals are the business of others. A reader believes a frame only
-//! after its seal opened, and even then only within the bounds of [`crate::limits`].
+//! This module uses no keys or secrets: other modules compute ids and encrypt. A reader parses a frame only after it
+//! has been decrypted and authenticated, and still enforces the bounds in [`crate::limits`].
 
 mod builder;
 mod envelope;
@@ -35,24 +35,24 @@ use crate::limits::{FRAME_BYTES_TARGET, OBJECT_BYTES_MAX};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum ObjectKind {
-    /// A leaf, whole.
+    /// A full leaf.
     FullLeaf = 1,
-    /// A leaf as the difference from another.
+    /// A leaf stored as a delta against another leaf.
     DeltaLeaf = 2,
-    /// An inner node, whole.
+    /// A full inner node.
     FullNode = 3,
-    /// An inner node as the difference from another.
+    /// An inner node stored as a delta against another node.
     DeltaNode = 4,
     /// A blob in one piece.
     WholeBlob = 5,
-    /// A blob as the list of its chunks.
+    /// A blob stored as the list of its chunks.
     ChunkList = 6,
     /// One chunk of a blob.
     Chunk = 7,
 }
 
 impl ObjectKind {
-    /// The kind of a byte; zero and what no version so far has written are malformed.
+    /// Decodes a kind. Zero and unassigned values are malformed.
     pub const fn from_byte(byte: u8) -> Result<Self, Malformed> {
         Ok(match byte {
             1 => Self::FullLeaf,
@@ -66,12 +66,12 @@ impl ObjectKind {
         })
     }
 
-    /// The byte of the kind.
+    /// The kind's encoded byte.
     pub const fn byte(self) -> u8 {
         self as u8
     }
 
-    /// Whether an object of this kind can be what the id names.
+    /// Whether this kind matches the type of the id.
     pub const fn fits(self, id: &ObjectId) -> bool {
         matches!(
             (self, id),
@@ -86,13 +86,13 @@ impl ObjectKind {
 /// One object of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Object<'a> {
-    /// Its form.
+    /// The form in which the object is stored.
     pub kind: ObjectKind,
-    /// Its encoded body.
+    /// The encoded body.
     pub body: &'a [u8],
 }
 
-/// A frame that was opened and decompressed: its objects by slot.
+/// A decrypted and decompressed frame, with its objects indexed by slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     plain: Vec<u8>,
@@ -138,7 +138,7 @@ impl Frame {
         self.slots.is_empty()
     }
 
-    /// Bytes of memory that the frame holds, near enough for a cache's bound.
+    /// The approximate memory use of the frame in bytes, for cache limits.
     pub fn memory_bytes(&self) -> usize {
         self.plain.capacity() + self.slots.capacity() * size_of::<(ObjectKind, Range<usize>)>()
     }

@@ -1,7 +1,7 @@
-//! The graph that references make of records: where a record leads, and what leads to it.
+//! The graph of references between records: finds a record's targets, and the records that refer to it.
 //!
-//! Everything here is pure. Records are given as canonical bytes, so that a snapshot's and a live database's serve
-//! alike. Nothing is written, and no target is presumed to be there.
+//! This module is pure. Records are passed as canonical bytes, so they can come from a snapshot or from a live
+//! database. Nothing is written, and targets are not assumed to exist.
 //!
 //! ```text
 //!  rules ([references] of a profile) ─┐
@@ -9,11 +9,11 @@
 //!                                     │        │  ◄── take(class, record) ──┘
 //!                                     │        ▼ build()
 //!                                     └── ReferenceGraph ── references(class, record, large) ──► [Resolved]
-//!                                              ├─────────── incoming(class, record) ──► [Incoming]: what would lead to it
-//!                                              └─────────── plan(class) ──► what a check visits, record by record
+//!                                              ├─────────── incoming(class, record) ──► [Incoming]: references to it
+//!                                              └─────────── plan(class) ──► the columns that a check reads
 //! ```
 //!
-//! `large` holds the contents of the record's cells that refer to blobs, in order, as `field_values` takes them.
+//! `large` holds the contents of the record's blob cells, in order, as `field_values` takes them.
 
 pub mod rules;
 mod names;

@@ -1,7 +1,8 @@
-//! Identities. Each kind of thing has its own type, so that a leaf can't be asked for by the id of a node.
+//! Identifiers. Each kind has its own type, so that a node's id can't be used to request a leaf.
 //!
-//! Random ids are minted by the shell from injected entropy; derived ids (digests) come from [`crate::digest`]. All are
-//! shown as lower-case hexadecimal, and written so where people may read; a binary form carries the bytes themselves.
+//! The caller generates random ids from injected entropy. Derived ids (digests) come from [`crate::digest`]. All ids
+//! are displayed as lower-case hexadecimal, and serialised that way in human-readable formats. Binary formats store the
+//! raw bytes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not an id: expected {expected} hexadecimal digits")]
 pub struct NotAnId {
-    /// Digits that the id has.
+    /// The expected number of digits.
     pub expected: usize,
 }
 
@@ -88,7 +89,7 @@ id!(
     16
 );
 id!(
-    /// A class of one source. Random and opaque, so that policy and catalogue see no names.
+    /// A class of one source. Random and opaque, so that policies and the catalogue contain no class names.
     ClassId,
     16
 );
@@ -103,22 +104,22 @@ id!(
     16
 );
 id!(
-    /// One sealed pack, and the name of its file. Random.
+    /// One encrypted pack, and the name of its file. Random.
     PackId,
     16
 );
 id!(
-    /// Tenant × home jurisdiction: whose keys seal a source. Random.
+    /// A tenant in one home jurisdiction, whose keys encrypt a source. Random.
     DomainId,
     16
 );
 id!(
-    /// An agent, for as long as its keys live. Random, never reused.
+    /// An agent, for the lifetime of its keys. Random, never reused.
     AgentId,
     16
 );
 id!(
-    /// A depot, for as long as its folder or bucket is used. Random, never reused.
+    /// A depot, for as long as its directory or bucket is used. Random, never reused.
     DepotId,
     16
 );
@@ -133,12 +134,12 @@ id!(
     16
 );
 id!(
-    /// The host, or the hosts, whose load several sources share. Opaque: names of hosts stay with the operator.
+    /// The host or hosts that several sources put load on. Opaque, so that only the operator knows the host names.
     HostGroup,
     16
 );
 id!(
-    /// Names a join token, and is no secret. Random.
+    /// Identifies a join token. Random, and not secret.
     TokenId,
     8
 );
@@ -148,7 +149,7 @@ id!(
     16
 );
 id!(
-    /// A client's session with the group, within which a retried request takes effect once. Random.
+    /// A client's session with the cluster, within which a retried request takes effect once. Random.
     ClientSession,
     16
 );
@@ -178,7 +179,7 @@ id!(
     32
 );
 id!(
-    /// Keyed hash over the content of a blob, whatever its chunks.
+    /// Keyed hash over the content of a blob, independent of its chunking.
     BlobId,
     32
 );
@@ -193,7 +194,7 @@ id!(
     32
 );
 id!(
-    /// Hash over ciphertext that anybody can recompute; see [`crate::merkle`].
+    /// Unkeyed hash over ciphertext, which anyone can recompute; see [`crate::merkle`].
     MerkleRoot,
     32
 );
@@ -203,37 +204,37 @@ id!(
     32
 );
 id!(
-    /// Hash of a request as it arrived, which the audit event that it led to names.
+    /// Hash of a request as it was received. The resulting audit event includes it.
     RequestDigest,
     32
 );
 id!(
-    /// Hash of the policy by which something was decided.
+    /// Hash of the policy under which a decision was made.
     PolicyHash,
     32
 );
 id!(
-    /// Hash of one manifest's signed head, which the next head names.
+    /// Hash of one manifest's signed head. The next head includes it.
     HeadHash,
     32
 );
 id!(
-    /// Hash of the name of an environment (production, test …): sealed bytes are bound to it.
+    /// Hash of the name of an environment (production, test …). Ciphertext is bound to it.
     EnvironmentHash,
     32
 );
 id!(
-    /// Hash of the label of allowed places: sealed bytes are bound to it.
+    /// Hash of the label of allowed locations. Ciphertext is bound to it.
     PlacesHash,
     32
 );
 id!(
-    /// The first bytes of a hash of a public key, or of a check value of a secret one: says which key is needed.
+    /// Identifies the required key: a prefix of a public key's hash, or of a secret key's check value.
     KeyId,
     8
 );
 
-/// What a pack may hold under a name: the ids that a reader asks the depot for.
+/// The id of an object in a pack, by which a reader requests the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ObjectId {
     /// A leaf, in any form.
@@ -247,7 +248,7 @@ pub enum ObjectId {
 }
 
 impl ObjectId {
-    /// The bytes of the id, whatever its kind.
+    /// The bytes of the id, for any kind.
     pub const fn as_bytes(&self) -> &[u8; 32] {
         match self {
             Self::Leaf(LeafId(bytes))
@@ -257,7 +258,7 @@ impl ObjectId {
         }
     }
 
-    /// The short name under which packs index the object, always checked against the full id by the reader.
+    /// The id prefix by which packs index the object. The reader always checks the object against the full id.
     pub fn hint(&self) -> Hint {
         let bytes = self.as_bytes();
         Hint([bytes[0], bytes[1], bytes[2], bytes[3], bytes[4], bytes[5]])

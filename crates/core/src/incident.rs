@@ -1,7 +1,7 @@
-//! Incidents: what one part of an installation saw an agent or a depot do that it must not.
+//! Incidents: misbehaviour of an agent or a depot that another component of the cluster observed.
 //!
-//! Owns the words for it. An incident is its witness's word and no proof: it is written into the audit log, and nothing is
-//! decided by it. The order of variants is part of the coordinator's log.
+//! An incident is an unverified report. It is written to the audit log, and no decision depends on it. The order of the
+//! variants is part of the coordinator's log format.
 
 use std::fmt;
 
@@ -10,22 +10,22 @@ use serde::{Deserialize, Serialize};
 use crate::error::Code;
 use crate::id::{AgentId, DepotId, SourceId};
 
-/// What was seen.
+/// The kind of misbehaviour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum IncidentKind {
-    /// It asked a member for what is not its to ask for.
+    /// The suspect sent a coordinator member a request that it is not authorised to make.
     RefusedCall,
-    /// A depot ended its upload, or let none begin.
+    /// A depot aborted or rejected the suspect's upload.
     RefusedUpload,
-    /// A depot did not let it read.
+    /// A depot rejected the suspect's read request.
     RefusedReading,
-    /// Its snapshot claims to be from the future, or older than the one that it follows.
+    /// The suspect's snapshot has a time in the future, or before that of its predecessor.
     FalseTime,
-    /// Its receipt is not over the packs that it was given.
+    /// The suspect's receipt does not match the packs that it was sent.
     FalseReceipt,
-    /// It gave something else than the group has committed.
+    /// The suspect returned data that differs from what the cluster committed.
     FalseCopy,
-    /// It does not give the bytes that it has signed for.
+    /// The suspect does not return bytes that it signed a receipt for.
     MissingCopy,
 }
 
@@ -40,7 +40,7 @@ impl IncidentKind {
         Self::MissingCopy,
     ];
 
-    /// The word for it, on the wire and in the audit log.
+    /// The kind's name on the wire and in the audit log.
     pub const fn word(self) -> &'static str {
         match self {
             Self::RefusedCall => "refused-call",
@@ -53,13 +53,13 @@ impl IncidentKind {
         }
     }
 
-    /// What a word means, if this release knows it.
+    /// Parses a kind's name; `None` if this release does not know it.
     pub fn of_word(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.word() == word)
     }
 }
 
-/// Who was seen.
+/// The agent or depot that misbehaved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Suspect {
     /// An agent.
@@ -77,21 +77,21 @@ impl fmt::Display for Suspect {
     }
 }
 
-/// What an agent or a depot has seen another one do.
+/// An agent's or depot's report that another one misbehaved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Incident {
-    /// What was seen.
+    /// The kind of misbehaviour.
     pub kind: IncidentKind,
-    /// Who did it.
+    /// The agent or depot that misbehaved.
     pub suspect: Suspect,
-    /// The source that it was about, if one was named.
+    /// The affected source, if one was named.
     pub source: Option<SourceId>,
-    /// The error that it came to.
+    /// The resulting error code.
     pub code: Code,
 }
 
 impl Incident {
-    /// A depot has not kept its word about a source.
+    /// An incident in which a depot failed to store or return a source's data correctly.
     pub const fn of_depot(kind: IncidentKind, depot: DepotId, source: SourceId) -> Self {
         Self { kind, suspect: Suspect::Depot(depot), source: Some(source), code: Code::Damaged }
     }

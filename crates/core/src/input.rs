@@ -10,7 +10,7 @@ use serde::de::{Error, Visitor};
 
 use crate::time::parse_seconds;
 
-/// Each unit of size in lower case, and its bytes.
+/// Each size unit in lower case, and its size in bytes.
 const SIZE_UNITS: [(&str, u64); 18] = [
     ("", 1),
     ("b", 1),
@@ -38,7 +38,7 @@ pub enum BadQuantity {
     /// Not a size.
     #[error("not a size: write a number of bytes, or a size such as 4TB or 500 GiB")]
     Size,
-    /// A unit of one letter, which tools read in two ways.
+    /// A one-letter unit, which means powers of 1000 in some tools and of 1024 in others.
     #[error("the unit {0} is ambiguous: write {0}B for powers of 1000 or {0}iB for powers of 1024")]
     AmbiguousUnit(char),
     /// Not a duration.

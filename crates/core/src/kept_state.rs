@@ -1,14 +1,14 @@
-//! How a file begins that holds the state of a group of coordinators.
+//! The header of a backup file of the coordinator cluster's state.
 //!
 //! ```text
 //!   magic      16       "strongroom-state"
 //!   version    1        1
-//!   header     4 + n    length, then JSON of what the state is
+//!   header     4 + n    length, then JSON that identifies the state
 //!   rows                to the end, a Zstandard frame with a checksum
 //! ```
 //!
-//! Numbers are big-endian. Owns the beginning, for those who keep such files and can't read what is in them: whose state it is,
-//! and as of which entry. What else the header says is the affair of the group.
+//! Numbers are big-endian. This module is for components that store such files but can't interpret their rows. It reads
+//! the cluster's identity and the last log index. Only the coordinator interprets the other header fields.
 
 use std::io::{self, BufReader, Read, Write};
 
@@ -16,43 +16,43 @@ use serde::Deserialize;
 
 const MAGIC: &[u8; 16] = b"strongroom-state";
 const VERSION: u8 = 1;
-/// Longest header: ids and numbers.
+/// Maximum length of the header, which holds only ids and numbers.
 const HEADER_BYTES_MAX: usize = 4_096;
-/// Largest window that a reader of the rows allows, as a power of two: what they are written with, and room.
+/// The largest zstd window that a reader of the rows allows, as a power of two: the writer's window plus a margin.
 pub const WINDOW_LOG_MAX: u32 = 23;
 
-/// Why a file does not begin as a state does.
+/// Why a file is not a valid state backup.
 #[derive(Debug, thiserror::Error)]
 pub enum KeptStateError {
-    /// It can't be read or written.
+    /// The file can't be read or written.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It is something else.
+    /// The file is not a state backup.
     #[error("this is not the state of a coordinator cluster")]
     Foreign,
-    /// It is of another version.
+    /// The file has an unsupported version.
     #[error("the state has unsupported version {version}")]
     Version {
-        /// Its version.
+        /// The file's version.
         version: u8,
     },
-    /// Its header is none.
+    /// The header is invalid, or data follows the rows.
     #[error("the header of the state is damaged")]
     Damaged,
 }
 
-/// Whose state it is, and as of when.
+/// Identifies a state backup: its cluster and log position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeptState {
-    /// The group's id.
+    /// The cluster's id.
     pub cluster: [u8; 16],
-    /// How often the group was founded anew.
+    /// The cluster's epoch, which increases each time a new cluster is forced.
     pub epoch: u64,
-    /// The last entry of the log that is part of it.
+    /// The index of the last log entry that the state includes.
     pub index: u64,
 }
 
-/// What of the header counts here.
+/// The header fields that this module needs.
 #[derive(Deserialize)]
 struct Header {
     cluster: String,
@@ -66,7 +66,7 @@ struct Position {
 }
 
 impl KeptState {
-    /// Reads it out of a header.
+    /// Parses a header's JSON.
     pub fn of_header(json: &[u8]) -> Result<Self, KeptStateError> {
         let Header { cluster, epoch, position } = serde_json::from_slice(json).map_err(|_| KeptStateError::Damaged)?;
         let mut id = [0; 16];
@@ -75,7 +75,7 @@ impl KeptState {
     }
 }
 
-/// Writes the beginning of a state.
+/// Writes the magic, version and header of a state backup.
 pub fn write_header(out: &mut dyn Write, json: &[u8]) -> Result<(), KeptStateError> {
     let len = u32::try_from(json.len()).map_err(|_| KeptStateError::Damaged)?;
     out.write_all(MAGIC)?;
@@ -84,7 +84,7 @@ pub fn write_header(out: &mut dyn Write, json: &[u8]) -> Result<(), KeptStateErr
     Ok(out.write_all(json)?)
 }
 
-/// Reads the beginning of a state; gives the header. What is left are its rows.
+/// Reads the magic, version and header, and returns the header's JSON. The rows remain unread.
 pub fn read_header(from: &mut dyn Read) -> Result<Vec<u8>, KeptStateError> {
     let mut start = [0; MAGIC.len() + 1];
     from.read_exact(&mut start).map_err(|_| KeptStateError::Foreign)?;
@@ -106,8 +106,8 @@ pub fn read_header(from: &mut dyn Read) -> Result<Vec<u8>, KeptStateError> {
     Ok(json)
 }
 
-/// Reads a file to its end: it begins as a state does, and nothing of its rows is lost or changed. What they say is for the
-/// group to prove.
+/// Reads a whole file, and checks its header and that its rows are neither truncated nor corrupt. Only the coordinator
+/// can validate the rows' contents.
 pub fn read_to_end(mut from: impl Read) -> Result<KeptState, KeptStateError> {
     let state = KeptState::of_header(&read_header(&mut from)?)?;
     let mut rows = zstd::Decoder::with_buffer(BufReader::new(from))?.single_frame();
@@ -125,7 +125,7 @@ mod tests {
         br#"{"cluster":"0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a","epoch":2,"position":{"index":300,"term":7},"more":1}"#;
 
     #[test]
-    fn whose_state_it_is_is_read_as_it_was_written() {
+    fn the_header_round_trips() {
         let mut file = Vec::new();
         write_header(&mut file, JSON).unwrap();
         file.extend_from_slice(b"rows");
@@ -137,12 +137,12 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_lost_or_changed_anything_is_not_whole() {
+    fn a_truncated_or_modified_file_is_rejected() {
         let mut file = Vec::new();
         write_header(&mut file, JSON).unwrap();
         let mut rows = zstd::Encoder::new(Vec::new(), 3).unwrap();
         rows.include_checksum(true).unwrap();
-        // They can't be compressed: each byte of the file's end is one of the rows or of their checksum.
+        // The content is incompressible, so every byte at the end of the file belongs to the rows or their checksum.
         let content: Vec<u8> = (0..=255).collect();
         rows.write_all(&content).unwrap();
         file.extend(rows.finish().unwrap());
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_begin_so_is_refused() {
+    fn an_invalid_header_is_rejected() {
         let mut file = Vec::new();
         write_header(&mut file, JSON).unwrap();
         assert!(matches!(read_header(&mut &b"strongroom"[..]), Err(KeptStateError::Foreign)));

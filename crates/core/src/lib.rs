@@ -1,9 +1,11 @@
-//! The pure domain of Strongroom: ids, limits, time and clocks, records, trees, blobs, sealing, packs, manifests,
-//! receipts, uploads, fetches, incidents, the graph of references, profiles, the audit log, contracts and the schedule that follows from them, and how a
-//! kept state of the coordinators begins.
+//! Strongroom's pure domain logic.
 //!
-//! Everything here is a function of its arguments. There is no socket, no file, no ambient clock and no ambient
-//! randomness, so that every rule can be tested exhaustively and replayed from one seed.
+//! It covers ids, limits, time and clocks, records, trees, blobs, encryption, packs, manifests, receipts, uploads,
+//! fetches, incidents, the reference graph, profiles, the audit log, backup policies and their schedules, and the
+//! header of coordinator state backups.
+//!
+//! Every function depends only on its arguments. The crate uses no sockets, files, system clock or system randomness,
+//! so that every rule can be tested exhaustively and replayed from one seed.
 
 pub mod limits;
 pub mod error;

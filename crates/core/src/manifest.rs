@@ -1,19 +1,21 @@
-//! Manifests: one file a snapshot, with a clear signed head and a sealed body.
+//! Manifests: one file per snapshot, with a signed plaintext head and an encrypted body.
 //!
 //! ```text
-//!   magic (8)  head length (4)  head  signature (64)  sealed body
-//!   53 52 4d 41 4e 49 0d 0a     clear                 AES-256-GCM under a data key of its own
+//!   magic (8)  head length (4)  head  signature (64)  encrypted body
+//!   53 52 4d 41 4e 49 0d 0a     clear                 AES-256-GCM under its own data key
 //! ```
 //!
-//! The head carries opaque ids, roots, sizes and the list of packs needed, as a difference from its predecessor: enough
-//! to rebuild a catalogue and to collect garbage without any key. It is signed by the source's key and chained by
-//! sequence and hash. Names, schemas and counts by name are in the body, whose hash the head states.
+//! The head holds opaque ids, roots, sizes and the list of required packs, as a difference from its predecessor. That
+//! is enough to rebuild a catalogue and to collect garbage without any key. The head is signed with the source's key
+//! and chained by sequence number and hash. Names, schemas and per-class counts are in the body, whose hash is in the
+//! head.
 //!
 //! ```text
 //!   bytes ──parse──► UnverifiedManifest ──verify(signers, predecessor)──► VerifiedManifest ──open_body(keys)──► body
 //! ```
 //!
-//! Only a verified manifest gives its head away as fact; the unverified one says so in its name.
+//! Only a verified manifest's head can be trusted. The unverified manifest's accessor is therefore named
+//! `claimed_head`.
 //!
 //! Version 1 is self-contained. Version 2 is a delta manifest: its head only summarises the classes, and its body is
 //! compressed against that of an earlier manifest of the same chain, its base.
@@ -49,7 +51,7 @@ const MAGIC: &[u8; 8] = b"SRMANI\r\n";
 /// A manifest can't be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum ManifestError {
-    /// The bytes are not those of a manifest.
+    /// The bytes are not a manifest.
     #[error("not a manifest")]
     NotAManifest,
     /// A later version of the format.
@@ -58,7 +60,7 @@ pub enum ManifestError {
         /// The version that the head or body states.
         found: u32,
     },
-    /// The manifest uses what this reader doesn't know.
+    /// The manifest uses features that this reader doesn't support.
     #[error("the manifest needs unsupported features {flags:#010x}")]
     UnknownFeature {
         /// The unknown incompatible flags.
@@ -70,7 +72,7 @@ pub enum ManifestError {
         /// The key that the head names.
         signer: KeyId,
     },
-    /// The signature is not that of the head.
+    /// The signature does not match the head.
     #[error("the manifest's signature does not match key {signer}")]
     BadSignature {
         /// The key that the head names.
@@ -81,45 +83,45 @@ pub enum ManifestError {
         "manifest {found} does not follow its predecessor: expected sequence {expected} and the predecessor's hash"
     )]
     BrokenChain {
-        /// The sequence that comes next.
+        /// The expected sequence number.
         expected: u64,
-        /// The sequence of the head.
+        /// The sequence number of the head.
         found: u64,
     },
-    /// The head drops a pack that no head before it has added, or adds one again.
+    /// The head drops a pack that no earlier head added, or adds a pack again.
     #[error("the manifest's list of packs does not continue its predecessor's at pack {pack}")]
     BrokenPackList {
-        /// The pack that does not fit.
+        /// The inconsistent pack.
         pack: PackId,
     },
-    /// The key at hand is not the one that the head names.
+    /// The key that the head names is not available.
     #[error("the manifest's body is encrypted with key {needed}, which is not available")]
     WrongKey {
-        /// The key that would open it.
+        /// The key that would decrypt the body.
         needed: KeyId,
     },
-    /// The bytes were changed or cut off.
+    /// The bytes were modified or truncated.
     #[error("the manifest is damaged: {what}")]
     Damaged {
-        /// The part that shows it.
+        /// The part in which the damage was detected.
         what: &'static str,
     },
-    /// Recipient, signing key and scope are not of one profile.
+    /// The recipient, signing key and scope do not use the same cipher suite.
     #[error("the keys belong to a different format profile")]
     WrongProfile,
     /// The body is longer than readers accept.
     #[error("a manifest's body of {bytes} bytes is longer than the format allows")]
     TooLong {
-        /// Its length.
+        /// The body's length.
         bytes: usize,
     },
-    /// Sealing or signing failed.
+    /// Encryption or signing failed.
     #[error(transparent)]
     Seal(SealError),
     /// The body can't be expressed as JSON.
     #[error("the manifest's body can't be written")]
     Encoding(#[source] serde_json::Error),
-    /// The compression library failed, which it only does without memory.
+    /// The compression library failed, which happens only when it is out of memory.
     #[error("compression failed")]
     Compression(#[source] std::io::Error),
     /// The body is a delta against a manifest that is not available.

@@ -1,12 +1,12 @@
-//! Hashes that need no key: roots over ciphertext, hashes of clear heads, names of public things.
+//! Unkeyed hashes: Merkle roots over ciphertext, hashes of plaintext heads, and ids of public data.
 //!
-//! BLAKE3 profile: the BLAKE3 hash of the bytes, which is itself the root of a binary tree over 1 KiB chunks, so any
-//! range can later be proven with a path. FIPS profile: the SHA-256 tree of RFC 6962 over blocks of 64 KiB: a leaf is
-//! `SHA-256(00 ‖ block)`, a node `SHA-256(01 ‖ left ‖ right)`, the left subtree is the largest power of two that leaves
-//! something for the right one; nothing at all hashes to `SHA-256("")`.
+//! BLAKE3 suite: the BLAKE3 hash of the bytes. It is itself the root of a binary tree over 1 KiB chunks, so any range
+//! can later be proven with a path. FIPS suite: the SHA-256 tree of RFC 6962 over blocks of 64 KiB. A leaf is
+//! `SHA-256(00 ‖ block)` and a node is `SHA-256(01 ‖ left ‖ right)`. The left subtree has the largest power of two of
+//! blocks that leaves the right subtree non-empty. Empty input hashes to `SHA-256("")`.
 //!
-//! None of these is a secret or an id of content: ids are keyed ([`crate::digest`]), since a plain hash of guessable
-//! content would confirm the guess.
+//! None of these is a secret or a content id. Content ids are keyed ([`crate::digest`]), since an unkeyed hash would
+//! let an attacker confirm guessed content.
 
 use aws_lc_rs::digest;
 
@@ -23,7 +23,7 @@ pub fn merkle_root(profile: Profile, bytes: &[u8]) -> MerkleRoot {
     hasher.finish()
 }
 
-/// The hash of a few public bytes under a label, so that hashes of one kind never pass for another.
+/// Hashes a few public bytes under a label, which provides domain separation.
 pub fn labelled_hash(profile: Profile, label: &str, bytes: &[u8]) -> [u8; 32] {
     let mut message = Vec::with_capacity(label.len() + bytes.len() + 15);
     message.extend_from_slice(b"strongroom v1 ");
@@ -36,7 +36,7 @@ pub fn labelled_hash(profile: Profile, label: &str, bytes: &[u8]) -> [u8; 32] {
     }
 }
 
-/// A root under way.
+/// Computes a Merkle root incrementally.
 pub struct MerkleHasher(State);
 
 enum State {
@@ -45,7 +45,7 @@ enum State {
 }
 
 impl MerkleHasher {
-    /// Starts with nothing.
+    /// Creates an empty hasher.
     pub fn new(profile: Profile) -> Self {
         Self(match profile {
             Profile::Blake3 => State::Blake3(Box::new(blake3::Hasher::new())),
@@ -63,7 +63,7 @@ impl MerkleHasher {
         }
     }
 
-    /// The root over all that was fed.
+    /// Returns the root over all bytes fed.
     pub fn finish(self) -> MerkleRoot {
         MerkleRoot(match self.0 {
             State::Blake3(hasher) => *hasher.finalize().as_bytes(),
@@ -72,7 +72,7 @@ impl MerkleHasher {
     }
 }
 
-/// The tree as it grows: full subtrees of falling size, and the block that is being filled.
+/// An incremental tree: complete subtrees of decreasing size, and the current partial block.
 struct Sha256Tree {
     block: Option<digest::Context>,
     filled: usize,
@@ -122,7 +122,7 @@ fn leaf_context() -> digest::Context {
     context
 }
 
-/// SHA-256 over the parts, one behind the other.
+/// SHA-256 over the concatenation of the parts.
 pub(crate) fn sha256(parts: &[&[u8]]) -> [u8; 32] {
     let mut context = digest::Context::new(&digest::SHA256);
     for part in parts {
@@ -141,7 +141,7 @@ fn array(digest: &digest::Digest) -> [u8; 32] {
 mod tests {
     use super::*;
 
-    /// RFC 6962 §2.1 word for word, over blocks held in memory.
+    /// A literal implementation of RFC 6962 §2.1, over blocks in memory.
     fn naive(blocks: &[&[u8]]) -> [u8; 32] {
         match blocks {
             [] => sha256(&[]),
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn sha256_tree_is_that_of_rfc_6962() {
+    fn sha256_tree_matches_rfc_6962() {
         for len in [0, 1, 65_535, 65_536, 65_537, 3 * 65_536, 5 * 65_536 + 9, 8 * 65_536] {
             let bytes: Vec<u8> = (0..251).cycle().take(len).collect();
             let blocks: Vec<&[u8]> = bytes.chunks(MERKLE_BLOCK_BYTES).collect();

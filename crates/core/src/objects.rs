@@ -1,6 +1,6 @@
-//! Where the objects of a snapshot come from: the parts of its trees, and its blobs.
+//! The interface for reading a snapshot's objects: its tree leaves and nodes, and its blobs.
 //!
-//! Owns the seam between those who read snapshots and those who keep packs. Neither knows the other.
+//! It decouples the code that reads snapshots from the code that stores packs.
 
 use crate::blob::BlobLength;
 use crate::digest::IdFunctions;
@@ -8,13 +8,13 @@ use crate::error::Code;
 use crate::id::BlobId;
 use crate::tree::reader::PartSource;
 
-/// Where parts and blobs come from.
+/// A source of tree parts and blobs.
 pub trait ObjectStore: PartSource + Sync
 where
     Self::Error: std::error::Error + Send + Sync + 'static,
 {
-    /// The content of a blob, checked against its id. What is not as long as expected is refused before its chunks are
-    /// read.
+    /// Returns the content of a blob, verified against its id. A blob of unexpected length is rejected before its
+    /// chunks are read.
     fn blob(&self, ids: &IdFunctions, blob: BlobId, expected: BlobLength) -> Result<Vec<u8>, Self::Error>;
 
     /// The stable code of a failure.

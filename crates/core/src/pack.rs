@@ -1,22 +1,22 @@
-//! Packs: immutable sealed files of frames. Sans-I/O: bytes go in and come out.
+//! Packs: immutable encrypted files of frames. This module is sans-I/O: it only consumes and produces bytes.
 //!
 //! ```text
 //!   ┌────────┬─────────┬─────┬─────────┬────────┬─────────┬─────────┬──────┐
 //!   │ header │ frame 0 │  …  │ frame n │ footer │ padding │ trailer │ root │
 //!   └────────┴─────────┴─────┴─────────┴────────┴─────────┴─────────┴──────┘
-//!     clear    └──────────────── sealed, one data key ────────────┘   clear
+//!     clear    └────────────── encrypted, one data key ───────────┘   clear
 //!
-//!   header   who can open it, where it belongs, the wrapped data key; fixed length per profile
+//!   header   the recipient key, the scope and the wrapped data key; fixed length per cipher suite
 //!   footer   the directory: lengths of frames, kinds and hints of objects
-//!   padding  zeros, sealed, so that the size of the file says little
-//!   trailer  where footer and padding lie; fixed length, so that the end of the file is enough to begin with
-//!   root     Merkle root over all bytes before it: a scrub needs no key
+//!   padding  encrypted zeros, so that the file size reveals little
+//!   trailer  the location of footer and padding; fixed length, so that a reader can start at the end of the file
+//!   root     Merkle root over all bytes before it, so that a scrub needs no key
 //! ```
 //!
-//! A pack is begun with a fresh data key, written once from start to end, and never sealed again: after a crash it is
-//! dropped and its contents go into another pack under another key. The agent's image is the same format under a
-//! host-bound key. Everything read is hostile until its seal opened; the reader computes object ids anew and believes
-//! no hint.
+//! Each pack has a fresh data key, is written once from start to end, and is never encrypted again. After a crash it is
+//! discarded, and its contents go into a new pack under a new key. The agent's local snapshot cache uses the same
+//! format under the host key. All input is untrusted until it is authenticated. The reader recomputes object ids and
+//! does not trust hints.
 
 mod directory;
 mod header;
@@ -35,13 +35,13 @@ use crate::error::Code;
 use crate::id::KeyId;
 use crate::seal::SealError;
 
-/// Length of the clear Merkle root at the end.
+/// Length of the unencrypted Merkle root at the end of a pack.
 pub const ROOT_LEN: usize = 32;
 
 /// A pack can't be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum PackError {
-    /// The bytes are not those of a pack.
+    /// The bytes are not a pack.
     #[error("not a pack")]
     NotAPack,
     /// A later version of the format.
@@ -50,37 +50,37 @@ pub enum PackError {
         /// The version that the header states.
         found: u16,
     },
-    /// The pack uses what this reader doesn't know.
+    /// The pack uses features that this reader doesn't support.
     #[error("the pack needs unsupported features {flags:#010x}")]
     UnknownFeature {
         /// The unknown incompatible flags.
         flags: u32,
     },
-    /// The key at hand is not the one that the header names.
+    /// The key that the header names is not available.
     #[error("the pack is encrypted with key {needed}, which is not available")]
     WrongKey {
-        /// The key that would open it.
+        /// The key that would decrypt the pack.
         needed: KeyId,
     },
-    /// The bytes were changed, cut off or put together from several packs.
+    /// The bytes were modified, truncated or spliced from several packs.
     #[error("the pack is damaged: {what}")]
     Damaged {
-        /// The part that shows it.
+        /// The part in which the damage was detected.
         what: &'static str,
     },
     /// The writer was given more than a pack can hold.
     #[error("a pack can't hold more {what}")]
     Full {
-        /// What there is too much of.
+        /// The quantity that exceeds its limit.
         what: &'static str,
     },
-    /// The recipient's key is of another profile than the pack.
+    /// The recipient's key uses a different cipher suite than the pack.
     #[error("the key belongs to a different format profile")]
     WrongProfile,
-    /// Sealing failed.
+    /// Encryption failed.
     #[error(transparent)]
     Seal(SealError),
-    /// The compression library failed, which it only does without memory.
+    /// The compression library failed, which happens only when it is out of memory.
     #[error("compression failed")]
     Compression(#[source] std::io::Error),
 }
@@ -114,7 +114,7 @@ impl From<Malformed> for PackError {
     }
 }
 
-/// The parts of a pack that are sealed, with the number that enters nonce and associated data.
+/// An encrypted part of a pack. Each has a number that goes into its nonce and associated data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Part {
     Frame(u32),

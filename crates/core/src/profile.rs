@@ -1,13 +1,13 @@
-//! Profiles: what is known of one product, as data, and what follows from it for the classes of one source.
+//! Profiles: declarative descriptions of a product, and their application to the classes of a source.
 //!
-//! Everything here is pure: a profile comes as an already parsed document, a source as the schemas of its classes.
-//! Nothing is left out of a capture unless a rule says so by name or pattern, and a class that a kept class refers to by
-//! a declared key is always kept.
+//! This module is pure: it takes a profile as a parsed document, and a source as the schemas of its classes. A class is
+//! excluded from a snapshot only if a rule selects it by name or pattern. A class that an included class refers to by a
+//! declared foreign key is always included.
 //!
 //! ```text
 //!  document ──► Profile ──check──► usable      schemas ──► fit ──► Scope ─┐
-//!                  └──────────────────────────────────────────────────────┴─► Selection: per class its facts, and
-//!                                                                             whether it is kept, and why
+//!                  └──────────────────────────────────────────────────────┴─► Selection: each class's settings,
+//!                                                                             whether it is included, and why
 //! ```
 
 mod change_log;

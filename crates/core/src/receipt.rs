@@ -1,13 +1,13 @@
-//! Receipts: what a depot signs when it says that it holds packs durably.
+//! Receipts: a depot's signed statements that it stores packs durably.
 //!
 //! ```text
 //!   root      Merkle root over the packs, ascending by id:   pack id 16, root over its ciphertext 32
 //!   signed    "strongroom v1 receipt" 00   profile 1   depot 16   source 16   epoch 8   count 4   root 32
 //! ```
 //!
-//! Owns the bytes under the signature; numbers are big-endian. One receipt stands for all packs of one upload in one
-//! depot, and names each with the root over its ciphertext, so that possession can be challenged with paths later. Which
-//! key a depot signs with, and what a receipt is worth, is not known here.
+//! This module defines the signed bytes; numbers are big-endian. One receipt covers all packs of one upload in one
+//! depot. It includes each pack's ciphertext root, so that possession can later be challenged with Merkle paths. The
+//! caller chooses the depot's signing key and decides how far to trust a receipt.
 
 use crate::digest::Profile;
 use crate::id::{DepotId, MerkleRoot, PackId, SourceId};
@@ -16,24 +16,24 @@ use crate::seal::{SIGNATURE_LEN, SealError, SigningKey, VerifyingKey};
 
 const LABEL: &[u8] = b"strongroom v1 receipt\0";
 
-/// What a depot says of one upload.
+/// A depot's statement that it stores the packs of one upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Receipt {
-    /// The profile of the format.
+    /// The cipher suite.
     pub profile: Profile,
     /// The depot.
     pub depot: DepotId,
     /// The source that the packs belong to.
     pub source: SourceId,
-    /// The epoch of the upload that brought them.
+    /// The epoch of the upload that delivered the packs.
     pub epoch: u64,
-    /// How many packs there are.
+    /// The number of packs.
     pub count: u32,
-    /// The root over them: [`packs_root`].
+    /// The root over the packs: [`packs_root`].
     pub root: MerkleRoot,
 }
 
-/// The root over packs, each with the root over its ciphertext. They must ascend by id.
+/// The Merkle root over pack ids and their ciphertext roots. `packs` must be sorted by id.
 pub fn packs_root(profile: Profile, packs: &[(PackId, MerkleRoot)]) -> MerkleRoot {
     let mut hasher = MerkleHasher::new(profile);
     for (pack, root) in packs {
@@ -54,7 +54,7 @@ pub fn manifest_entry(source: SourceId, sequence: u64) -> (PackId, MerkleRoot) {
 }
 
 impl Receipt {
-    /// A depot's word for packs, each with the root over its ciphertext. They must ascend by id.
+    /// Creates a depot's receipt for packs and their ciphertext roots. `packs` must be sorted by id.
     pub fn over(
         profile: Profile,
         depot: DepotId,
@@ -66,12 +66,12 @@ impl Receipt {
         Self { profile, depot, source, epoch, count, root }
     }
 
-    /// Signs it with the depot's key.
+    /// Signs the receipt with the depot's key.
     pub fn sign(&self, key: &SigningKey) -> Result<[u8; SIGNATURE_LEN], SealError> {
         key.sign(&self.message())
     }
 
-    /// Whether this key signed it.
+    /// Whether `signature` is this key's signature of the receipt.
     pub fn is_signed_by(&self, key: &VerifyingKey, signature: &[u8]) -> bool {
         key.verifies(&self.message(), signature)
     }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_is_good_for_its_own_receipt_alone() {
+    fn a_signature_is_valid_only_for_its_own_receipt() {
         for profile in [Profile::Blake3, Profile::Fips] {
             let key = SigningKey::from_seed(profile, &[9; 32]).unwrap();
             let receipt = receipt(profile);
@@ -119,13 +119,13 @@ mod tests {
     }
 
     #[test]
-    fn the_root_names_each_pack_with_its_ciphertext() {
+    fn the_root_covers_each_packs_id_and_ciphertext() {
         let root = |pack: u8, root: u8| packs_root(Profile::Blake3, &[(PackId([pack; 16]), MerkleRoot([root; 32]))]);
         assert!(root(1, 1) != root(2, 1) && root(1, 1) != root(1, 2));
     }
 
     #[test]
-    fn the_signed_bytes_are_those_of_the_description() {
+    fn the_signed_bytes_match_the_documented_layout() {
         let receipt = receipt(Profile::Blake3);
         let message = receipt.message();
         assert_eq!((receipt.count, &message[67..]), (2, &receipt.root.0[..]));

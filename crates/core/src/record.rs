@@ -1,13 +1,13 @@
-//! Records: typed rows in one canonical byte form, their order-preserving keys and the schema that gives them meaning.
+//! Records: typed rows in one canonical encoding, with their order-preserving keys and their schema.
 //!
-//! A record is the list of its (column id, value) pairs without NULLs and without types; equal rows have equal bytes,
-//! whatever engine state they were read from. The schema stands beside the records, never in them, so adding a column
-//! changes no record.
+//! A record is the list of its (column id, value) pairs, without NULLs and without types. Equal rows have equal bytes,
+//! regardless of the engine state that they were read from. The schema is stored separately from the records, so adding
+//! a column changes no record.
 //!
 //! ```text
 //! record  = cell*                          ascending column ids
 //! cell    = varint(column id − previous id)  varint(value length << 2 | kind)  value
-//! kind    = 0 canonical form of the column's codec · 1 the source's text as it is
+//! kind    = 0 canonical form of the column's codec · 1 the source's text, verbatim
 //!           2, 3 reference to a blob that holds what 0 or 1 would
 //! blob    = blob id (32)  varint(content length)
 //! ```

@@ -1,20 +1,20 @@
-//! Sealing: who may open what, in code.
+//! Encryption, signatures and key management.
 //!
-//! Owns the primitives and the keys: HPKE to a domain's epoch key, authenticated encryption
-//! under a data key that is used for one pack only, the keyring that keeps the epochs' private keys wrapped, and the
-//! signatures of manifest heads. Nothing here reads a file or draws its own randomness; secrets are wiped when dropped
-//! and never printed.
+//! This module provides HPKE to a domain's epoch key, authenticated encryption under a data key that is used for one
+//! pack only, the keyring that stores the epochs' wrapped private keys, and the signatures of manifest heads. It reads
+//! no files, and the caller supplies all randomness except the FIPS suite's nonces. Secrets are zeroised on drop and
+//! never printed. In identifiers, *seal* means encrypt and *open* means decrypt.
 //!
 //! ```text
 //!   key service ──unwrap──► epoch private key ──HPKE open──► data key ──AES-256-GCM──► frames of one pack
 //!   (key file, token …)     (keyring, keys/)                 (pack header)
 //!
-//!   agent: epoch public key ──HPKE seal──► data key of a new pack          seals, and opens nothing that left the host
-//!          host key         ──AES-256-GCM─► data key of an image pack      opens on the host alone
+//!   agent: epoch public key ──HPKE seal──► data key of a new pack          can't decrypt what left the host
+//!          host key         ──AES-256-GCM─► data key of a cache pack       decrypts only on this host
 //! ```
 //!
-//! What is sealed is bound to its [`Scope`]: format, home domain, environment and allowed places. Bytes that were moved
-//! to another place, pack or position do not open.
+//! Ciphertext is bound to its [`Scope`]: cipher suite, home domain, environment and allowed locations. Ciphertext that
+//! is moved to another scope, pack or position fails to decrypt.
 
 mod aead;
 pub mod hpke;
@@ -46,34 +46,34 @@ use crate::entropy::EntropyError;
 use crate::error::Code;
 use crate::id::KeyId;
 
-/// Sealing or opening did not happen.
+/// Encryption or decryption failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SealError {
-    /// The key at hand is not the one that the sealed bytes ask for.
+    /// The key that the ciphertext needs is not available.
     #[error("encrypted with key {needed}, which is not available")]
     WrongKey {
-        /// The key that would open.
+        /// The key that would decrypt it.
         needed: KeyId,
     },
-    /// The key fits and the bytes do not: they were changed, or belong to another place.
+    /// The key is right but authentication failed: the ciphertext was modified, or belongs to other data.
     #[error("failed to decrypt {what}: it was modified or belongs to other data")]
     Damaged {
-        /// What was to be opened.
+        /// The data that failed to decrypt.
         what: &'static str,
     },
-    /// A key that can't be one.
+    /// The key material is invalid.
     #[error("{what} is not a usable key")]
     BadKey {
         /// Which key.
         what: &'static str,
     },
-    /// The cryptographic library refused an operation that can't fail on sound input.
+    /// The cryptographic library failed an operation that can't fail on valid input.
     #[error("the cryptographic library failed to {action}")]
     Refused {
-        /// What was asked of it.
+        /// The operation that failed.
         action: &'static str,
     },
-    /// No randomness.
+    /// Random bytes are unavailable.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
 }

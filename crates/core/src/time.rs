@@ -1,7 +1,7 @@
-//! The kinds of time: what a wall clock says, what a monotonic clock says, corrected time, and accrued cluster time.
+//! The kinds of time: wall-clock time, monotonic time, corrected time and cluster time.
 //!
-//! Each is a type of its own, so that none can be taken for another. Owns the types only. No rule of safety may rest on a
-//! wall clock, so this module has no "now" and never will; readings come from the caller.
+//! Each has its own type, so that they can't be confused. No safety rule may depend on a wall clock, so this module
+//! deliberately reads no clock; the caller supplies all readings.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use serde::{Deserialize, Serialize};
 pub struct WallTime(pub i64);
 
 impl WallTime {
-    /// Reads a time with its offset, as databases and documents write it; nothing if it is none.
+    /// Parses a time with its offset, as databases and documents write it; `None` if the text is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         text.parse().ok().map(|stamp: jiff::Timestamp| Self(stamp.as_microsecond()))
     }
 
-    /// RFC 3339 with offset, as every document for programs shows times.
+    /// Formats the time as RFC 3339 with an offset, as all machine-readable output does.
     pub fn to_rfc3339(self) -> String {
         self.to_string()
     }
@@ -34,15 +34,15 @@ impl fmt::Display for WallTime {
     }
 }
 
-/// Accrued cluster time: milliseconds that the coordinators have counted together since the cluster began.
+/// Cluster time: the milliseconds that the coordinators have counted since the cluster was created.
 ///
-/// It never goes back and does not jump when somebody sets a clock, and it is the only measure of durations that matter.
+/// It never decreases, and does not jump when a clock is set. All safety-relevant durations are measured in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct AccruedMs(pub u64);
 
 impl AccruedMs {
-    /// Milliseconds from `earlier` to this; zero if that is not earlier.
+    /// Milliseconds since `earlier`; zero if `earlier` is the later of the two.
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
@@ -54,23 +54,23 @@ impl AccruedMs {
     }
 }
 
-/// Corrected time: between which true times a moment lies. It is never a single instant.
+/// Corrected time: the bounds within which the true time of an event lies. It is never a single instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interval {
-    /// No earlier.
+    /// The earliest possible time.
     pub lo: WallTime,
-    /// No later.
+    /// The latest possible time.
     pub hi: WallTime,
 }
 
 impl Interval {
-    /// The shortest interval that holds both.
+    /// The shortest interval that contains both.
     #[must_use]
     pub fn hull(self, other: Self) -> Self {
         Self { lo: self.lo.min(other.lo), hi: self.hi.max(other.hi) }
     }
 
-    /// Whether no time lies in both.
+    /// Whether the intervals are disjoint.
     pub fn is_apart_from(self, other: Self) -> bool {
         self.hi < other.lo || other.hi < self.lo
     }
@@ -80,12 +80,13 @@ impl Interval {
         Duration::from_micros(self.hi.0.saturating_sub(self.lo.0).unsigned_abs())
     }
 
-    /// By how many microseconds a clock that says `wall` is ahead of the true time, and by how many that may be wrong.
+    /// How far a clock that reads `wall` is ahead of the true time, and the error bound of that offset, in
+    /// microseconds.
     pub const fn ahead(self, wall: WallTime) -> (i64, u64) {
         (wall.0.saturating_sub(self.middle().0), self.hi.0.abs_diff(self.lo.0).div_ceil(2))
     }
 
-    /// Its middle.
+    /// Its midpoint.
     pub const fn middle(self) -> WallTime {
         WallTime(self.lo.0.saturating_add(self.hi.0.saturating_sub(self.lo.0) / 2))
     }
@@ -99,7 +100,7 @@ impl MonotonicTime {
     /// The clock's own origin.
     pub const ORIGIN: Self = Self(0);
 
-    /// The reading that lies `nanos` nanoseconds after the clock's origin.
+    /// The reading `nanos` nanoseconds after the clock's origin.
     pub const fn from_nanos(nanos: u64) -> Self {
         Self(nanos)
     }
@@ -116,12 +117,12 @@ impl MonotonicTime {
 
     /// Microseconds from `other` to this; negative if `other` is the later of the two.
     pub const fn micros_after(self, other: Self) -> i64 {
-        // Half of what the clock can say in microseconds is less than what fits.
+        // Any `u64` of nanoseconds fits in an `i64` once it is converted to microseconds.
         let micros = (self.0.abs_diff(other.0) / 1_000).cast_signed();
         if self.0 < other.0 { -micros } else { micros }
     }
 
-    /// The reading `duration` from now, for a deadline; the last reading there is if it lies past that.
+    /// The reading `duration` later, for a deadline. Saturates at the clock's maximum.
     #[must_use]
     pub fn plus(self, duration: Duration) -> Self {
         let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
@@ -141,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_servers_time_is_read_as_it_writes_it() {
+    fn parses_times_as_database_servers_write_them() {
         let noon = WallTime(1_795_348_800_000_000);
         assert_eq!(WallTime::parse("2026-11-22 12:00:00+00"), Some(noon));
         assert_eq!(WallTime::parse("2026-11-22 13:00:00.000001+01"), Some(WallTime(noon.0 + 1)));
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_past_the_end_of_the_clock_is_the_end() {
+    fn a_deadline_saturates_at_the_clocks_maximum() {
         let late = MonotonicTime::from_nanos(u64::MAX - 1);
         assert_eq!(late.plus(Duration::MAX).nanos(), u64::MAX);
     }

@@ -10,9 +10,10 @@
 //!        leaf leaf leaf leaf    level 0: (key, record digest) per record
 //! ```
 //!
-//! Equal records give equal roots, whatever the history: borders come from keyed hashes of keys ([`cutter`]), ids from
-//! contents ([`leaf`], [`node`]). How a part is *stored*, in full or as a delta against an earlier generation
-//! ([`delta`], [`lineage`]), enters no id. A reader recomputes every id and believes nothing ([`reader`]).
+//! A *part* is a leaf or a node. Equal records give equal roots, regardless of history: borders come from keyed hashes
+//! of keys ([`cutter`]), and ids from contents ([`leaf`], [`node`]). A part's stored *form*, full or a delta against an
+//! earlier generation ([`delta`], [`lineage`]), does not affect any id. A reader recomputes every id and trusts no
+//! stored data ([`reader`]).
 
 pub mod block;
 pub mod cutter;

@@ -7,21 +7,21 @@ use crate::tree::leaf::column_values;
 
 use super::ObjectKind;
 
-/// Room for the kind and the length in front of a body.
+/// Maximum size of the kind and length that precede an object's body.
 const OBJECT_HEADER_MAX: usize = 11;
 
 /// A zstd block has its own entropy tables, which pay off from about this size.
 const BLOCK_BYTES_MIN: usize = 1024;
 
-/// Fewer bytes than this before the values of a long column share the column's block.
+/// Minimum size of a separate block for the bytes before a long column's values. Fewer share the column's block.
 const LEAD_BYTES_MIN: usize = 256;
 
-/// What a frame holds in one slot.
+/// The id and kind of the object in one slot of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The name of the object.
+    /// The object's id.
     pub id: ObjectId,
-    /// Its form.
+    /// The form in which the object is stored.
     pub kind: ObjectKind,
 }
 
@@ -43,7 +43,8 @@ impl PlainFrame {
         self.plain.len()
     }
 
-    /// Where zstd blocks should end, ascending: at the borders of the full leaves' columns, whose statistics differ.
+    /// Offsets at which zstd blocks should end, ascending: the column boundaries of full leaves, since columns differ
+    /// in their statistics.
     pub(super) fn block_ends(&self) -> Result<Vec<usize>, Malformed> {
         let (mut reader, mut ends) = (Reader::new(&self.plain, "frame"), Vec::new());
         let mut end_at = |position: usize, least: usize| {
@@ -66,7 +67,7 @@ impl PlainFrame {
     }
 }
 
-/// Fills one frame after the other.
+/// Groups objects into consecutive frames.
 #[derive(Default)]
 pub struct FrameBuilder {
     plain: Vec<u8>,
@@ -79,7 +80,7 @@ impl FrameBuilder {
         Self::default()
     }
 
-    /// Adds an object; gives back the frame before it if there was no room left.
+    /// Adds an object. If the object does not fit into the current frame, returns that frame and starts a new one.
     pub fn push(&mut self, id: ObjectId, kind: ObjectKind, body: &[u8]) -> Result<Option<PlainFrame>, Malformed> {
         if body.len() > OBJECT_BYTES_MAX || !kind.fits(&id) {
             return Err(Malformed::new("object for a frame"));
@@ -96,17 +97,17 @@ impl FrameBuilder {
         Ok(full)
     }
 
-    /// The slot that the next object gets, if it still fits into the frame under way.
+    /// The slot that the next object gets, if it fits into the current frame.
     pub fn next_slot(&self) -> usize {
         self.entries.len()
     }
 
-    /// Bytes in the frame under way.
+    /// The size of the current frame in bytes.
     pub fn plain_len(&self) -> usize {
         self.plain.len()
     }
 
-    /// Gives back the frame under way, unless it is empty.
+    /// Ends and returns the current frame, unless it is empty.
     pub fn flush(&mut self) -> Option<PlainFrame> {
         if self.entries.is_empty() {
             return None;

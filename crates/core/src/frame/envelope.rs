@@ -1,12 +1,12 @@
-//! Compression of whole frames, and of everything else that is compressed before it is sealed.
+//! Compresses frames and all other data that is compressed before encryption.
 //!
 //! ```text
 //!   envelope = 0  bytes                          stored: compression would not have made it smaller
 //!            | 1  varint(plain length)  zstd frame (no checksum, no content size)
 //! ```
 //!
-//! A reader opens the seal first, so the declared length is the writer's; it still allocates no more than the caller's
-//! bound, and the frame must yield exactly what it declares.
+//! A reader authenticates the data first, so the declared length comes from the writer. The reader still allocates no
+//! more than the caller's limit, and the frame must decompress to exactly the declared length.
 
 use std::io;
 
@@ -17,15 +17,15 @@ use super::{Entry, Frame, PlainFrame};
 use crate::codec::{Malformed, Reader, put_varint};
 use crate::limits::FRAME_PLAIN_BYTES_MAX;
 
-/// The flag of stored bytes.
+/// The flag for uncompressed bytes.
 pub(crate) const STORED: u8 = 0;
-/// The flag of a zstd frame.
+/// The flag for a zstd frame.
 pub(crate) const ZSTD: u8 = 1;
 
-/// The header of a zstd block.
+/// The size of a zstd block header.
 const BLOCK_HEADER_BYTES: usize = 3;
 
-/// A frame that is ready to be sealed, into one pack or several.
+/// A frame that is ready to be encrypted into one or more packs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompressedFrame {
     pub(crate) envelope: Vec<u8>,
@@ -44,28 +44,28 @@ impl CompressedFrame {
         self.plain_len
     }
 
-    /// The length after compression, without what sealing adds.
+    /// The length after compression, without the encryption overhead.
     pub const fn len(&self) -> usize {
         self.envelope.len()
     }
 
-    /// Whether there is nothing in it.
+    /// Whether the frame has no objects.
     pub const fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 }
 
-/// A compression context, to be kept by one thread and used again.
+/// A reusable compression context for one thread.
 pub struct Compressor {
     inner: zstd::bulk::Compressor<'static>,
     level: i32,
 }
 
 impl Compressor {
-    /// A context; the error is that of a machine without memory.
+    /// Creates a context. Fails only if memory can't be allocated.
     pub fn new() -> io::Result<Self> {
         let mut inner = zstd::bulk::Compressor::new(0)?;
-        // The envelope states the length, and the seal is a better checksum.
+        // The envelope stores the length, and the authentication tag is a stronger checksum.
         inner.include_contentsize(false)?;
         inner.include_checksum(false)?;
         inner.include_dictid(false)?;
@@ -84,7 +84,8 @@ impl Compressor {
         self.envelope_in_blocks(plain, &[], level)
     }
 
-    /// The same, ending a zstd block at each of the ascending positions `ends`. Matches still cross blocks.
+    /// Compresses bytes into an envelope, ending a zstd block at each of the ascending offsets `ends`. Matches still
+    /// cross blocks.
     fn envelope_in_blocks(&mut self, plain: &[u8], ends: &[usize], level: i32) -> io::Result<Vec<u8>> {
         let failed = |code| io::Error::other(zstd_safe::get_error_name(code));
         self.inner.context_mut().reset(ResetDirective::SessionOnly).map_err(failed)?;
@@ -117,13 +118,13 @@ impl Compressor {
     }
 }
 
-/// A decompression context, to be kept by one thread and used again.
+/// A reusable decompression context for one thread.
 pub struct Decompressor {
     inner: zstd::bulk::Decompressor<'static>,
 }
 
 impl Decompressor {
-    /// A context; the error is that of a machine without memory.
+    /// Creates a context. Fails only if memory can't be allocated.
     pub fn new() -> io::Result<Self> {
         Ok(Self { inner: zstd::bulk::Decompressor::new()? })
     }
@@ -133,7 +134,7 @@ impl Decompressor {
         Frame::parse(self.open(envelope, FRAME_PLAIN_BYTES_MAX, "frame")?)
     }
 
-    /// The plaintext of an envelope, at most `max` bytes of it.
+    /// Decompresses an envelope. Fails if the plaintext exceeds `max` bytes.
     pub(crate) fn open(&mut self, envelope: &[u8], max: usize, what: &'static str) -> Result<Vec<u8>, Malformed> {
         let mut reader = Reader::new(envelope, what);
         match reader.u8()? {

@@ -1,4 +1,4 @@
-//! Frames give back what they were given, and bound what a hostile one can ask for.
+//! Tests that frames round-trip, and that a hostile frame can't force a large allocation.
 
 use proptest::prelude::*;
 
@@ -29,7 +29,7 @@ fn frames_of(objects: &[(u8, Vec<u8>)]) -> Vec<PlainFrame> {
 
 proptest! {
     #[test]
-    fn slow_what_goes_in_comes_out_in_order(
+    fn slow_objects_round_trip_in_order(
         objects in prop::collection::vec((1..=7_u8, prop::collection::vec(any::<u8>(), 0..60_000)), 0..12),
         level in 1..6_i32,
     ) {
@@ -80,7 +80,7 @@ fn refuses_an_object_under_the_id_of_another_kind() {
 }
 
 #[test]
-fn a_declared_length_bounds_the_memory() {
+fn the_declared_length_limits_allocation() {
     let mut envelope = vec![ZSTD];
     crate::codec::put_varint(&mut envelope, 1 << 40);
     envelope.extend_from_slice(&zstd::bulk::compress(&vec![0; 100_000], 3).unwrap());
@@ -133,7 +133,7 @@ fn blocks_that_end_at_column_borders_make_a_leaf_smaller() {
 }
 
 #[test]
-fn leaves_of_any_size_and_entropy_survive_their_block_borders() {
+fn leaves_of_any_size_and_entropy_round_trip_across_block_borders() {
     let (mut compressor, mut decompressor) = (Compressor::new().unwrap(), Decompressor::new().unwrap());
     for records in [0, 1, 7, 52, 1500] {
         for alphabet in [1, 16, 255] {

@@ -1,7 +1,7 @@
-//! From schemas and rules to the plan of all references.
+//! Builds the reference graph from schemas and rules.
 //!
-//! Rules are written for many versions of a product: one whose class or column is not there applies to nothing, which
-//! is told and is no error. Only a rule that could never be followed is refused.
+//! Rules are written for many versions of a product, so a rule whose class or column is missing is reported as unused
+//! and is not an error. Only a rule that is invalid for every source is rejected.
 
 mod references;
 mod shapes;
@@ -12,19 +12,19 @@ use std::sync::Arc;
 use crate::codec::Malformed;
 use crate::record::{ClassSchema, ColumnId, KeySpec};
 
-use super::names::{class_fits, resolve};
+use super::names::{class_matches, resolve};
 use super::plan::{ClassPlan, ReferenceGraph, SetId, TargetSet};
-use super::registry::{Described, Registry};
+use super::registry::{FieldDefinitions, Registry};
 use super::rules::{ANY_CLASS, Holds, ReferenceRules, RuleError};
 use super::said::put_text;
-use super::types::{Template, TypeLead, TypeMap};
+use super::types::{Template, TypeTarget, TypeMap};
 
-/// Makes the plan of all references.
+/// Builds a [`ReferenceGraph`].
 pub struct GraphBuilder<'r> {
     rules: &'r ReferenceRules,
     elsewhere: Vec<String>,
     registry: Option<Registry>,
-    described: Vec<Option<Described>>,
+    definitions: Vec<Option<FieldDefinitions>>,
     sets_by_columns: BTreeMap<(usize, Vec<ColumnId>), SetId>,
     graph: ReferenceGraph,
 }
@@ -35,7 +35,7 @@ impl<'r> GraphBuilder<'r> {
         schemas: impl IntoIterator<Item = &'s ClassSchema>,
         rules: &'r ReferenceRules,
     ) -> Result<Self, RuleError> {
-        let dangles = |name: &str| rules.may_dangle.iter().any(|pattern| class_fits(pattern, name));
+        let dangles = |name: &str| rules.may_dangle.iter().any(|pattern| class_matches(pattern, name));
         let plan = |schema: &ClassSchema| ClassPlan::new(schema.clone(), dangles(&schema.name));
         let plans: Vec<ClassPlan> = schemas.into_iter().map(plan).collect();
         let by_name = plans.iter().enumerate().map(|(at, plan)| (plan.schema.name.clone(), at)).collect();
@@ -44,41 +44,41 @@ impl<'r> GraphBuilder<'r> {
             rules,
             elsewhere: Vec::new(),
             registry: None,
-            described: Vec::new(),
+            definitions: Vec::new(),
             sets_by_columns: BTreeMap::new(),
             graph,
         };
         builder.find_registry()?;
         for rule in &rules.embedded {
-            builder.described.push(builder.described_by(&rule.holds));
+            builder.definitions.push(builder.field_definitions(&rule.holds));
         }
         Ok(builder)
     }
 
-    /// Names classes that are there and whose records are not at hand: nothing is said of references to them.
+    /// Declares classes that exist but whose records are unavailable. References to them are not checked.
     pub fn elsewhere(&mut self, names: impl IntoIterator<Item = String>) {
         self.elsewhere.extend(names);
     }
 
-    /// The classes whose records must be taken in before [`Self::build`].
+    /// The classes whose records must be passed to [`Self::take`] before [`Self::build`].
     pub fn wants(&self) -> Vec<String> {
         let classes = self.registry.iter().map(|registry| registry.class);
-        let classes = classes.chain(self.described.iter().flatten().map(|described| described.class));
+        let classes = classes.chain(self.definitions.iter().flatten().map(|definitions| definitions.class));
         let classes: BTreeSet<usize> = classes.collect();
         classes.iter().filter_map(|at| self.graph.plans.get(*at)).map(|plan| plan.schema.name.clone()).collect()
     }
 
-    /// Takes in a record of a class that is wanted.
+    /// Reads a record of a class that [`Self::wants`] lists.
     pub fn take(&mut self, class: &str, record: &[u8]) -> Result<(), Malformed> {
         let at = self.graph.by_name.get(class).copied();
         if let Some(registry) = self.registry.as_mut().filter(|registry| Some(registry.class) == at) {
             registry.take(record)?;
         }
-        let described = self.described.iter_mut().flatten().filter(|described| Some(described.class) == at);
-        described.into_iter().try_for_each(|described| described.take(record))
+        let definitions = self.definitions.iter_mut().flatten().filter(|definitions| Some(definitions.class) == at);
+        definitions.into_iter().try_for_each(|definitions| definitions.take(record))
     }
 
-    /// Has a column's greatest value told with each record, for [`ClassPlan::tracked`].
+    /// Tracks a column, so that its maximum value can be computed from the records; see [`ClassPlan::tracked`].
     pub fn track(&mut self, class: &str, column: &str) {
         let Some(plan) = self.graph.by_name.get(class).and_then(|at| self.graph.plans.get_mut(*at)) else { return };
         if let Some(id) = plan.schema.column_named(column).map(|column| column.id)
@@ -88,7 +88,7 @@ impl<'r> GraphBuilder<'r> {
         }
     }
 
-    /// The plan.
+    /// Builds the graph.
     pub fn build(mut self) -> Result<ReferenceGraph, RuleError> {
         let rules = self.rules;
         for class in 0..self.graph.plans.len() {
@@ -138,27 +138,27 @@ impl<'r> GraphBuilder<'r> {
             self.registry = Registry::new(rule, class, &plan.schema)?;
         }
         if self.registry.is_none() {
-            self.idle(format!("types: {}", rule.class));
+            self.record_unused_rule(format!("types: {}", rule.class));
         }
         Ok(())
     }
 
-    fn described_by(&self, holds: &Holds) -> Option<Described> {
+    fn field_definitions(&self, holds: &Holds) -> Option<FieldDefinitions> {
         let Holds::Fields(rule) = holds else { return None };
         let class = self.class(&rule.class)?;
-        Described::new(rule, class, &self.graph.plans.get(class)?.schema)
+        FieldDefinitions::new(rule, class, &self.graph.plans.get(class)?.schema)
     }
 
     fn class(&self, name: &str) -> Option<usize> {
         resolve(name, self.graph.plans.iter().map(|plan| plan.schema.name.as_str()))
     }
 
-    fn classes_that_fit(&self, pattern: &str) -> Vec<usize> {
-        let fit = |(_, plan): &(usize, &ClassPlan)| class_fits(pattern, &plan.schema.name);
+    fn matching_classes(&self, pattern: &str) -> Vec<usize> {
+        let fit = |(_, plan): &(usize, &ClassPlan)| class_matches(pattern, &plan.schema.name);
         self.graph.plans.iter().enumerate().filter(fit).map(|(at, _)| at).collect()
     }
 
-    fn idle(&mut self, rule: String) {
+    fn record_unused_rule(&mut self, rule: String) {
         self.graph.idle_rules.push(rule);
     }
 
@@ -171,7 +171,7 @@ impl<'r> GraphBuilder<'r> {
         columns.iter().map(|id| plan.slot(*id)).collect()
     }
 
-    /// The set of these columns of a class.
+    /// Returns the target set for these columns of a class, creating it if necessary.
     fn set(&mut self, class: usize, columns: &[ColumnId]) -> Option<SetId> {
         let place = (class, columns.to_vec());
         if let Some(known) = self.sets_by_columns.get(&place) {
@@ -187,7 +187,7 @@ impl<'r> GraphBuilder<'r> {
         Some(id)
     }
 
-    /// The set of a class's key, if that is one column.
+    /// The target set for a class's key, if the key is a single column.
     fn key_set(&mut self, class: usize) -> Option<SetId> {
         match self.graph.plans.get(class)?.schema.key.clone() {
             KeySpec::Columns(columns) if columns.len() == 1 => self.set(class, &columns),
@@ -195,7 +195,7 @@ impl<'r> GraphBuilder<'r> {
         }
     }
 
-    /// The set of the keys of all classes that have one text column as their key.
+    /// The target set for the keys of all classes whose key is a single text column.
     fn all_keys_set(&mut self) -> Option<SetId> {
         let known = self.graph.sets.iter().position(|set| set.spans_classes);
         let id = SetId(u32::try_from(known.unwrap_or(self.graph.sets.len())).ok()?);
@@ -213,40 +213,40 @@ impl<'r> GraphBuilder<'r> {
         Some(id)
     }
 
-    /// Where a class's name leads.
-    fn lead(&mut self, name: &str) -> TypeLead {
+    /// Resolves a class name to a reference target.
+    fn lead(&mut self, name: &str) -> TypeTarget {
         if name == ANY_CLASS && self.class(name).is_none() {
-            return self.all_keys_set().map_or(TypeLead::Elsewhere, TypeLead::Set);
+            return self.all_keys_set().map_or(TypeTarget::Elsewhere, TypeTarget::Set);
         }
         if let Some(class) = self.class(name) {
-            return self.key_set(class).map_or(TypeLead::Elsewhere, TypeLead::Set);
+            return self.key_set(class).map_or(TypeTarget::Elsewhere, TypeTarget::Set);
         }
         let is_elsewhere = name.is_empty() || resolve(name, self.elsewhere.iter().map(String::as_str)).is_some();
-        if is_elsewhere { TypeLead::Elsewhere } else { TypeLead::NoClass(name.to_owned()) }
+        if is_elsewhere { TypeTarget::Elsewhere } else { TypeTarget::NoClass(name.to_owned()) }
     }
 
     fn registered_types(&mut self) -> TypeMap {
         let mut map = TypeMap::default();
         let found = self.registry.as_ref().map(|registry| registry.types.clone()).unwrap_or_default();
-        for (said, names, class) in found {
+        for (key_value, names, class) in found {
             let overridden = self.rules.types.as_ref().and_then(|rule| rule.overrides.get(&names));
             let lead = self.lead(overridden.unwrap_or(&class));
-            map.put(said, lead);
+            map.put(key_value, lead);
         }
         map
     }
 
     fn named_types(&mut self, template: &Template) -> TypeMap {
         let mut map = TypeMap::default();
-        let mut put = |text: &str, lead: TypeLead| {
-            let mut said = Vec::new();
-            put_text(&mut said, text.as_bytes());
-            map.put(said, lead);
+        let mut put = |text: &str, lead: TypeTarget| {
+            let mut key_value = Vec::new();
+            put_text(&mut key_value, text.as_bytes());
+            map.put(key_value, lead);
         };
         let names: Vec<String> = self.graph.plans.iter().map(|plan| plan.schema.name.clone()).collect();
         for name in names.iter().chain(&self.elsewhere.clone()) {
             if let Some(value) = template.value_of(name) {
-                // What the value makes need not be this class: a short name may fit several.
+                // The value may resolve to a class other than this one, because a short name can match several.
                 let lead = self.lead(&template.fill(&[value.to_owned()]));
                 put(value, lead);
             }

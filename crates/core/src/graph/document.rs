@@ -1,18 +1,17 @@
-//! Documents within values: JSON and arrays, and the way through them to what they refer to.
+//! Parses JSON and array values, and follows paths to the references inside them.
 //!
-//! Owns the reading of a document and the steps of a way. A document that can't be read refers to nothing: whether a
-//! value is well-formed is its source's business, not that of references.
+//! A document that can't be parsed has no references. Validating values is left to the source.
 
 use serde_json::Value;
 
 use super::rules::RuleError;
 
-/// Levels of an array that are read.
+/// Maximum nesting depth of a parsed array.
 const ARRAY_LEVELS_MAX: usize = 32;
 
-/// A way through a document.
+/// A path into a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Way(Vec<Step>);
+pub(super) struct DocumentPath(Vec<Step>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
@@ -22,8 +21,8 @@ enum Step {
     Member(String),
 }
 
-impl Way {
-    /// Reads a way such as `[*][0].name.*`; a `$` may stand before it.
+impl DocumentPath {
+    /// Parses a path such as `[*][0].name.*`, with an optional leading `$`.
     pub(super) fn parse(text: &str) -> Result<Self, RuleError> {
         let wrong = || RuleError::Path { path: text.to_owned() };
         let mut rest = text.strip_prefix('$').unwrap_or(text);
@@ -50,7 +49,7 @@ impl Way {
         Ok(Self(steps))
     }
 
-    /// Visits what stands at the end of the way, as often as there is something.
+    /// Visits every value that the path matches.
     pub(super) fn visit<E>(&self, document: &Value, visit: &mut dyn FnMut(&Value) -> Result<(), E>) -> Result<(), E> {
         walk(&self.0, document, visit)
     }
@@ -71,8 +70,7 @@ fn walk<E>(steps: &[Step], at: &Value, visit: &mut dyn FnMut(&Value) -> Result<(
     }
 }
 
-/// The document that a text holds: JSON, or an array in braces as PostgreSQL writes it. Nothing if it is neither, or
-/// so plainly empty that there is no use in reading it.
+/// Parses JSON, or a PostgreSQL array literal in braces. Returns `None` if the text is invalid or trivially empty.
 pub(super) fn read(text: &[u8], is_array: bool) -> Option<Value> {
     if matches!(text, b"{}" | b"[]" | b"null" | b"") {
         return None;
@@ -80,14 +78,14 @@ pub(super) fn read(text: &[u8], is_array: bool) -> Option<Value> {
     if is_array { Array::read(text) } else { serde_json::from_slice(text).ok() }
 }
 
-/// A reader of arrays in braces: `{39:1,"a b",{1,NULL}}`.
+/// A parser for array literals such as `{39:1,"a b",{1,NULL}}`.
 struct Array<'t> {
     rest: &'t [u8],
 }
 
 impl<'t> Array<'t> {
     fn read(text: &'t [u8]) -> Option<Value> {
-        // Lower bounds may stand before: `[0:1]={1,2}`.
+        // Explicit bounds may precede the array: `[0:1]={1,2}`.
         let start = text.iter().position(|byte| *byte == b'{')?;
         let mut array = Self { rest: text.get(start..)? };
         array.value(0)
@@ -152,7 +150,7 @@ mod tests {
     fn found(path: &str, document: &str, is_array: bool) -> Vec<String> {
         let mut found = Vec::new();
         let document = read(document.as_bytes(), is_array).unwrap();
-        let done: Result<(), ()> = Way::parse(path).unwrap().visit(&document, &mut |value| {
+        let done: Result<(), ()> = DocumentPath::parse(path).unwrap().visit(&document, &mut |value| {
             found.push(value.to_string());
             Ok(())
         });
@@ -161,14 +159,14 @@ mod tests {
     }
 
     #[test]
-    fn a_way_leads_through_elements_and_members() {
+    fn a_path_selects_elements_and_members() {
         let document = r#"{"a": [[1, 2], [3]], "b": {"c": "x", "d": null}}"#;
         assert_eq!(found("$.a[*][*]", document, false), ["1", "2", "3"]);
         assert_eq!(found(".a[1][0]", document, false), ["3"]);
         assert_eq!(found(".b.*", document, false), ["\"x\"", "null"]);
         assert_eq!(found(".a.c[*]", document, false), [""; 0]);
         for wrong in ["a", "[", "[x]", "..", ".", "$$"] {
-            assert!(Way::parse(wrong).is_err(), "{wrong}");
+            assert!(DocumentPath::parse(wrong).is_err(), "{wrong}");
         }
     }
 

@@ -1,6 +1,6 @@
-//! Taking references out of a record: where each of them leads, and what the record gives others to lead to.
+//! Extracts a record's references, and the values by which other records can refer to it.
 //!
-//! Owns the reading of slots. It looks nothing up: whether a target is there is for others to say.
+//! This module only reads slots. The caller checks whether a target exists.
 
 use serde_json::Value;
 
@@ -8,36 +8,36 @@ use crate::codec::Malformed;
 use crate::record::Cell;
 
 use super::document;
-use super::plan::{ClassPlan, Condition, Course, NeededEnds, PlannedEdge, PlannedReference, SetId, Slots};
+use super::plan::{ClassPlan, Condition, Resolution, NeededEnds, PlannedEdge, PlannedReference, SetId, Slots};
 use super::said::{put_integer, put_text, tuple_text, undashed};
-use super::types::{TypeLead, TypeMap};
+use super::types::{TypeTarget, TypeMap};
 
-/// Where one reference of a record leads.
+/// The target of one reference of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lead<'a> {
-    /// To the record that has these values in the set's columns.
+    /// The record that has these values in the set's columns.
     To(SetId, &'a [u8]),
-    /// To a class that is not there: what the record names.
+    /// A class that does not exist, as the record names it.
     NoClass(String),
     /// A type without an id, or an id without a type.
     Half,
-    /// To nothing: it is empty.
+    /// No target: the reference is empty.
     Nowhere,
 }
 
-/// Gives the content of a cell that refers to a blob.
+/// Callback that returns the content of a blob cell.
 pub type Large<'l, E> = dyn FnMut(&Cell<'_>) -> Result<Vec<u8>, E> + 'l;
 
-/// Takes in where a reference leads.
+/// Callback that receives a reference and its target.
 pub type LeadVisit<'v, E> = dyn FnMut(&PlannedReference, Lead<'_>) -> Result<(), E> + 'v;
 
-/// Takes in what others may refer to a record by: a set, and the values of its columns.
+/// Callback that receives a target set and the record's values in that set's columns.
 pub type SetVisit<'v, E> = dyn FnMut(SetId, &[u8]) -> Result<(), E> + 'v;
 
-/// Takes in an end: the number of its rule, what it leads to, and which end it is.
+/// Callback that receives an end: its rule's index, the key of the record that it belongs to, and which end it is.
 pub type EndVisit<'v, E> = dyn FnMut(usize, &[u8], &[u8]) -> Result<(), E> + 'v;
 
-/// Memory that is reused from record to record.
+/// Buffers that are reused across records.
 #[derive(Clone, Debug, Default)]
 pub struct Scratch {
     values: Vec<u8>,
@@ -45,8 +45,8 @@ pub struct Scratch {
 }
 
 impl ClassPlan {
-    /// Visits every reference of a record whose cells are in `slots`: once, or as often as a document has it. One that
-    /// can't be judged is passed over.
+    /// Visits every reference of the record in `slots`: once, or once per occurrence in a document. References that
+    /// can't be checked are skipped.
     pub fn visit_references<E: From<Malformed>>(
         &self,
         slots: &Slots<'_>,
@@ -58,11 +58,11 @@ impl ClassPlan {
             if !self.applies(reference, slots, scratch)? {
                 continue;
             }
-            match &reference.course {
-                Course::Set(set) => self.visit_plain(reference, *set, slots, scratch, visit)?,
-                Course::Generic(types) => self.visit_generic(reference, types, slots, scratch, visit)?,
-                Course::Elsewhere => {}
-                Course::Typed(..) | Course::Keys(..) | Course::Fields(..) => {
+            match &reference.resolution {
+                Resolution::Set(set) => self.visit_plain(reference, *set, slots, scratch, visit)?,
+                Resolution::Generic(types) => self.visit_generic(reference, types, slots, scratch, visit)?,
+                Resolution::Elsewhere => {}
+                Resolution::Typed(..) | Resolution::Keys(..) | Resolution::Fields(..) => {
                     self.visit_document(reference, slots, scratch, large, visit)?;
                 }
             }
@@ -70,7 +70,7 @@ impl ClassPlan {
         Ok(())
     }
 
-    /// Whether a record meets a reference's condition, and none of those that take precedence.
+    /// Whether a record meets a reference's condition, and none of the conditions that take precedence.
     fn applies(
         &self,
         reference: &PlannedReference,
@@ -91,7 +91,7 @@ impl ClassPlan {
         meets(&reference.when)
     }
 
-    /// Visits what others may refer to the record by.
+    /// Visits the values by which other records can refer to the record.
     pub fn visit_sets<E: From<Malformed>>(
         &self,
         slots: &Slots<'_>,
@@ -113,7 +113,7 @@ impl ClassPlan {
         visit: &mut LeadVisit<'_, E>,
     ) -> Result<(), E> {
         scratch.values.clear();
-        // A reference with NULL among its columns leads nowhere: MATCH SIMPLE.
+        // A reference with a NULL column has no target, as in SQL's MATCH SIMPLE.
         let whole = self.put_tuple(&reference.slots, slots, &mut scratch.values)?;
         let is_none = !whole || reference.none.as_ref() == Some(&scratch.values);
         visit(reference, if is_none { Lead::Nowhere } else { Lead::To(set, &scratch.values) })
@@ -138,9 +138,9 @@ impl ClassPlan {
         let lead = match (has_type, has_id) {
             (false, false) => Lead::Nowhere,
             (true, true) => match types.get(&scratch.of) {
-                Some(TypeLead::Set(set)) => Lead::To(*set, &scratch.values),
-                Some(TypeLead::Elsewhere) => return Ok(()),
-                Some(TypeLead::NoClass(name)) => Lead::NoClass(name.clone()),
+                Some(TypeTarget::Set(set)) => Lead::To(*set, &scratch.values),
+                Some(TypeTarget::Elsewhere) => return Ok(()),
+                Some(TypeTarget::NoClass(name)) => Lead::NoClass(name.clone()),
                 None => Lead::NoClass(format!("type {}", tuple_text(&scratch.of))),
             },
             _ => Lead::Half,
@@ -165,7 +165,7 @@ impl ClassPlan {
         } else {
             cell
         };
-        let document = document::read(slot.reading.document(&whole)?, slot.is_array);
+        let document = document::read(slot.normaliser.document(&whole)?, slot.is_array);
         let Some(document) = document else { return Ok(()) };
         let values = &mut scratch.values;
         let visit: &mut LeadVisit<'_, E> = &mut |reference, lead| match lead {
@@ -174,15 +174,15 @@ impl ClassPlan {
             }
             lead => visit(reference, lead),
         };
-        match &reference.course {
-            Course::Typed(way, types) => {
-                way.visit(&document, &mut |value| typed(reference, types, value, values, visit))
+        match &reference.resolution {
+            Resolution::Typed(document_path, types) => {
+                document_path.visit(&document, &mut |value| typed(reference, types, value, values, visit))
             }
-            Course::Keys(way, set) => {
-                let lead = TypeLead::Set(*set);
-                way.visit(&document, &mut |value| keyed(reference, &lead, value, values, visit))
+            Resolution::Keys(document_path, set) => {
+                let lead = TypeTarget::Set(*set);
+                document_path.visit(&document, &mut |value| keyed(reference, &lead, value, values, visit))
             }
-            Course::Fields(way, fields) => way.visit(&document, &mut |value| {
+            Resolution::Fields(document_path, fields) => document_path.visit(&document, &mut |value| {
                 fields.iter().try_for_each(|(name, lead)| match value.get(name) {
                     Some(Value::Array(keys)) => {
                         keys.iter().try_for_each(|key| keyed(reference, lead, key, values, visit))
@@ -191,14 +191,15 @@ impl ClassPlan {
                     None => Ok(()),
                 })
             }),
-            Course::Set(_) | Course::Elsewhere | Course::Generic(_) => Ok(()),
+            Resolution::Set(_) | Resolution::Elsewhere | Resolution::Generic(_) => Ok(()),
         }
     }
 
-    /// Appends what tells the record, as an edge, from all others; says false if it is none or this is not judged.
+    /// Appends the values that identify the record as an edge. Returns false if the record is not an edge, or
+    /// duplicates are not checked.
     pub fn put_edge(&self, slots: &Slots<'_>, out: &mut Vec<u8>) -> Result<bool, Malformed> {
         let same = self.edge.as_ref().map_or(&[][..], |edge| &edge.same);
-        // Edges of one kind may have no second end; those are equal, too.
+        // Some edges have no second end. Missing ends compare equal.
         for at in same {
             if !self.put_tuple(&[*at], slots, out)? {
                 out.push(0);
@@ -207,24 +208,25 @@ impl ClassPlan {
         Ok(!same.is_empty())
     }
 
-    /// The columns of an edge that must hold something and are empty, by name.
+    /// The names of an edge's required columns that are empty.
     pub fn empty_ends<'p>(&'p self, slots: &'p Slots<'_>) -> impl Iterator<Item = &'p str> {
         let filled = self.edge.as_ref().map_or(&[][..], |PlannedEdge { filled, .. }| filled);
         let is_empty =
-            |at: &&usize| slots.get(**at).copied().flatten().is_none_or(|cell| self.says_nothing(**at, &cell));
+            |at: &&usize| slots.get(**at).copied().flatten().is_none_or(|cell| self.is_empty_text(**at, &cell));
         filled.iter().filter(is_empty).filter_map(|at| {
             let column = self.schema.column(self.slots.get(*at)?.column)?;
             Some(column.name.as_str())
         })
     }
 
-    fn says_nothing(&self, at: usize, cell: &Cell<'_>) -> bool {
-        let mut said = Vec::new();
-        let put = self.slots.get(at).map(|slot| slot.reading.put(cell, &mut said));
-        matches!(put, Some(Ok(true))) && said == [3, 0]
+    fn is_empty_text(&self, at: usize, cell: &Cell<'_>) -> bool {
+        let mut key_value = Vec::new();
+        let put = self.slots.get(at).map(|slot| slot.normaliser.put(cell, &mut key_value));
+        matches!(put, Some(Ok(true))) && key_value == [3, 0]
     }
 
-    /// Visits the ends that the record is: number of the rule, what it leads to, and which end it is.
+    /// Visits the ends that the record represents: the rule's index, the key of the record that the end belongs to, and
+    /// which end it is.
     pub fn visit_ends<E: From<Malformed>>(
         &self,
         slots: &Slots<'_>,
@@ -245,13 +247,13 @@ impl ClassPlan {
         &self.needs
     }
 
-    /// Visits the whole numbers in the columns that are tracked, by their position among them.
+    /// Visits the integers in the tracked columns, each with its index among the tracked columns.
     pub fn visit_tracked(&self, slots: &Slots<'_>, visit: &mut dyn FnMut(usize, i64)) -> Result<(), Malformed> {
-        let mut said = Vec::new();
+        let mut key_value = Vec::new();
         for (number, (_, at)) in self.tracked.iter().enumerate() {
-            said.clear();
-            if self.put_tuple(&[*at], slots, &mut said)?
-                && let Some((1, bytes)) = said.split_first()
+            key_value.clear();
+            if self.put_tuple(&[*at], slots, &mut key_value)?
+                && let Some((1, bytes)) = key_value.split_first()
                 && let Ok(bytes) = bytes.try_into()
             {
                 visit(number, i64::from_be_bytes(bytes));
@@ -261,7 +263,7 @@ impl ClassPlan {
     }
 }
 
-/// A text `type:id` in a document.
+/// Visits a `type:id` string in a document.
 fn typed<E: From<Malformed>>(
     reference: &PlannedReference,
     types: &TypeMap,
@@ -274,17 +276,17 @@ fn typed<E: From<Malformed>>(
     values.clear();
     put_text(values, id.as_bytes());
     match types.of_text(of) {
-        Some(TypeLead::Set(set)) => visit(reference, Lead::To(*set, values)),
-        Some(TypeLead::Elsewhere) => Ok(()),
-        Some(TypeLead::NoClass(name)) => visit(reference, Lead::NoClass(name.clone())),
+        Some(TypeTarget::Set(set)) => visit(reference, Lead::To(*set, values)),
+        Some(TypeTarget::Elsewhere) => Ok(()),
+        Some(TypeTarget::NoClass(name)) => visit(reference, Lead::NoClass(name.clone())),
         None => visit(reference, Lead::NoClass(format!("type {of}"))),
     }
 }
 
-/// A key in a document.
+/// Visits a key in a document.
 fn keyed<E: From<Malformed>>(
     reference: &PlannedReference,
-    lead: &TypeLead,
+    lead: &TypeTarget,
     value: &Value,
     values: &mut Vec<u8>,
     visit: &mut LeadVisit<'_, E>,
@@ -299,8 +301,8 @@ fn keyed<E: From<Malformed>>(
         _ => return Ok(()),
     }
     match lead {
-        TypeLead::Set(set) => visit(reference, Lead::To(*set, values)),
-        TypeLead::Elsewhere => Ok(()),
-        TypeLead::NoClass(name) => visit(reference, Lead::NoClass(name.clone())),
+        TypeTarget::Set(set) => visit(reference, Lead::To(*set, values)),
+        TypeTarget::Elsewhere => Ok(()),
+        TypeTarget::NoClass(name) => visit(reference, Lead::NoClass(name.clone())),
     }
 }

@@ -1,31 +1,31 @@
-//! References the other way round: which records would lead to a given one, by the values that they would hold.
+//! Reverse references: computes the column values of the records that would refer to a given record.
 //!
-//! References within documents are left out: no source finds them without reading every document.
+//! References inside documents are omitted, because no source can find them without reading every document.
 
 use crate::codec::Malformed;
 use crate::record::ColumnId;
 
 use super::extract::Scratch;
-use super::plan::{ClassPlan, Course, PlannedReference, ReferenceGraph, SetId};
+use super::plan::{ClassPlan, Resolution, PlannedReference, ReferenceGraph, SetId};
 use super::resolve::put_cells;
 use super::resolved::{Kind, Tuple};
-use super::said::{Said, Values};
+use super::said::{KeyValue, Values};
 
-/// What the records that refer to a given one hold.
+/// Describes the records that refer to a given record through one reference.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Incoming {
-    /// Their class.
+    /// The class of the referring records.
     pub class: String,
-    /// The reference.
+    /// The name of the reference.
     pub reference: String,
-    /// Whether they belong to the given one.
+    /// Whether the given record owns the referring records.
     pub belongs: bool,
     /// The values of the referring columns.
     pub values: Tuple,
 }
 
 impl ReferenceGraph {
-    /// What records that refer to this one would hold, class by class.
+    /// Returns the values that records referring to this record would hold, for each class.
     pub fn incoming(&self, class: &str, record: &[u8]) -> Result<Vec<Incoming>, Malformed> {
         let Some(plan) = self.plan(class) else { return Ok(Vec::new()) };
         let mut slots = Vec::new();
@@ -34,7 +34,7 @@ impl ReferenceGraph {
         plan.visit_sets(&slots, &mut Scratch::default(), &mut |set, values| {
             for referring in &self.plans {
                 for reference in &referring.references {
-                    found.extend(values_that_lead(referring, reference, set, values).into_iter().map(|values| {
+                    found.extend(referring_values(referring, reference, set, values).into_iter().map(|values| {
                         Incoming {
                             class: referring.schema.name.clone(),
                             reference: reference.name.clone(),
@@ -50,8 +50,8 @@ impl ReferenceGraph {
     }
 }
 
-/// Whether records belong to what one of their references leads to: as a rule says; or, in classes of whose owners no
-/// rule says anything, if the source declares the reference and lets it never be empty.
+/// Whether a reference's target owns the referring record. Owner rules decide if the class has any. Otherwise it does
+/// if the source declares the reference and its columns are not nullable.
 fn belongs(plan: &ClassPlan, reference: &PlannedReference) -> bool {
     if plan.references.iter().any(|known| known.owner) {
         return reference.owner;
@@ -60,15 +60,15 @@ fn belongs(plan: &ClassPlan, reference: &PlannedReference) -> bool {
     !plan.may_dangle && reference.kind == Kind::Declared && reference.columns.iter().all(never_empty)
 }
 
-/// The values with which a reference leads to a tuple of a set.
-fn values_that_lead(plan: &ClassPlan, reference: &PlannedReference, set: SetId, values: &[u8]) -> Vec<Tuple> {
-    let tuple = |said: Vec<Said<'_>>| {
-        let pairs: Vec<(&ColumnId, Said<'_>)> = reference.columns.iter().zip(said).collect();
+/// The column values with which a reference would point to the given tuple of a set.
+fn referring_values(plan: &ClassPlan, reference: &PlannedReference, set: SetId, values: &[u8]) -> Vec<Tuple> {
+    let tuple = |key_values: Vec<KeyValue<'_>>| {
+        let pairs: Vec<(&ColumnId, KeyValue<'_>)> = reference.columns.iter().zip(key_values).collect();
         Tuple { columns: reference.columns.clone(), cells: put_cells(&plan.schema, &pairs) }
     };
-    match &reference.course {
-        Course::Set(to) if *to == set => vec![tuple(Values::new(values).collect())],
-        Course::Generic(types) => {
+    match &reference.resolution {
+        Resolution::Set(to) if *to == set => vec![tuple(Values::new(values).collect())],
+        Resolution::Generic(types) => {
             let of = types.types_of(set);
             of.map(|of| tuple(Values::new(of).chain(Values::new(values)).collect())).collect()
         }

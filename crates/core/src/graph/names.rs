@@ -1,9 +1,9 @@
-//! Names of classes and columns as rules write them: short names, and patterns with stars.
+//! Matches the class and column names in rules, which may be short names or `*` patterns, against a source's names.
 //!
-//! Owns how a rule's name meets a source's. Never guesses: a short name that fits several classes fits none.
+//! A short name that matches several classes is ambiguous and resolves to none.
 
-/// Whether a text fits a pattern in which each `*` stands for any text.
-pub(super) fn fits(pattern: &str, text: &str) -> bool {
+/// Whether a text matches a pattern in which each `*` matches any text.
+pub(super) fn glob_matches(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = text.strip_prefix(parts.next().unwrap_or_default()) else { return false };
     let mut parts: Vec<&str> = parts.collect();
@@ -17,7 +17,7 @@ pub(super) fn fits(pattern: &str, text: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// What the one `*` of a pattern stands for in a text that fits; nothing if the pattern has none.
+/// The text matched by the pattern's single `*`; `None` if the pattern has no `*` or does not match.
 pub(super) fn star<'t>(pattern: &str, text: &'t str) -> Option<&'t str> {
     let (before, after) = pattern.split_once('*')?;
     text.strip_prefix(before)?.strip_suffix(after)
@@ -28,12 +28,12 @@ pub(super) fn short(class: &str) -> &str {
     class.rsplit_once('.').map_or(class, |(_, short)| short)
 }
 
-/// Whether a class is meant by a pattern, with or without its schema.
-pub(super) fn class_fits(pattern: &str, class: &str) -> bool {
-    fits(pattern, class) || fits(pattern, short(class))
+/// Whether a pattern matches a class name, with or without its schema.
+pub(super) fn class_matches(pattern: &str, class: &str) -> bool {
+    glob_matches(pattern, class) || glob_matches(pattern, short(class))
 }
 
-/// The position of the class that a name means, with or without its schema.
+/// The index of the class with this name, with or without its schema.
 pub(super) fn resolve<'c>(name: &str, mut classes: impl Iterator<Item = &'c str> + Clone) -> Option<usize> {
     if let Some(at) = classes.clone().position(|class| class == name) {
         return Some(at);
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
+    fn a_star_matches_any_text() {
         for (pattern, text, fit) in [
             ("*", "", true),
             ("a*", "a", true),
@@ -61,15 +61,15 @@ mod tests {
             ("abc", "abc", true),
             ("abc", "abcd", false),
         ] {
-            assert_eq!(fits(pattern, text), fit, "{pattern} {text}");
+            assert_eq!(glob_matches(pattern, text), fit, "{pattern} {text}");
         }
         assert_eq!(star("*_id", "tenant_id"), Some("tenant"));
         assert_eq!(star("id", "id"), None);
-        assert!(class_fits("dcim_*", "public.dcim_cable") && class_fits("public.*", "public.dcim_cable"));
+        assert!(class_matches("dcim_*", "public.dcim_cable") && class_matches("public.*", "public.dcim_cable"));
     }
 
     #[test]
-    fn a_short_name_means_a_class_only_where_it_is_unique() {
+    fn a_short_name_resolves_only_if_it_is_unique() {
         let classes = ["a.x", "b.x", "b.y", "z"];
         let found = |name| resolve(name, classes.into_iter());
         assert_eq!(

@@ -1,12 +1,12 @@
-//! The plan by which references are taken out of records: made once for all classes, used for every record.
+//! The plan for extracting references from records. It is built once for all classes and used for every record.
 //!
-//! Owns what a [`GraphBuilder`](super::GraphBuilder) found out, in the form that costs least per record: the columns of
-//! a class that matter, each with a slot, and what is to be read from the slots. It holds no record.
+//! The plan stores the result of a [`GraphBuilder`](super::GraphBuilder) in the form that is cheapest per record: each
+//! relevant column of a class has a slot, and references are read from the slots. It holds no records.
 //!
 //! ```text
-//!  record ── cells() ──► slots ──┬─ references ──► lead: to a set · to no class · half · nowhere
-//!                                ├─ sets ────────► what others may refer to: key, or other unique columns
-//!                                └─ edges, ends ─► what tells one edge or end from another
+//!  record ── cells() ──► slots ──┬─ references ──► target: a set · missing class · incomplete · empty
+//!                                ├─ sets ────────► values that can be referred to: the key or other unique columns
+//!                                └─ edges, ends ─► values that identify an edge or an end
 //! ```
 
 use std::collections::BTreeMap;
@@ -15,17 +15,17 @@ use std::sync::Arc;
 use crate::codec::Malformed;
 use crate::record::{Cell, Cells, ClassSchema, ColumnId};
 
-use super::document::Way;
+use super::document::DocumentPath;
 use super::resolved::Kind;
-use super::said::Reading;
-use super::types::{TypeLead, TypeMap};
+use super::said::ValueNormaliser;
+use super::types::{TypeTarget, TypeMap};
 
-/// The number of a set of targets: columns of a class whose values others refer to.
+/// The index of a [`TargetSet`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SetId(pub(super) u32);
 
 impl SetId {
-    /// A number that no other set has, for digests of tuples.
+    /// A number unique to this set, for domain separation in tuple digests.
     pub const fn domain(self) -> u64 {
         self.0 as u64
     }
@@ -35,84 +35,84 @@ impl SetId {
     }
 }
 
-/// Columns of a class whose values others refer to.
+/// Columns of a class whose values other records refer to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetSet {
-    /// The position of the class.
+    /// The index of the class.
     pub class: usize,
-    /// The columns, in the order of tuples.
+    /// The columns, in tuple order.
     pub columns: Vec<ColumnId>,
-    /// Whether they are the class's key, in its order.
+    /// Whether the columns are the class's key, in key order.
     pub is_key: bool,
-    /// Whether it holds the keys of all classes that have one text column as their key. `class` is the first of them.
+    /// Whether the set holds the keys of all classes whose key is a single text column. `class` is the first of them.
     pub spans_classes: bool,
 }
 
-/// One column that matters.
+/// A column that the plan reads.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
     pub(super) column: ColumnId,
-    pub(super) reading: Reading,
+    pub(super) normaliser: ValueNormaliser,
     pub(super) is_array: bool,
 }
 
-/// Where a reference leads, as far as the plan can tell.
+/// How a reference's target is determined.
 #[derive(Clone, Debug)]
-pub(super) enum Course {
-    /// Always to the same set.
+pub(super) enum Resolution {
+    /// The target is always in the same set.
     Set(SetId),
-    /// To a class that is not at hand, so that nothing can be said.
+    /// The target class is unavailable, so the reference can't be checked.
     Elsewhere,
-    /// By the type in the first slot, to the key in the second.
+    /// The first slot holds the target's type, and the second its key.
     Generic(Arc<TypeMap>),
-    /// By texts `type:id` in a document.
-    Typed(Way, Arc<TypeMap>),
-    /// By keys in a document.
-    Keys(Way, SetId),
-    /// By members of objects in a document.
-    Fields(Way, BTreeMap<String, TypeLead>),
+    /// A document holds `type:id` strings.
+    Typed(DocumentPath, Arc<TypeMap>),
+    /// A document holds keys.
+    Keys(DocumentPath, SetId),
+    /// Members of objects in a document hold keys.
+    Fields(DocumentPath, BTreeMap<String, TypeTarget>),
 }
 
 /// A reference of a class.
 #[derive(Clone, Debug)]
 pub struct PlannedReference {
-    /// The constraint's name, or what the rule calls it.
+    /// The name of the constraint, or the name that the rule gives.
     pub name: String,
-    /// What makes it a reference.
+    /// How the reference is defined.
     pub kind: Kind,
     /// The referring columns.
     pub columns: Vec<ColumnId>,
-    /// Whether it leads to the record's owner.
+    /// Whether the target is the record's owner.
     pub owner: bool,
-    /// Whether a record without it is an orphan.
+    /// Whether a record without this reference is an orphan.
     pub required: bool,
     pub(super) slots: Vec<usize>,
-    pub(super) course: Course,
+    pub(super) resolution: Resolution,
     pub(super) none: Option<Vec<u8>>,
-    /// It applies only to records that meet this condition.
+    /// The reference applies only to records that meet this condition.
     pub(super) when: Condition,
     /// The conditions of earlier rules for the same columns, which take precedence.
     pub(super) unless: Vec<Condition>,
 }
 
-/// Slots, and the tuple that they must hold. Without slots it is always met.
+/// Slots, and the tuple that they must hold. A condition without slots is always met.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Condition {
     pub(super) slots: Vec<usize>,
     pub(super) values: Vec<u8>,
 }
 
-/// What tells an edge from all others, and what it must have.
+/// The slots that identify an edge, and the slots that must not be empty.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PlannedEdge {
     pub(super) same: Vec<usize>,
     pub(super) filled: Vec<usize>,
 }
 
-/// A column of ends that leads to what needs them.
+/// The slots of an end record: `by` refers to the record that needs ends, and `end` identifies the end.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PlannedEnd {
-    /// The number of the rule.
+    /// The index of the rule.
     pub rule: usize,
     pub(super) by: usize,
     pub(super) end: usize,
@@ -121,15 +121,15 @@ pub(super) struct PlannedEnd {
 /// How many ends the records of a class need.
 #[derive(Clone, Copy, Debug)]
 pub struct NeededEnds {
-    /// The number of the rule.
+    /// The index of the rule.
     pub rule: usize,
-    /// How many different ones.
+    /// The minimum number of distinct ends.
     pub least: u32,
-    /// The set that ends lead to: the class's key.
+    /// The set that the ends refer to: the class's key.
     pub set: SetId,
 }
 
-/// What is to be read from the records of one class.
+/// The columns and references to read from the records of one class.
 #[derive(Clone, Debug)]
 pub struct ClassPlan {
     pub(super) schema: ClassSchema,
@@ -146,7 +146,7 @@ pub struct ClassPlan {
     pub(super) undashed_sets: Arc<[SetId]>,
 }
 
-/// The cells of a record that matter, by slot. It is reused from record to record.
+/// The relevant cells of a record, indexed by slot. The vector is reused across records.
 pub type Slots<'r> = Vec<Option<Cell<'r>>>;
 
 impl ClassPlan {
@@ -171,7 +171,7 @@ impl ClassPlan {
         &self.schema
     }
 
-    /// Whether what the class refers to may be gone: it keeps history.
+    /// Whether the class stores history, so that the targets of its references may have been deleted.
     pub const fn may_dangle(&self) -> bool {
         self.may_dangle
     }
@@ -181,7 +181,7 @@ impl ClassPlan {
         &self.references
     }
 
-    /// Whether anything can be said of the class's records alone.
+    /// Whether the plan reads no column of the class.
     pub fn is_idle(&self) -> bool {
         self.slots.is_empty()
     }
@@ -196,7 +196,7 @@ impl ClassPlan {
         self.tracked.len()
     }
 
-    /// Takes the cells that matter out of a record.
+    /// Extracts a record's relevant cells into `slots`.
     pub fn cells<'r>(&self, record: &'r [u8], slots: &mut Slots<'r>) -> Result<(), Malformed> {
         slots.clear();
         slots.resize(self.slots.len(), None);
@@ -211,14 +211,14 @@ impl ClassPlan {
         Ok(())
     }
 
-    /// Appends what the cells of some slots say. Says false, and leaves `out` as it was, if one of them holds nothing
-    /// or stands in a blob.
+    /// Appends the normalised values of the given slots. Returns false and leaves `out` unchanged if one of the cells
+    /// is NULL or stored in a blob.
     pub(super) fn put_tuple(&self, of: &[usize], slots: &Slots<'_>, out: &mut Vec<u8>) -> Result<bool, Malformed> {
         let start = out.len();
         for at in of {
             let cell = slots.get(*at).copied().flatten();
             let whole = match (cell, self.slots.get(*at)) {
-                (Some(cell), Some(slot)) => slot.reading.put(&cell, out)?,
+                (Some(cell), Some(slot)) => slot.normaliser.put(&cell, out)?,
                 _ => false,
             };
             if !whole {
@@ -229,20 +229,20 @@ impl ClassPlan {
         Ok(true)
     }
 
-    /// Appends what others may refer to the record by, in a set of this class. Says false if it is empty.
+    /// Appends the record's values in one of this class's target sets. Returns false if a value is missing.
     pub fn put_set(&self, set: SetId, slots: &Slots<'_>, out: &mut Vec<u8>) -> Result<bool, Malformed> {
         let of = self.sets.iter().find(|(known, _)| *known == set);
         of.map_or(Ok(false), |(_, of)| self.put_tuple(of, slots, out))
     }
 
-    /// The slot of a column, made if there is none; nothing if the class lacks the column.
+    /// Returns a column's slot, creating it if necessary; `None` if the class lacks the column.
     pub(super) fn slot(&mut self, id: ColumnId) -> Option<usize> {
         if let Some(at) = self.slots.iter().position(|slot| slot.column == id) {
             return Some(at);
         }
         let column = self.schema.column(id)?;
         let is_array = column.source_type.ends_with("[]");
-        self.slots.push(Slot { column: id, reading: Reading::of(column), is_array });
+        self.slots.push(Slot { column: id, normaliser: ValueNormaliser::of(column), is_array });
         let at = self.slots.len() - 1;
         let place = id.0 as usize;
         if self.slot_of.len() <= place {
@@ -253,7 +253,7 @@ impl ClassPlan {
     }
 }
 
-/// What is known of the references of all classes.
+/// The references of all classes.
 #[derive(Clone, Debug)]
 pub struct ReferenceGraph {
     pub(super) plans: Vec<ClassPlan>,
@@ -274,7 +274,7 @@ impl ReferenceGraph {
         self.plans.get(*self.by_name.get(class)?)
     }
 
-    /// The position of a class, and that of a column among those that are tracked there.
+    /// The index of a class, and the index of a column among that class's tracked columns.
     pub fn tracked(&self, class: &str, column: &str) -> Option<(usize, usize)> {
         let at = *self.by_name.get(class)?;
         let plan = self.plans.get(at)?;
@@ -282,12 +282,12 @@ impl ReferenceGraph {
         Some((at, plan.tracked.iter().position(|(tracked, _)| *tracked == id)?))
     }
 
-    /// A set of targets.
+    /// The target set with this id.
     pub fn set(&self, id: SetId) -> Option<&TargetSet> {
         self.sets.get(id.at())
     }
 
-    /// The class of a set of targets.
+    /// The class name of a target set.
     pub fn class_of(&self, id: SetId) -> &str {
         if self.set(id).is_some_and(|set| set.spans_classes) {
             return "any class";
@@ -296,12 +296,12 @@ impl ReferenceGraph {
         plan.map_or("", |plan| plan.schema.name.as_str())
     }
 
-    /// Rules that apply to no class or column that is there, in words.
+    /// Descriptions of the rules that match no existing class or column.
     pub fn idle_rules(&self) -> &[String] {
         &self.idle_rules
     }
 
-    /// References that nothing can be said of, since the class that they lead to is not at hand: class and reference.
+    /// The (class, reference) names of references that can't be checked, because their target class is unavailable.
     pub fn unjudged(&self) -> &[(String, String)] {
         &self.unjudged
     }

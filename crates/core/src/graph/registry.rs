@@ -1,88 +1,88 @@
-//! What must be read before references can be followed: records that name types, and records that describe fields.
+//! Loads the metadata records needed to resolve references: the type registry and custom field definitions.
 //!
-//! Owns the taking in of these records. What a record lacks it lacks: a type without a name leads nowhere.
+//! Incomplete records are not errors: a type without a name has no target.
 
 use crate::codec::Malformed;
 use crate::record::{Cells, ClassSchema, ColumnId};
 
 use super::rules::{FieldsRule, RuleError, TypeRegistryRule};
-use super::said::{Reading, tuple_text};
+use super::said::{ValueNormaliser, tuple_text};
 use super::types::Template;
 
-/// A column of a class that is taken in.
+/// A column that is read from metadata records.
 #[derive(Clone, Copy, Debug)]
-struct Wanted {
+struct MetadataColumn {
     column: ColumnId,
-    reading: Reading,
+    normaliser: ValueNormaliser,
 }
 
-impl Wanted {
+impl MetadataColumn {
     fn of(schema: &ClassSchema, name: &str) -> Option<Self> {
         let column = schema.column_named(name)?;
-        Some(Self { column: column.id, reading: Reading::of(column) })
+        Some(Self { column: column.id, normaliser: ValueNormaliser::of(column) })
     }
 
-    /// What the column of a record says; nothing at all for NULL.
-    fn said(self, record: &[u8]) -> Result<Vec<u8>, Malformed> {
-        let mut said = Vec::new();
+    /// The column's normalised value in a record; empty for NULL.
+    fn key_value(self, record: &[u8]) -> Result<Vec<u8>, Malformed> {
+        let mut key_value = Vec::new();
         let mut cells = Cells::new(record);
         while let Some(cell) = cells.next_cell()? {
             if cell.column == self.column {
-                self.reading.put(&cell, &mut said)?;
+                self.normaliser.put(&cell, &mut key_value)?;
             }
         }
-        Ok(said)
+        Ok(key_value)
     }
 }
 
-/// The registry of types, as far as it was taken in.
+/// The entries of the type registry that have been read so far.
 #[derive(Clone, Debug)]
 pub(super) struct Registry {
     pub(super) class: usize,
-    key: Wanted,
-    places: Vec<Wanted>,
+    key: MetadataColumn,
+    placeholders: Vec<MetadataColumn>,
     template: Template,
-    /// Type as columns say it, its names joined by dots, and the class that these make.
+    /// For each type: its normalised key, its naming columns joined by dots, and the resulting class name.
     pub(super) types: Vec<(Vec<u8>, String, String)>,
 }
 
 impl Registry {
-    /// The registry in a class; nothing if the class lacks the columns.
+    /// Creates the registry for a class; `None` if the class lacks the required columns.
     pub(super) fn new(rule: &TypeRegistryRule, class: usize, schema: &ClassSchema) -> Result<Option<Self>, RuleError> {
         let template = Template::parse(&rule.name)?;
-        let places: Option<Vec<Wanted>> = template.places().map(|name| Wanted::of(schema, name)).collect();
-        let key = Wanted::of(schema, &rule.key);
-        let whole = key.zip(places);
-        Ok(whole.map(|(key, places)| Self { class, key, places, template, types: Vec::new() }))
+        let placeholders: Option<Vec<MetadataColumn>> = template.placeholders().map(|name| MetadataColumn::of(schema, name)).collect();
+        let key = MetadataColumn::of(schema, &rule.key);
+        let whole = key.zip(placeholders);
+        Ok(whole.map(|(key, placeholders)| Self { class, key, placeholders, template, types: Vec::new() }))
     }
 
     pub(super) fn take(&mut self, record: &[u8]) -> Result<(), Malformed> {
         let mut values = Vec::new();
-        for place in &self.places {
-            values.push(tuple_text(&place.said(record)?));
+        for place in &self.placeholders {
+            values.push(tuple_text(&place.key_value(record)?));
         }
         let name = self.template.fill(&values);
-        self.types.push((self.key.said(record)?, values.join("."), name));
+        self.types.push((self.key.key_value(record)?, values.join("."), name));
         Ok(())
     }
 }
 
-/// The fields that a class describes, as far as they were taken in.
+/// The custom field definitions that have been read so far from a class.
 #[derive(Clone, Debug)]
-pub(super) struct Described {
+pub(super) struct FieldDefinitions {
     pub(super) class: usize,
-    name: Wanted,
-    kind: Wanted,
-    r#type: Wanted,
+    name: MetadataColumn,
+    kind: MetadataColumn,
+    r#type: MetadataColumn,
     kinds: Vec<String>,
-    /// Name of a field, and the type of what it refers to.
+    /// Each field's name, and the type that it refers to.
     pub(super) fields: Vec<(String, Vec<u8>)>,
 }
 
-impl Described {
-    /// The fields that a class describes; nothing if it lacks the columns.
+impl FieldDefinitions {
+    /// Creates an empty list of definitions for a class; `None` if the class lacks the required columns.
     pub(super) fn new(rule: &FieldsRule, class: usize, schema: &ClassSchema) -> Option<Self> {
-        let wanted = |name: &str| Wanted::of(schema, name);
+        let wanted = |name: &str| MetadataColumn::of(schema, name);
         Some(Self {
             class,
             name: wanted(&rule.name)?,
@@ -94,10 +94,10 @@ impl Described {
     }
 
     pub(super) fn take(&mut self, record: &[u8]) -> Result<(), Malformed> {
-        let kind = tuple_text(&self.kind.said(record)?);
-        let of = self.r#type.said(record)?;
+        let kind = tuple_text(&self.kind.key_value(record)?);
+        let of = self.r#type.key_value(record)?;
         if self.kinds.contains(&kind) && !of.is_empty() {
-            self.fields.push((tuple_text(&self.name.said(record)?), of));
+            self.fields.push((tuple_text(&self.name.key_value(record)?), of));
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
-//! From what a record says to the key of the record that it leads to.
+//! Resolves a record's references to the keys of their targets.
 //!
-//! A reference and its target may hold one value in different forms. Here the value is put into the form of the target's
-//! column, as its source would have stored it, so that the key is the one that the target's tree has.
+//! A reference and its target may store the same value in different forms. The value is converted to the form in which
+//! the source would store it in the target's column, so that the key matches the key in the target's tree.
 
 use crate::codec::Malformed;
 use crate::id::BlobId;
@@ -10,11 +10,11 @@ use crate::record::{Cell, CellKind, Cells, ClassSchema, Codec, Column, ColumnId,
 use super::extract::{Lead, Scratch};
 use super::plan::{ClassPlan, ReferenceGraph, SetId, TargetSet};
 use super::resolved::{Kind, RecordName, Resolved, Target, Tuple};
-use super::said::{Said, Values};
+use super::said::{KeyValue, Values};
 
 impl ReferenceGraph {
-    /// The references of a record that lead somewhere. `large` holds the contents of its cells that refer to blobs, in
-    /// order. References of a class that is not known are none.
+    /// Returns a record's non-empty references. `large` holds the contents of its blob cells, in order. A record of an
+    /// unknown class has no references.
     pub fn references(&self, class: &str, record: &[u8], large: &[Vec<u8>]) -> Result<Vec<Resolved>, Malformed> {
         let Some(plan) = self.plan(class) else { return Ok(Vec::new()) };
         let blobs = blobs_of(record)?;
@@ -45,7 +45,7 @@ impl ReferenceGraph {
         Ok(found)
     }
 
-    /// The record that a tuple of a set means.
+    /// The record that a tuple of a target set identifies.
     fn target(&self, set: SetId, values: &[u8]) -> Result<Target, Malformed> {
         let (Some(set), none) = (self.set(set), Malformed::new("set of targets")) else {
             return Err(Malformed::new("set of targets"));
@@ -66,43 +66,43 @@ impl ReferenceGraph {
 
 /// The values as cells of the target's class.
 fn tuple_of(plan: &ClassPlan, set: &TargetSet, values: &[u8]) -> Tuple {
-    let said = set.columns.iter().zip(Values::new(values)).collect::<Vec<_>>();
-    Tuple { columns: set.columns.clone(), cells: put_cells(&plan.schema, &said) }
+    let key_values = set.columns.iter().zip(Values::new(values)).collect::<Vec<_>>();
+    Tuple { columns: set.columns.clone(), cells: put_cells(&plan.schema, &key_values) }
 }
 
-/// A record that holds these values and no others.
-pub(super) fn put_cells(schema: &ClassSchema, said: &[(&ColumnId, Said<'_>)]) -> Vec<u8> {
-    let mut ordered: Vec<_> = said.iter().filter_map(|(id, said)| Some((schema.column(**id)?, *said))).collect();
+/// Encodes a record that holds only these values.
+pub(super) fn put_cells(schema: &ClassSchema, key_values: &[(&ColumnId, KeyValue<'_>)]) -> Vec<u8> {
+    let mut ordered: Vec<_> = key_values.iter().filter_map(|(id, key_value)| Some((schema.column(**id)?, *key_value))).collect();
     ordered.sort_by_key(|(column, _)| column.id);
     let mut record = Vec::new();
     let mut previous = ColumnId(0);
-    for (column, said) in ordered {
-        let (kind, bytes) = stored(column, said);
+    for (column, key_value) in ordered {
+        let (kind, bytes) = stored(column, key_value);
         put_cell(&mut record, previous, Cell { column: column.id, kind, bytes: &bytes });
         previous = column.id;
     }
     record
 }
 
-/// How a column holds a value.
-fn stored(column: &Column, said: Said<'_>) -> (CellKind, Vec<u8>) {
+/// Encodes a value as the column would store it.
+fn stored(column: &Column, key_value: KeyValue<'_>) -> (CellKind, Vec<u8>) {
     let mut out = Vec::new();
     match column.codec {
         Codec::Dynamic => {
-            let text = said.text();
-            match said {
-                Said::Integer(value) if !has_text_affinity(&column.source_type) => DynamicValue::Integer(value),
-                Said::Bytes(bytes) => DynamicValue::Blob(bytes),
+            let text = key_value.text();
+            match key_value {
+                KeyValue::Integer(value) if !has_text_affinity(&column.source_type) => DynamicValue::Integer(value),
+                KeyValue::Bytes(bytes) => DynamicValue::Blob(bytes),
                 _ => DynamicValue::Text(&text),
             }
             .encode(&mut out);
         }
-        Codec::HexBytes => match said {
-            Said::Bytes(bytes) => out.extend_from_slice(bytes),
-            said => return (CellKind::Text, said.text()),
+        Codec::HexBytes => match key_value {
+            KeyValue::Bytes(bytes) => out.extend_from_slice(bytes),
+            key_value => return (CellKind::Text, key_value.text()),
         },
         codec => {
-            let text = padded(&column.source_type, said.text());
+            let text = padded(&column.source_type, key_value.text());
             if !codec.encode(&text, &mut out) {
                 return (CellKind::Text, text);
             }
@@ -111,13 +111,13 @@ fn stored(column: &Column, said: Said<'_>) -> (CellKind, Vec<u8>) {
     (CellKind::Canonical, out)
 }
 
-/// Whether an engine whose values have types of their own turns numbers in such a column into text.
+/// Whether a dynamically typed engine, such as SQLite, converts numbers in a column of this type to text.
 fn has_text_affinity(source_type: &str) -> bool {
     let declared = source_type.to_ascii_uppercase();
     !declared.contains("INT") && ["CHAR", "CLOB", "TEXT"].iter().any(|text| declared.contains(text))
 }
 
-/// Text as a column of fixed width holds it.
+/// Pads text to the width of a fixed-width column.
 fn padded(source_type: &str, mut text: Vec<u8>) -> Vec<u8> {
     let width = source_type.strip_prefix("character(").and_then(|rest| rest.strip_suffix(')'));
     if let Some(width) = width.and_then(|width| width.parse::<usize>().ok()) {

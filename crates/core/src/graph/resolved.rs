@@ -1,24 +1,24 @@
-//! References as they come out of a record: named, and led to a class as far as a record alone can tell.
+//! Resolved references: each has a name, and a target as far as the record alone determines it.
 
 use crate::record::ColumnId;
 
-/// What makes a reference.
+/// How a reference is defined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
-    /// The source declares it: a foreign key.
+    /// A foreign key that the source declares.
     Declared,
     /// A type column and an id column.
     Generic,
     /// A value within a document or an array.
     Embedded,
-    /// The name of a column.
+    /// A column naming convention.
     Conventional,
 }
 
-/// A record by its class and encoded key.
+/// Identifies a record by its class and encoded key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordName {
-    /// The class, as the source calls it.
+    /// The class name in the source.
     pub class: String,
     /// The key, as the class's [`KeyPlan`](crate::record::KeyPlan) encodes it.
     pub key: Vec<u8>,
@@ -29,28 +29,28 @@ pub struct RecordName {
 pub struct Tuple {
     /// The columns, in the order of the reference.
     pub columns: Vec<ColumnId>,
-    /// A record of the target's class that holds these cells and no others: `field_values` reads it, and a `KeyPlan`
-    /// makes its key.
+    /// A record of the target's class that holds only these cells. `field_values` reads it, and a `KeyPlan` computes
+    /// its key.
     pub cells: Vec<u8>,
 }
 
-/// Where a reference leads.
+/// The target of a reference.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Target {
-    /// To the record with this key.
+    /// The record with this key.
     Record(RecordName),
-    /// To the record that has these values in columns which are not its class's key, but unique.
+    /// The record that has these values in unique columns other than its class's key.
     Unique {
         /// The class.
         class: String,
         /// The values.
         values: Tuple,
     },
-    /// To the record with this encoded key, in whichever class with a text key has it.
+    /// The record with this encoded key, in any class that has a text key.
     AnyClass(Vec<u8>),
-    /// To a class that is not among the schemas: what it names, as far as that is known.
+    /// A class that is not among the schemas.
     NoClass {
-        /// The class, or the type as the record gives it.
+        /// The class name if it is known, otherwise the type as the record stores it.
         named: String,
     },
     /// A type without an id, or an id without a type.
@@ -60,16 +60,16 @@ pub enum Target {
 /// One reference of a record.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Resolved {
-    /// The constraint's name, or what the rule calls it.
+    /// The name of the constraint, or the name that the rule gives.
     pub name: String,
-    /// What makes it a reference.
+    /// How the reference is defined.
     pub kind: Kind,
     /// The referring columns.
     pub columns: Vec<ColumnId>,
-    /// Whether it leads to the record's owner.
+    /// Whether the target is the record's owner.
     pub owner: bool,
-    /// Whether the referring columns may be empty: where references go round in a circle, it is broken here.
+    /// Whether the referring columns may be empty. Reference cycles are broken at such references.
     pub optional: bool,
-    /// Where it leads.
+    /// The target.
     pub target: Target,
 }

@@ -1,14 +1,14 @@
-//! Rules: what a person who knows the product says about its references, beside what the source declares.
+//! Rules that describe a product's references, in addition to those that the source declares.
 //!
-//! Owns the shape of the `[references]` section of a profile, nothing else: it resolves no name and reads no record.
-//! Whatever is left out is empty, and what is not known here is refused.
+//! This module only defines the `[references]` section of a profile. It resolves no names and reads no records. Omitted
+//! fields default to empty, and unknown fields are rejected.
 //!
 //! ```toml
 //! [references.types]                                # the registry: records that name the types of generic references
 //! class = "django_content_type"
 //! key = "id"
-//! name = "{app_label}_{model}"                      # columns of the registry in braces give the class
-//! overrides = { "users.user" = "auth_user" }        # by the values of these columns, joined by dots
+//! name = "{app_label}_{model}"                      # class name template, with registry columns in braces
+//! overrides = { "users.user" = "auth_user" }        # keyed by the values of these columns, joined by dots
 //!
 //! [[references.generic]]
 //! class = "dcim_cabletermination"
@@ -19,10 +19,10 @@
 //! class = "dcim_cablepath"
 //! column = "path"
 //! path = "[*][*]"
-//! holds = "typed"                                   # texts such as `39:1`
+//! holds = "typed"                                   # strings such as `39:1`
 //!
 //! [[references.embedded]]
-//! class = "*"                                       # wherever there is such a column
+//! class = "*"                                       # every class that has this column
 //! column = "custom_field_data"
 //! [references.embedded.holds.fields]
 //! class = "extras_customfield"
@@ -33,13 +33,13 @@
 //!
 //! [[references.conventional]]
 //! class = "glpi_*"
-//! column = "*_id"                                   # what the star stands for goes into the target's star
+//! column = "*_id"                                   # the text that `*` matches replaces the target's `*`
 //! target = "glpi_*"
 //! none = "0"
 //! ```
 //!
-//! Classes are named as on the command line: the schema may be left out where the rest is unique. A `class` may be a
-//! pattern in which `*` stands for any text.
+//! Classes are named as on the command line: the schema may be omitted if the rest is unique. A `class` may be a
+//! pattern in which `*` matches any text.
 
 use std::collections::BTreeMap;
 
@@ -47,10 +47,10 @@ use serde::{Deserialize, Serialize};
 
 use super::types::Template;
 
-/// As the target class of a reference: whichever class has the key. For sources whose ids are unique across classes.
+/// A target class that means any class that has the key. For sources whose ids are unique across classes.
 pub const ANY_CLASS: &str = "*";
 
-/// What is known of the references of one product.
+/// The reference rules of one product.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReferenceRules {
@@ -63,10 +63,10 @@ pub struct ReferenceRules {
     /// References within JSON documents and arrays.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub embedded: Vec<EmbeddedRule>,
-    /// References that only the names of columns tell of.
+    /// References that are implied only by column names.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conventional: Vec<ConventionalRule>,
-    /// Which records belong to which others, and are nothing without them.
+    /// Records that are owned by other records and are meaningless without them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub owners: Vec<OwnerRule>,
     /// Classes whose records are edges.
@@ -75,7 +75,7 @@ pub struct ReferenceRules {
     /// Classes whose records need a number of ends in another class.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ends: Vec<EndsRule>,
-    /// Patterns of classes that keep history: what they refer to may be gone.
+    /// Patterns of classes that store history, so that the targets of their references may have been deleted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub may_dangle: Vec<String>,
 }
@@ -94,22 +94,22 @@ impl ReferenceRules {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TypeRegistryRule {
-    /// The class. Empty where type columns hold names instead, see [`GenericRule::names`].
+    /// The class. Empty if type columns hold names instead of keys; see [`GenericRule::names`].
     pub class: String,
-    /// The column whose value stands in type columns.
+    /// The column whose values are stored in type columns.
     pub key: String,
-    /// How a type becomes the name of a class: columns of the registry in braces.
+    /// The template for a type's class name, with registry columns in braces.
     pub name: String,
-    /// Types whose class is called otherwise, by the values of the columns in `name`, joined by dots. An empty class
-    /// means that references to the type are not judged.
+    /// Class names that don't follow the template, keyed by the values of the columns in `name`, joined by dots. An
+    /// empty class name means that references to the type are not checked.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub overrides: BTreeMap<String, String>,
 }
 
 impl TypeRegistryRule {
-    /// The columns that name a type; none if the template is no template.
+    /// The columns that name a type; empty if the template is invalid.
     pub fn naming_columns(&self) -> Vec<String> {
-        Template::parse(&self.name).map(|name| name.places().map(str::to_owned).collect()).unwrap_or_default()
+        Template::parse(&self.name).map(|name| name.placeholders().map(str::to_owned).collect()).unwrap_or_default()
     }
 }
 
@@ -123,11 +123,11 @@ pub struct GenericRule {
     pub r#type: String,
     /// The column that holds the target's key.
     pub id: String,
-    /// What to call the reference; else the columns.
+    /// The name of the reference. Defaults to the column names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Where type columns hold names and no registry's keys: how such a name becomes that of a class, with `{}` for the
-    /// name. The registry's `overrides` apply.
+    /// For type columns that hold names instead of registry keys: the template for the class name, with `{}` for the
+    /// stored name. The registry's `overrides` apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub names: Option<String>,
     /// The id that means that there is no target.
@@ -142,17 +142,17 @@ pub struct GenericRule {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EmbeddedRule {
-    /// The class, or a pattern of classes; those without the column are passed over.
+    /// The class, or a pattern of classes. Classes without the column are skipped.
     pub class: String,
     /// The column that holds the document.
     pub column: String,
-    /// The way through the document: `[*]` any element, `[2]` the third, `.name` one member, `.*` any member. Nothing
-    /// stands for the document itself.
+    /// The path into the document: `[*]` any element, `[2]` the third, `.name` one member, `.*` any member. An empty
+    /// path selects the document itself.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub path: String,
-    /// What stands at the end of the way.
+    /// The kind of value that the path selects.
     pub holds: Holds,
-    /// What to call the reference; else column and path.
+    /// The name of the reference. Defaults to the column and path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Applies only to records whose columns have these values.
@@ -160,11 +160,11 @@ pub struct EmbeddedRule {
     pub when: BTreeMap<String, String>,
 }
 
-/// What stands at the end of a way through a document.
+/// The kind of value that a path selects in a document.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Holds {
-    /// The text `type:id`, its type a key of the registry.
+    /// A `type:id` string, whose type is a key of the registry.
     Typed,
     /// The key of a record of this class, or of [`ANY_CLASS`].
     Key(String),
@@ -190,17 +190,17 @@ pub struct ValueRule {
 pub struct FieldsRule {
     /// The class.
     pub class: String,
-    /// Its column with a member's name.
+    /// The column that holds a member's name.
     pub name: String,
-    /// Its column with the kind of member.
+    /// The column that holds a member's kind.
     pub kind: String,
-    /// The kinds whose values are keys, one or a list of them.
+    /// The kinds whose values are a key or a list of keys.
     pub kinds: Vec<String>,
-    /// Its column with the type that the keys are of, a key of the registry.
+    /// The column that holds the type of the referenced records, as a key of the registry.
     pub r#type: String,
 }
 
-/// A reference that nothing declares.
+/// A reference that the source does not declare.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConventionalRule {
@@ -208,15 +208,15 @@ pub struct ConventionalRule {
     pub class: String,
     /// The column, or a pattern of columns with one `*`.
     pub column: String,
-    /// The class referred to; a `*` is what that of `column` stood for.
+    /// The target class. A `*` is replaced by the text that the `*` in `column` matched.
     pub target: String,
-    /// The column referred to; else the key of the target.
+    /// The target column. Defaults to the target's key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_column: Option<String>,
     /// The value that means that there is no target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub none: Option<String>,
-    /// What to call the reference; else the column.
+    /// The name of the reference. Defaults to the column name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Applies only to records whose columns have these values.
@@ -224,15 +224,15 @@ pub struct ConventionalRule {
     pub when: BTreeMap<String, String>,
 }
 
-/// Records that belong to others: restored with them, and orphans without them.
+/// Owned records, which are restored with their owner and are orphans without it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OwnerRule {
     /// The class, or a pattern of classes.
     pub class: String,
-    /// A column of the reference that leads to the owner.
+    /// A column of the reference to the owner.
     pub by: String,
-    /// Whether every record has one: then a record whose column is empty is an orphan, too.
+    /// Whether every record must have an owner. If so, a record whose column is empty is also an orphan.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub required: bool,
 }
@@ -243,15 +243,16 @@ pub struct OwnerRule {
 pub struct EdgeRule {
     /// The class, or a pattern of classes.
     pub class: String,
-    /// The columns that tell one edge from all others; two records with the same are duplicates. Empty: not judged.
+    /// The columns that identify an edge. Records with equal values are duplicates. If empty, duplicates are not
+    /// checked.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub same: Vec<String>,
-    /// The columns that must hold something.
+    /// The columns that must not be empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub filled: Vec<String>,
 }
 
-/// A class whose records have their ends in another class, as cables have.
+/// A class whose records have their ends in another class, such as cables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct EndsRule {
@@ -259,24 +260,24 @@ pub struct EndsRule {
     pub class: String,
     /// The class of the ends.
     pub of: String,
-    /// The column there that leads to the record.
+    /// The column of `of` that refers to the record.
     pub by: String,
-    /// The column there that tells one end from the other.
+    /// The column of `of` that distinguishes the ends.
     pub end: String,
-    /// How many different ends there must be.
+    /// The minimum number of distinct ends.
     pub least: u32,
 }
 
-/// A rule that can't be followed, whatever the source.
+/// A rule that is invalid for every source.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
-    /// A path has a step that means nothing.
+    /// A path has an invalid step.
     #[error("the path {path} can't be followed")]
     Path {
         /// The path.
         path: String,
     },
-    /// The name of a class has braces that don't close, or lacks them.
+    /// A class name template has unclosed braces, or no braces.
     #[error("{template} is not a valid class name template: braces must contain a column name or be empty")]
     Template {
         /// The template.

@@ -1,12 +1,12 @@
-//! What a value says, whatever form it is held in: the form in which a reference meets its target.
+//! Normalised key values, in which a reference is compared with its target regardless of column types.
 //!
-//! `5`, `'5'` and `5.0` are one key to whoever follows a reference by hand, and so is a UUID as text. Values of several
-//! columns make a tuple. A tuple keeps what it needs to become cells of the target again; only its digest leaves out
-//! what an engine would not compare.
+//! `5`, `'5'` and `5.0` are the same key, and so are a UUID and its text. The values of several columns form a tuple. A
+//! tuple keeps enough information to be converted back into cells of the target. Only its digest omits the differences
+//! that the engine ignores in comparisons.
 //!
 //! ```text
-//! 01 i64                     a whole number        02 16 bytes           a UUID
-//! 03 varint(length) bytes    text                  04 varint(length) bytes   text compared without case
+//! 01 i64                     an integer            02 16 bytes           a UUID
+//! 03 varint(length) bytes    text                  04 varint(length) bytes   case-insensitive text
 //! 05 varint(length) bytes    bytes
 //! ```
 
@@ -17,42 +17,43 @@ use siphasher::sip::SipHasher13;
 use crate::codec::{Malformed, Reader, put_bytes};
 use crate::record::{Cell, CellKind, Codec, Column, DynamicValue, parse_integer, parse_uuid};
 
-/// How the values of a column are to be read.
+/// Normalises the values of one column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Reading {
+pub(super) struct ValueNormaliser {
     codec: Codec,
-    habit: Habit,
+    comparison: Comparison,
 }
 
-/// What an engine leaves out when it compares values of a type.
+/// The differences that an engine ignores when it compares values of a type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Habit {
-    /// Nothing.
+enum Comparison {
+    /// No differences.
     Exact,
-    /// The case of letters.
+    /// Letter case.
     Case,
-    /// Spaces at the end.
+    /// Trailing spaces.
     Padding,
-    /// How many digits a fraction is written with.
+    /// Trailing zeros of a fraction.
     Fraction,
 }
 
-impl Reading {
-    /// How the values of a column are to be read.
+impl ValueNormaliser {
+    /// Returns the normaliser for a column.
     pub(super) fn of(column: &Column) -> Self {
         let declared = column.source_type.to_ascii_lowercase();
         let starts = |beginnings: &[&str]| beginnings.iter().any(|beginning| declared.starts_with(beginning));
-        let habit = match column.codec {
-            Codec::Dynamic => Habit::Exact,
-            _ if declared.ends_with("citext") => Habit::Case,
-            _ if starts(&["character(", "bpchar", "char("]) => Habit::Padding,
-            _ if starts(&["numeric", "decimal", "double", "real"]) => Habit::Fraction,
-            _ => Habit::Exact,
+        let comparison = match column.codec {
+            Codec::Dynamic => Comparison::Exact,
+            _ if declared.ends_with("citext") => Comparison::Case,
+            _ if starts(&["character(", "bpchar", "char("]) => Comparison::Padding,
+            _ if starts(&["numeric", "decimal", "double", "real"]) => Comparison::Fraction,
+            _ => Comparison::Exact,
         };
-        Self { codec: column.codec, habit }
+        Self { codec: column.codec, comparison }
     }
 
-    /// Appends what a cell says. Says false, and appends nothing, where it stands in a blob: no key does.
+    /// Appends a cell's normalised value. Returns false and appends nothing for a blob cell, since keys are never
+    /// blobs.
     pub(super) fn put(self, cell: &Cell<'_>, out: &mut Vec<u8>) -> Result<bool, Malformed> {
         match (cell.kind, self.codec) {
             (CellKind::Blob | CellKind::TextBlob, _) => return Ok(false),
@@ -73,7 +74,7 @@ impl Reading {
         Ok(true)
     }
 
-    /// The text of a document that a cell holds in itself.
+    /// The text of a document that is stored inline in a cell.
     pub(super) fn document<'c>(self, cell: &Cell<'c>) -> Result<&'c [u8], Malformed> {
         if self.codec != Codec::Dynamic || cell.kind == CellKind::Text {
             return Ok(cell.bytes);
@@ -85,16 +86,16 @@ impl Reading {
     }
 
     fn put_text(self, out: &mut Vec<u8>, text: &[u8]) {
-        match self.habit {
-            Habit::Exact => put_text(out, text),
-            Habit::Case => put_tagged(out, 4, text),
-            Habit::Padding => put_text(out, text.trim_ascii_end()),
-            Habit::Fraction => put_text(out, without_zeros(text)),
+        match self.comparison {
+            Comparison::Exact => put_text(out, text),
+            Comparison::Case => put_tagged(out, 4, text),
+            Comparison::Padding => put_text(out, text.trim_ascii_end()),
+            Comparison::Fraction => put_text(out, without_zeros(text)),
         }
     }
 }
 
-/// A decimal number without zeros at the end of its fraction.
+/// Removes trailing zeros from the fraction of a decimal number.
 fn without_zeros(text: &[u8]) -> &[u8] {
     let has_fraction = text.contains(&b'.') && !text.contains(&b'e');
     let end = |zero: u8| move |byte: &u8| *byte != zero;
@@ -106,7 +107,7 @@ fn without_zeros(text: &[u8]) -> &[u8] {
     kept.strip_suffix(b".").unwrap_or(kept)
 }
 
-/// Appends what a text says.
+/// Appends the normalised value of a text.
 pub(super) fn put_text(out: &mut Vec<u8>, text: &[u8]) {
     if let Some(number) = parse_integer(text) {
         put_integer(out, number);
@@ -117,7 +118,7 @@ pub(super) fn put_text(out: &mut Vec<u8>, text: &[u8]) {
     }
 }
 
-/// Appends what a whole number says.
+/// Appends the normalised value of an integer.
 pub(super) fn put_integer(out: &mut Vec<u8>, value: i64) {
     out.push(1);
     out.extend_from_slice(&value.to_be_bytes());
@@ -142,31 +143,31 @@ fn put_dynamic(out: &mut Vec<u8>, value: DynamicValue<'_>) {
     }
 }
 
-/// A double as text; one without a fraction as a whole number.
+/// Formats a double as text, as an integer if it has no fraction.
 fn number_text(value: f64) -> String {
     if value.fract() == 0.0 && value.abs() < 1e15 { format!("{value:.0}") } else { format!("{value:?}") }
 }
 
 /// One value of a tuple.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Said<'a> {
-    /// A whole number.
+pub(super) enum KeyValue<'a> {
+    /// An integer.
     Integer(i64),
     /// A UUID.
     Uuid([u8; 16]),
-    /// Text, and whether letters are compared without case.
+    /// Text, and whether it is compared case-insensitively.
     Text(&'a [u8], bool),
     /// Bytes.
     Bytes(&'a [u8]),
 }
 
-impl Said<'_> {
+impl KeyValue<'_> {
     /// The value as a source would write it.
     pub(super) fn text(&self) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
             Self::Integer(value) => out.extend_from_slice(value.to_string().as_bytes()),
-            // Sixteen bytes are a UUID.
+            // Any sixteen bytes are a valid UUID, so this can't fail.
             Self::Uuid(uuid) => drop(Codec::Uuid.decode(uuid, &mut out)),
             Self::Text(text, _) => out.extend_from_slice(text),
             Self::Bytes(bytes) => drop(Codec::HexBytes.decode(bytes, &mut out)),
@@ -175,61 +176,60 @@ impl Said<'_> {
     }
 }
 
-/// A walk over the values of a tuple.
+/// An iterator over the values of a tuple.
 pub(super) struct Values<'a>(Reader<'a>);
 
 impl<'a> Values<'a> {
-    /// A walk from the first value on.
+    /// Starts at the first value.
     pub(super) const fn new(tuple: &'a [u8]) -> Self {
         Self(Reader::new(tuple, "tuple"))
     }
 
-    fn next_value(&mut self) -> Result<Option<Said<'a>>, Malformed> {
+    fn next_value(&mut self) -> Result<Option<KeyValue<'a>>, Malformed> {
         let reader = &mut self.0;
         if reader.is_empty() {
             return Ok(None);
         }
         Ok(Some(match reader.u8()? {
-            1 => Said::Integer(i64::from_be_bytes(reader.array()?)),
-            2 => Said::Uuid(reader.array()?),
-            3 => Said::Text(reader.bytes()?, false),
-            4 => Said::Text(reader.bytes()?, true),
-            5 => Said::Bytes(reader.bytes()?),
+            1 => KeyValue::Integer(i64::from_be_bytes(reader.array()?)),
+            2 => KeyValue::Uuid(reader.array()?),
+            3 => KeyValue::Text(reader.bytes()?, false),
+            4 => KeyValue::Text(reader.bytes()?, true),
+            5 => KeyValue::Bytes(reader.bytes()?),
             _ => return Err(reader.malformed()),
         }))
     }
 }
 
 impl<'a> Iterator for Values<'a> {
-    type Item = Said<'a>;
+    type Item = KeyValue<'a>;
 
-    /// Tuples are made here and nowhere else, so one that is malformed merely ends.
-    fn next(&mut self) -> Option<Said<'a>> {
+    /// Only this module creates tuples, so a malformed tuple just ends the iteration.
+    fn next(&mut self) -> Option<KeyValue<'a>> {
         self.next_value().ok().flatten()
     }
 }
 
-/// A tuple of one UUID as the text of its 32 digits; any other tuple unchanged.
+/// Converts a tuple of one UUID to the text of its 32 digits. Returns any other tuple unchanged.
 pub(super) fn undashed(tuple: &[u8]) -> Vec<u8> {
-    let Some(Said::Uuid(uuid)) = Values::new(tuple).next() else { return tuple.to_vec() };
+    let Some(KeyValue::Uuid(uuid)) = Values::new(tuple).next() else { return tuple.to_vec() };
     let mut digits = Vec::new();
     put_text(&mut digits, hex::encode(uuid).as_bytes());
     digits
 }
 
-/// The values of a tuple as people read them, joined by commas.
+/// Formats the values of a tuple for display, joined by commas.
 pub fn tuple_text(tuple: &[u8]) -> String {
-    let texts = Values::new(tuple).map(|said| String::from_utf8_lossy(&said.text()).into_owned());
+    let texts = Values::new(tuple).map(|key_value| String::from_utf8_lossy(&key_value.text()).into_owned());
     texts.collect::<Vec<_>>().join(",")
 }
 
-/// The key under which tuples of one run are digested. It should be drawn at random: who knows it can make tuples that
-/// meet.
+/// The key for the tuple digests of one run. It should be random, because anyone who knows it can construct collisions.
 #[derive(Clone, Copy, Debug)]
 pub struct TupleKey(pub [u8; 16]);
 
 impl TupleKey {
-    /// A digest over bytes that are no tuple.
+    /// The digest of bytes that are not a tuple.
     pub fn digest_bytes(&self, domain: u64, bytes: &[u8]) -> u64 {
         let mut hasher = SipHasher13::new_with_key(&self.0);
         hasher.write(&domain.to_be_bytes());
@@ -237,12 +237,12 @@ impl TupleKey {
         hasher.finish()
     }
 
-    /// A digest over a tuple, within a domain of its own: equal tuples have equal digests.
+    /// The digest of a tuple within `domain`. Equal tuples have equal digests.
     pub fn digest(&self, domain: u64, tuple: &[u8]) -> u64 {
-        if Values::new(tuple).any(|said| matches!(said, Said::Text(_, true))) {
+        if Values::new(tuple).any(|key_value| matches!(key_value, KeyValue::Text(_, true))) {
             let mut folded = Vec::new();
-            for said in Values::new(tuple) {
-                put_text(&mut folded, String::from_utf8_lossy(&said.text()).to_lowercase().as_bytes());
+            for key_value in Values::new(tuple) {
+                put_text(&mut folded, String::from_utf8_lossy(&key_value.text()).to_lowercase().as_bytes());
             }
             self.digest_bytes(domain, &folded)
         } else {

@@ -1,4 +1,4 @@
-//! What the graph makes of schemas, rules and records. Sources are tables in memory.
+//! Tests the reference graph with in-memory schemas, rules and records.
 
 use super::rules::{
     ConventionalRule, EmbeddedRule, FieldsRule, GenericRule, Holds, OwnerRule, ReferenceRules, RuleError,
@@ -7,7 +7,7 @@ use super::rules::{
 use super::*;
 use crate::record::{Cell, CellKind, ClassSchema, Codec, Column, ColumnId, DynamicValue, KeyPlan, KeySpec, Reference};
 
-/// A class: columns as `name type`, a star before those of the key, a question mark behind what may be empty.
+/// Builds a class from `name type` columns. A leading `*` marks a key column, and a trailing `?` a nullable one.
 fn class(name: &str, columns: &[&str]) -> ClassSchema {
     let column = |(at, text): (usize, &&str)| {
         let (name, rest) = text.trim_start_matches('*').split_once(' ').unwrap();
@@ -43,7 +43,7 @@ fn refers(mut schema: ClassSchema, columns: &[&str], to: &str, target_columns: &
     schema
 }
 
-/// A record from texts; `-` is NULL. Of columns with types of their own, whole numbers are numbers.
+/// Builds a record from texts; `-` is NULL. In dynamically typed columns, integers are stored as numbers.
 fn record(schema: &ClassSchema, values: &[&str]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut previous = ColumnId(0);
@@ -96,7 +96,7 @@ fn to(name: &str, target: RecordName) -> (String, Target) {
 }
 
 #[test]
-fn declared_references_lead_to_keys_in_the_form_of_the_target() {
+fn declared_references_resolve_to_keys_in_the_targets_encoding() {
     let site = class("public.site", &["*id bigint", "code character(4)", "region bigint"]);
     let part = class("public.part", &["*code character(4)", "*number bigint"]);
     let device = class("public.device", &["*id uuid", "site bigint?", "code text?", "number text?"]);
@@ -111,12 +111,12 @@ fn declared_references_lead_to_keys_in_the_form_of_the_target() {
     let Target::Unique { class, values } = &found[2].1 else { panic!("{found:?}") };
     assert_eq!((class.as_str(), &values.columns), ("public.site", &vec![ColumnId(2)]));
     assert_eq!(values.cells, record(&site, &["-", "DE  ", "-"]));
-    // MATCH SIMPLE: one NULL, and nothing is referred to.
+    // MATCH SIMPLE: a reference with a NULL column has no target.
     assert_eq!(targets(&graph, &device, &[id, "-", "DE", "-"]).len(), 1);
 }
 
 #[test]
-fn values_with_types_of_their_own_lead_as_their_engine_converts_them() {
+fn dynamically_typed_values_follow_the_engines_conversions() {
     let a = class("a", &["*id INTEGER"]);
     let b = class("b", &["*id TEXT"]);
     let c = class("c", &["*id INTEGER", "a TEXT?", "b INTEGER?"]);
@@ -128,7 +128,7 @@ fn values_with_types_of_their_own_lead_as_their_engine_converts_them() {
     assert_eq!(&name.key[..1], &[0x30], "a number is text in a column of texts");
 }
 
-/// A CMDB like `NetBox` in small: types by number, tags by type and id, cable paths, custom fields.
+/// A small CMDB like `NetBox`: numbered types, tags by type and id, cable paths, custom fields.
 fn django() -> (Vec<ClassSchema>, ReferenceRules) {
     let types = class("public.django_content_type", &["*id integer", "app_label text", "model text"]);
     let fields = class("public.extras_customfield", &["*id bigint", "name text", "type text", "related integer?"]);
@@ -195,7 +195,7 @@ const TYPES: [(&str, &[&str]); 4] = [
 ];
 
 #[test]
-fn generic_references_lead_by_the_registry_and_its_overrides() {
+fn generic_references_resolve_through_the_registry_and_its_overrides() {
     let (schemas, rules) = django();
     let graph = graph(&schemas, &rules, &TYPES);
     let (site, user, tag) = (&schemas[2], &schemas[3], &schemas[4]);
@@ -213,7 +213,7 @@ fn generic_references_lead_by_the_registry_and_its_overrides() {
 }
 
 #[test]
-fn documents_are_looked_into() {
+fn references_inside_documents_are_resolved() {
     let (schemas, rules) = django();
     let fields: [(&str, &[&str]); 2] = [
         ("public.extras_customfield", &["1", "home", "object", "3"]),
@@ -260,7 +260,7 @@ fn a_uuid_in_a_document_finds_a_key_without_dashes() {
 }
 
 #[test]
-fn conventions_fill_the_star_and_leave_declared_references_alone() {
+fn conventions_substitute_the_star_and_skip_declared_references() {
     let state = class("glpi_states", &["*id integer"]);
     let place = class("glpi_places", &["*id integer"]);
     let item = class("glpi_items", &["*id integer", "states_id integer", "places_id integer", "other_id integer"]);
@@ -280,7 +280,7 @@ fn conventions_fill_the_star_and_leave_declared_references_alone() {
 }
 
 #[test]
-fn types_may_be_names_themselves() {
+fn type_columns_may_hold_class_names() {
     let device = class("device", &["*id INTEGER"]);
     let relation = class("relation", &["*from_class TEXT", "*from_id INTEGER"]);
     let generic = GenericRule {
@@ -298,7 +298,7 @@ fn types_may_be_names_themselves() {
 }
 
 #[test]
-fn rules_that_apply_to_nothing_are_told_and_impossible_ones_refused() {
+fn unused_rules_are_reported_and_invalid_rules_rejected() {
     let (schemas, mut rules) = django();
     rules.owners.push(OwnerRule { class: "dcim_device".into(), by: "site_id".into(), required: true });
     let built = graph(&schemas[..3], &rules, &TYPES);
@@ -323,7 +323,7 @@ fn rules_are_read_strictly() {
 }
 
 #[test]
-fn equal_values_have_equal_digests_whatever_holds_them() {
+fn equal_values_have_equal_digests_across_column_types() {
     let tuple = |source_type: &str, value: &str| {
         let schema = class("t", &[&format!("*v {source_type}")]);
         let of = refers(class("r", &[&format!("*v {source_type}")]), &["v"], "t", &["v"]);
@@ -346,8 +346,8 @@ fn equal_values_have_equal_digests_whatever_holds_them() {
     assert_ne!(tuple("text", "5.00"), tuple("text", "5"));
 }
 
-/// What leads to a record, by class and reference, and whether it belongs to it.
-fn leading_to(graph: &ReferenceGraph, schema: &ClassSchema, values: &[&str]) -> Vec<(String, String, bool)> {
+/// The references to a record: the class, the reference's name, and whether the record owns the referring records.
+fn references_to(graph: &ReferenceGraph, schema: &ClassSchema, values: &[&str]) -> Vec<(String, String, bool)> {
     let found = graph.incoming(&schema.name, &record(schema, values)).unwrap();
     found.into_iter().map(|found| (found.class, found.reference, found.belongs)).collect()
 }
@@ -363,21 +363,21 @@ fn a_record_is_referred_to_by_declared_keys_and_by_type_and_id() {
     let generic = GenericRule { names: Some("{}".into()), ..generic };
     let mut rules = ReferenceRules { generic: vec![generic], ..ReferenceRules::default() };
     let schemas = [&device, &port, &log, &tag].map(Clone::clone);
-    let told = |class: &str, reference: &str, belongs| (class.to_owned(), reference.to_owned(), belongs);
+    let expected = |class: &str, reference: &str, belongs| (class.to_owned(), reference.to_owned(), belongs);
 
-    // Where no rule names an owner, what can't be without the record belongs to it.
-    let found = leading_to(&graph(&schemas, &rules, &[]), &device, &["7", "core"]);
+    // Without an owner rule, a non-nullable declared reference implies ownership.
+    let found = references_to(&graph(&schemas, &rules, &[]), &device, &["7", "core"]);
     let by_type = |found: &[(String, String, bool)]| found.iter().find(|(class, ..)| class == "tag").unwrap().clone();
     let name = by_type(&found).1;
-    assert_eq!(found, [told("port", "device_fk", true), told("log", "device_fk", false), told("tag", &name, false)]);
+    assert_eq!(found, [expected("port", "device_fk", true), expected("log", "device_fk", false), expected("tag", &name, false)]);
 
-    // Where one does, it alone says what belongs.
+    // If a class has an owner rule, that rule alone decides ownership.
     rules.owners.push(OwnerRule { class: "tag".into(), by: "object".into(), ..OwnerRule::default() });
     rules.owners.push(OwnerRule { class: "log".into(), by: "device".into(), ..OwnerRule::default() });
-    let found = leading_to(&graph(&schemas, &rules, &[]), &device, &["7", "core"]);
-    assert_eq!(found, [told("port", "device_fk", true), told("log", "device_fk", true), told("tag", &name, true)]);
+    let found = references_to(&graph(&schemas, &rules, &[]), &device, &["7", "core"]);
+    assert_eq!(found, [expected("port", "device_fk", true), expected("log", "device_fk", true), expected("tag", &name, true)]);
 
-    // The values are those that such a record holds.
+    // The values equal those that a referring record holds.
     let all = graph(&schemas, &rules, &[]).incoming("device", &record(&device, &["7", "core"])).unwrap();
     let tagged = all.iter().find(|found| found.class == "tag").unwrap();
     let held: Vec<_> = crate::record::Cells::new(&tagged.values.cells).map(Result::unwrap).collect();
@@ -385,9 +385,9 @@ fn a_record_is_referred_to_by_declared_keys_and_by_type_and_id() {
     let there: Vec<_> = crate::record::Cells::new(&there).map(Result::unwrap).collect();
     assert_eq!(held, there[1..]);
 
-    // History keeps what is gone: nothing of it belongs to anything.
+    // A history class may refer to deleted records, so its records have no owner.
     rules.owners.clear();
     rules.may_dangle.push("port".into());
-    let found = leading_to(&graph(&schemas, &rules, &[]), &device, &["7", "core"]);
+    let found = references_to(&graph(&schemas, &rules, &[]), &device, &["7", "core"]);
     assert!(found.iter().all(|(_, _, belongs)| !belongs), "{found:?}");
 }

@@ -1,6 +1,6 @@
-//! Types of generic references: how they become classes.
+//! Maps the types of generic references to classes.
 //!
-//! Owns the template of a class's name and the map from a type, as a record holds it, to where it leads.
+//! Defines the class name template, and the map from a type, as a record stores it, to its target.
 
 use std::collections::BTreeMap;
 
@@ -9,48 +9,48 @@ use super::plan::SetId;
 use super::rules::RuleError;
 use super::said::put_text;
 
-/// Where a type leads.
+/// The target of a type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum TypeLead {
-    /// To the key of a class.
+pub(super) enum TypeTarget {
+    /// The key of a class.
     Set(SetId),
-    /// To a class that is there and can't be judged, or that is not to be.
+    /// A class that exists but can't be checked, or that the rules exclude from checking.
     Elsewhere,
-    /// To a class that is not there: its name.
+    /// The name of a class that does not exist.
     NoClass(String),
 }
 
-/// Types by what a type column says.
+/// Maps the normalised value of a type column to its target.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TypeMap {
-    leads: BTreeMap<Vec<u8>, TypeLead>,
+    leads: BTreeMap<Vec<u8>, TypeTarget>,
 }
 
 impl TypeMap {
-    pub(super) fn put(&mut self, said: Vec<u8>, lead: TypeLead) {
-        self.leads.insert(said, lead);
+    pub(super) fn put(&mut self, key_value: Vec<u8>, lead: TypeTarget) {
+        self.leads.insert(key_value, lead);
     }
 
-    /// Where the type leads that a column says; nothing if it is unknown.
-    pub(super) fn get(&self, said: &[u8]) -> Option<&TypeLead> {
-        self.leads.get(said)
+    /// The target for a type column's normalised value; `None` if the type is unknown.
+    pub(super) fn get(&self, key_value: &[u8]) -> Option<&TypeTarget> {
+        self.leads.get(key_value)
     }
 
-    /// Where the type leads that a text says.
-    pub(super) fn of_text(&self, text: &str) -> Option<&TypeLead> {
-        let mut said = Vec::new();
-        put_text(&mut said, text.as_bytes());
-        self.get(&said)
+    /// The target for a type given as text.
+    pub(super) fn of_text(&self, text: &str) -> Option<&TypeTarget> {
+        let mut key_value = Vec::new();
+        put_text(&mut key_value, text.as_bytes());
+        self.get(&key_value)
     }
 
-    /// The types that lead to a set, as columns say them.
+    /// The normalised type values whose target is `set`.
     pub(super) fn types_of(&self, set: SetId) -> impl Iterator<Item = &[u8]> {
-        let leads = move |lead: &TypeLead| *lead == TypeLead::Set(set);
-        self.leads.iter().filter(move |(_, lead)| leads(lead)).map(|(said, _)| said.as_slice())
+        let leads = move |lead: &TypeTarget| *lead == TypeTarget::Set(set);
+        self.leads.iter().filter(move |(_, lead)| leads(lead)).map(|(key_value, _)| key_value.as_slice())
     }
 }
 
-/// A name with places for values.
+/// A name with placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Template {
     parts: Vec<(String, String)>,
@@ -58,7 +58,7 @@ pub(super) struct Template {
 }
 
 impl Template {
-    /// Reads a template such as `{app_label}_{model}` or `glpi_{}`.
+    /// Parses a template such as `{app_label}_{model}` or `glpi_{}`.
     pub(super) fn parse(text: &str) -> Result<Self, RuleError> {
         let wrong = || RuleError::Template { template: text.to_owned() };
         let mut parts = Vec::new();
@@ -71,12 +71,12 @@ impl Template {
         if parts.is_empty() { Err(wrong()) } else { Ok(Self { parts, end: rest.to_owned() }) }
     }
 
-    /// The names of its places.
-    pub(super) fn places(&self) -> impl Iterator<Item = &str> {
+    /// The names of the placeholders.
+    pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
         self.parts.iter().map(|(_, place)| place.as_str())
     }
 
-    /// The name with values in its places.
+    /// Substitutes values for the placeholders.
     pub(super) fn fill(&self, values: &[String]) -> String {
         let mut name = String::new();
         for ((before, _), value) in self.parts.iter().zip(values) {
@@ -86,7 +86,7 @@ impl Template {
         name + &self.end
     }
 
-    /// The value with which a template of one place gives a class's name, with or without its schema.
+    /// The value for which a template with one placeholder yields the class name, with or without its schema.
     pub(super) fn value_of<'c>(&self, class: &'c str) -> Option<&'c str> {
         let [(before, _)] = self.parts.as_slice() else { return None };
         let of = |name: &'c str| name.strip_prefix(before.as_str())?.strip_suffix(self.end.as_str());
@@ -99,9 +99,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_template_makes_names_and_finds_what_makes_them() {
+    fn a_template_builds_names_and_extracts_their_values() {
         let django = Template::parse("public.{app_label}_{model}").unwrap();
-        assert_eq!(django.places().collect::<Vec<_>>(), ["app_label", "model"]);
+        assert_eq!(django.placeholders().collect::<Vec<_>>(), ["app_label", "model"]);
         assert_eq!(django.fill(&["dcim".into(), "cable".into()]), "public.dcim_cable");
         let plural = Template::parse("glpi_{}s").unwrap();
         assert_eq!(plural.value_of("db.glpi_computers"), Some("computer"));

@@ -1,4 +1,5 @@
-//! Parses points in time: `2026-12-25 18:30 UTC`, `yesterday`, `2:00`, `3 hours ago`, and every form that is printed.
+//! Parses points in time: `2026-12-25 18:30 UTC`, `yesterday`, `2:00`, `3 hours ago`, and every form that Strongroom
+//! prints.
 
 use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
@@ -8,7 +9,7 @@ use crate::time::WallTime;
 
 const SECOND_US: i64 = 1_000_000;
 
-/// The instants that a typed time stands for: a whole day for a date, one second for a time, less for a fraction.
+/// The range of instants that a typed time covers: a whole day for a date, one second for a time, less for a fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
     /// The first instant.
@@ -20,7 +21,7 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// Whether an instant lies within it.
+    /// Whether an instant is within the range.
     pub fn contains(&self, time: WallTime) -> bool {
         (self.first..=self.last).contains(&time)
     }
@@ -42,7 +43,7 @@ pub enum BadTime {
     Zone(String),
 }
 
-/// Parses a time. One without a zone is in the zone of `now`, and one without a day is its latest past occurrence.
+/// Parses a time. The zone defaults to that of `now`. A time without a day means its most recent past occurrence.
 pub fn parse_moment(text: &str, now: &Zoned, zones: &TimeZoneDatabase) -> Result<Moment, BadTime> {
     let text = text.trim();
     if let Ok(stamp) = text.parse::<Timestamp>() {
@@ -73,7 +74,7 @@ enum Day {
     Yesterday,
 }
 
-/// The day at the start of a text, and the rest.
+/// Splits a text into its leading day and the rest.
 fn split_day(text: &str) -> (Option<Day>, &str) {
     let (word, rest) = text.split_once(' ').unwrap_or((text, ""));
     match word.to_ascii_lowercase().as_str() {
@@ -127,7 +128,7 @@ fn parse_zone(text: &str, zones: &TimeZoneDatabase) -> Result<TimeZone, BadTime>
 mod tests {
     use super::*;
 
-    /// The first and the last instant, at 10:00 in a zone that is one hour ahead of UTC.
+    /// The first and last instant of a text that is parsed at 10:00 in UTC+1.
     fn parsed(text: &str) -> Result<String, BadTime> {
         let now = "2026-12-26T09:00Z".parse::<Timestamp>().unwrap().to_zoned(TimeZone::fixed(Offset::constant(1)));
         let short = |time: WallTime| time.to_string().replace("2026-12-", "").replace("+00:00", "");

@@ -1,8 +1,9 @@
-//! Chooses the base of the next manifest, so that its size follows the change and it needs few other manifests.
+//! Chooses the base of the next manifest, so that its size is proportional to the change and it depends on few other
+//! manifests.
 //!
-//! The writer keeps a stack: a self-contained manifest at the bottom, and above it deltas against the entry below. A new
-//! body is compressed against the top, and pushed only once that delta is no longer small. When the stack is full, a
-//! backup that has changes replaces the upper entries with one delta that covers them all.
+//! The writer keeps a stack: a self-contained manifest at the bottom, and above it deltas against the entry below. A
+//! new body is compressed against the top, and pushed only once that delta is no longer small. When the stack is full,
+//! a backup that has changes replaces the upper entries with one delta that covers them all.
 
 use super::ManifestError;
 use super::delta::{BASES_MAX, compress, decompress};
@@ -37,7 +38,7 @@ pub(super) struct NextBody<'a> {
     /// The preceding head, unless this snapshot starts a chain.
     pub(super) continues: Option<HeadHash>,
     pub(super) root: SnapshotRoot,
-    /// What a self-contained head spends on the classes.
+    /// The size of the class list in a self-contained head.
     pub(super) class_list_bytes: usize,
 }
 
@@ -84,7 +85,7 @@ impl ManifestBases {
         let mut is_merging = false;
         while let Some((base, body)) = self.stack.last().zip(bodies.pop()) {
             let delta = compress(next.json, Some(body.as_slice()))?;
-            // The last place is reserved, so that the cost of a merge falls on a backup with changes.
+            // The last stack entry is reserved, so that only a backup with changes pays for a merge.
             let has_space = self.stack.len() + 1 < BASES_MAX;
             let is_accepted = if is_merging {
                 has_space && delta.len() < base.compressed.len()

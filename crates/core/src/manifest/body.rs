@@ -1,7 +1,7 @@
-//! The sealed body of a manifest, version 1: what names, counts and describes, as JSON.
+//! The encrypted body of a manifest, version 1: the snapshot's names, counts and descriptions, as JSON.
 //!
-//! Fields that a later release adds are skipped by an older reader, which never rewrites a body. A body of another
-//! version is an error of its own.
+//! An older reader skips fields that a later release adds, and never rewrites a body. An unknown body version has its
+//! own error.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,31 +13,31 @@ use crate::time::WallTime;
 /// The version that this module writes and reads.
 pub(super) const VERSION: u32 = 1;
 
-/// Everything about a snapshot that is not opaque.
+/// All of a snapshot's metadata that is not opaque.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ManifestBody {
     /// The source's name in its room.
     pub source_name: String,
     /// `postgresql`, `sqlite` …
     pub engine: String,
-    /// As the engine states it.
+    /// The version as the engine reports it.
     pub engine_version: String,
-    /// The product on top, where a profile recognised one.
+    /// The application that uses the database, if a profile recognised one.
     pub product: Option<String>,
-    /// The profile that said so, and what was left out and recorded.
+    /// The profile that recognised the product, and determined what was excluded and recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
     /// Versions of application, migrations and plugins by name.
     pub application_versions: BTreeMap<String, String>,
-    /// What connects the system with others.
+    /// The system's integrations with other systems.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub integrations: Vec<IntegrationState>,
     /// Settings of the engine and of the database, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub environment: BTreeMap<String, String>,
-    /// Where the source's own log stood: LSN, GTID, sequence, by name.
+    /// The position in the source's own log (LSN, GTID, sequence), by name.
     pub source_position: BTreeMap<String, String>,
-    /// What the clocks said.
+    /// The clock readings.
     pub clock: ClockReadings,
     /// The host that the agent ran on.
     pub host: String,
@@ -45,9 +45,9 @@ pub struct ManifestBody {
     pub classes: Vec<ClassEntry>,
     /// The blob that holds the schemas of all classes, as JSON.
     pub schemas: BlobId,
-    /// What restores the source natively, and whatever else is kept as it is.
+    /// Blobs for a native restore of the source, and other content that is stored verbatim.
     pub blobs: Vec<BlobEntry>,
-    /// What a person should know.
+    /// Findings to report to the user.
     pub findings: Vec<Finding>,
     /// The operator's tags.
     pub tags: Vec<String>,
@@ -60,7 +60,7 @@ impl ManifestBody {
     }
 }
 
-/// A body that says nothing, of a snapshot of nothing.
+/// The empty body of an empty snapshot.
 impl Default for ManifestBody {
     fn default() -> Self {
         Self {
@@ -87,15 +87,15 @@ impl Default for ManifestBody {
 /// An integration with other systems at the snapshot time, such as webhooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct IntegrationState {
-    /// What it is.
+    /// The name of the integration.
     pub name: String,
-    /// The class that holds it.
+    /// The class that stores the integration.
     pub class: String,
     /// The columns that were recorded.
     pub columns: Vec<String>,
     /// Their distinct values, in order; SQL NULL is null.
     pub values: Vec<Vec<Option<String>>>,
-    /// Whether there were more than are listed.
+    /// Whether the list of values is truncated.
     pub is_cut: bool,
 }
 
@@ -104,27 +104,27 @@ pub struct IntegrationState {
 pub struct ClassEntry {
     /// The opaque id that the head uses.
     pub id: ClassId,
-    /// What the source calls it.
+    /// The class's name in the source.
     pub name: String,
     /// Records captured.
     pub records: u64,
-    /// Records that the source said it had, where it did.
+    /// The record count that the source reported, if any.
     pub expected: Option<u64>,
     /// The root of its records.
     pub root: ClassRoot,
-    /// Records that its leaves aim at.
+    /// The target number of records per leaf.
     pub leaf_records_target: u32,
-    /// Children that its nodes aim at.
+    /// The target number of children per node.
     pub node_children_target: u32,
-    /// The schema.
+    /// The digest of the schema.
     pub schema_digest: SchemaDigest,
-    /// The top of its tree; none if it has no records.
+    /// The top of its tree; `None` if it has no records.
     pub top: Option<NodeRef>,
     /// Whether it was captured.
     pub captured: bool,
-    /// Why not, or why not all.
+    /// Why the class was not captured, or only in part.
     pub reason: Option<String>,
-    /// What a person should know of it.
+    /// Findings about the class.
     pub findings: Vec<Finding>,
 }
 
@@ -141,7 +141,7 @@ pub struct NodeRef {
 /// A blob of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct BlobEntry {
-    /// What it is for.
+    /// The blob's purpose.
     pub role: String,
     /// Its id.
     pub id: BlobId,
@@ -162,11 +162,11 @@ pub struct ClockReadings {
     pub offset_us: Option<i64>,
     /// Its error bound, in microseconds.
     pub error_us: Option<u64>,
-    /// When the source committed what the snapshot shows last, by its own clock.
+    /// The time of the last commit that the snapshot includes, by the source's clock.
     pub commit: Option<WallTime>,
 }
 
-/// How much a finding matters.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
@@ -183,7 +183,7 @@ pub enum Severity {
 pub struct Finding {
     /// The severity.
     pub severity: Severity,
-    /// What it is about.
+    /// The object that the finding is about.
     pub subject: String,
     /// The message.
     pub message: String,
@@ -197,7 +197,7 @@ pub(super) struct Versioned<'a> {
     pub(super) body: &'a ManifestBody,
 }
 
-/// What is read of a body before the rest.
+/// The field that is parsed before the rest of a body.
 #[derive(Deserialize)]
 pub(super) struct Envelope {
     pub(super) version: u32,

@@ -18,15 +18,15 @@ use crate::id::{ClassId, HeadHash};
 use crate::limits::MANIFEST_BODY_BYTES_MAX;
 use crate::merkle::labelled_hash;
 
-/// The number of earlier manifests that one body may need.
+/// The maximum number of earlier manifests that one body may depend on.
 pub(super) const BASES_MAX: usize = 8;
-/// A body is written once and seldom read, so it may cost some effort.
+/// A body is written once and seldom read, so a slower compression level is acceptable.
 const LEVEL: i32 = 9;
 /// Covers a base and a body of the largest size. zstd reduces it to what the input needs.
 const WINDOW_LOG: u32 = 27;
 const WHAT: &str = "body";
 
-/// What the head of a delta manifest has in place of the class list.
+/// The fields that replace the class list in the head of a delta manifest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeltaHead {
     pub(super) class_count: u64,
@@ -34,9 +34,9 @@ pub struct DeltaHead {
     pub(super) tags: super::ClassTags,
     /// The result of [`class_set`].
     pub(super) class_set: [u8; 16],
-    /// Ascending. The first is self-contained, and each is the base of the next.
+    /// The bases' sequence numbers, ascending. The first is self-contained, and each is the base of the next.
     pub(super) bases: Vec<u64>,
-    /// The head of the last one.
+    /// The head hash of the last base.
     pub(super) base_hash: HeadHash,
 }
 

@@ -1,10 +1,10 @@
-//! The clear head of a manifest.
+//! The plaintext head of a manifest.
 //!
 //! ```text
 //!   version        2   1 or 2                    sequence         8   from 1
-//!   compatible     4   none yet                  previous        32   hash of the head before; zeros at 1
+//!   compatible     4   none yet                  previous        32   hash of previous head; zeros at 1
 //!   read-only      4   none yet                  snapshot id     16
-//!   incompatible   4   bit 0: FIPS profile       snapshot root   32
+//!   incompatible   4   bit 0: FIPS suite         snapshot root   32
 //!   home domain   16                             flags            1   bit 0 complete · bit 1 list of packs
 //!   source id     16                                                  restarts · bit 2 interval follows
 //!   environment   32                             started          8   µs since 1970, UTC, signed
@@ -18,8 +18,8 @@
 //!   body length    8                             packs dropped       varint count, then each: pack id 16
 //! ```
 //!
-//! Numbers are big-endian where no varint is named. Classes ascend by id, packs too, so one head has one encoding.
-//! Version 2 has a [`DeltaHead`] in place of the classes.
+//! Numbers are big-endian unless they are varints. Classes and packs are sorted by id, so a head has exactly one
+//! encoding. Version 2 has a [`DeltaHead`] in place of the classes.
 
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ const FLAG_RESTART: u8 = 2;
 const FLAG_INTERVAL: u8 = 4;
 const WHAT: &str = "head";
 
-/// What policy may know of a class: a closed list.
+/// The fixed set of class tags that policies can see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClassTags(u16);
@@ -67,7 +67,7 @@ impl ClassTags {
     pub const SECRET: Self = Self(32);
     const ALL: u16 = 63;
 
-    /// Both sets together.
+    /// The union of both sets.
     #[must_use]
     pub const fn with(self, other: Self) -> Self {
         Self(self.0 | other.0)
@@ -87,12 +87,12 @@ impl ClassTags {
     }
 }
 
-/// What the head says of one class.
+/// The head's entry for one class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClassHead {
     /// The class.
     pub class: ClassId,
-    /// What policy may know.
+    /// The tags that policies can see.
     pub tags: ClassTags,
     /// The root of its records.
     pub root: ClassRoot,
@@ -109,7 +109,7 @@ pub struct PackRef {
     pub root: MerkleRoot,
 }
 
-/// Sums over a snapshot.
+/// The totals of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotTotals {
     /// Records of all classes.
@@ -118,40 +118,40 @@ pub struct SnapshotTotals {
     pub plaintext_bytes: u64,
 }
 
-/// A head's facts.
+/// The fields of a manifest's head.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManifestHead {
-    /// What its body is bound to.
+    /// The scope that the body is bound to.
     pub scope: Scope,
     /// The source.
     pub source: SourceId,
     /// The body's data key, wrapped.
     pub key: WrappedKey,
-    /// The key that signed.
+    /// The key that signed the head.
     pub signer: KeyId,
-    /// Hash over the sealed body.
+    /// Hash over the encrypted body.
     pub body_hash: [u8; 32],
-    /// Length of the sealed body.
+    /// Length of the encrypted body.
     pub body_bytes: u64,
-    /// Place in the source's chain, from 1.
+    /// Position in the source's chain, from 1.
     pub sequence: u64,
-    /// Hash of the head before; none at sequence 1.
+    /// Hash of the previous head; `None` at sequence 1.
     pub previous: Option<HeadHash>,
     /// The snapshot.
     pub snapshot: SnapshotId,
     /// Root over all classes and blobs.
     pub root: SnapshotRoot,
-    /// Whether everything that was to be captured was.
+    /// Whether everything that was selected was captured.
     pub complete: bool,
-    /// Whether the list of packs begins anew: all that are needed are added here.
+    /// Whether the list of packs restarts, so that this head adds all required packs.
     pub restarts_packs: bool,
     /// The source host's clock when reading began.
     pub started: WallTime,
-    /// The source host's clock when all was read.
+    /// The source host's clock when reading ended.
     pub finished: WallTime,
-    /// The measured interval, once clocks are measured.
+    /// The measured time interval, if clock measurements are available.
     pub interval: Option<Interval>,
-    /// Sums.
+    /// The snapshot's totals.
     pub totals: SnapshotTotals,
     /// The classes, ascending by id. Empty in a delta manifest: see [`Self::class_count`] and the body.
     pub classes: Vec<ClassHead>,
@@ -164,7 +164,7 @@ pub struct ManifestHead {
 }
 
 impl ManifestHead {
-    /// The name under which the next head knows this one.
+    /// The hash by which the next head refers to this one.
     pub fn hash(&self) -> HeadHash {
         HeadHash(labelled_hash(self.scope.profile, "manifest head", &self.encode()))
     }
@@ -191,7 +191,7 @@ impl ManifestHead {
         self.class_count() == classes.len() as u64 && self.delta.as_ref().map_or_else(is_listed, is_summarised)
     }
 
-    /// The bytes of the head.
+    /// Encodes the head.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(512 + self.classes.len() * CLASS_BYTES + self.packs_added.len() * 52);
         let incompatible = match self.scope.profile {
@@ -217,11 +217,11 @@ impl ManifestHead {
         out.extend_from_slice(&self.previous.map_or([0; 32], |previous| previous.0));
         out.extend_from_slice(&self.snapshot.0);
         out.extend_from_slice(&self.root.0);
-        self.encode_facts(&mut out);
+        self.encode_metadata(&mut out);
         out
     }
 
-    fn encode_facts(&self, out: &mut Vec<u8>) {
+    fn encode_metadata(&self, out: &mut Vec<u8>) {
         let flag = |set: bool, flag: u8| if set { flag } else { 0 };
         out.push(
             flag(self.complete, FLAG_COMPLETE)

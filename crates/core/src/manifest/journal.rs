@@ -24,7 +24,7 @@ pub struct AbsorbedJournal {
 }
 
 impl AbsorbedJournal {
-    /// The entry of a manifest's `source_position` that holds it as JSON.
+    /// The entry of a manifest's `source_position` that holds the interval as JSON.
     pub const MANIFEST_KEY: &str = "journal";
 }
 
@@ -57,8 +57,8 @@ pub struct JournalPart {
 pub enum JournalCheck {
     /// All covered classes are equal.
     Passed,
-    /// They could not be compared, for example because the interval ends in a gap.
+    /// The classes could not be compared, for example because the interval ends in a gap.
     Unchecked(String),
-    /// They differ. The whole interval is a gap, in its segments too.
+    /// The classes differ. The whole interval, including its segments, counts as a gap.
     Failed(String),
 }

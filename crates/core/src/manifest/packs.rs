@@ -1,4 +1,4 @@
-//! The packs that a snapshot needs: the fold of additions and drops along the chain of heads.
+//! Computes the packs that a snapshot needs, by applying the additions and drops along the chain of heads.
 
 use std::collections::BTreeMap;
 
@@ -6,17 +6,17 @@ use super::ManifestError;
 use super::head::{ManifestHead, PackRef};
 use crate::id::PackId;
 
-/// All packs that the newest head of a fold needs, delta bases included.
+/// All packs that the most recently applied head needs, including delta bases.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NeededPacks(BTreeMap<PackId, PackRef>);
 
 impl NeededPacks {
-    /// Before the first head.
+    /// The empty set, before the first head.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes the next head of the chain; one that does not fit changes nothing.
+    /// Applies the next head of the chain. An inconsistent head returns an error and changes nothing.
     pub fn apply(&mut self, head: &ManifestHead) -> Result<(), ManifestError> {
         let broken = |pack| Err(ManifestError::BrokenPackList { pack });
         let is_known = |pack: &PackId| !head.restarts_packs && self.0.contains_key(pack);
@@ -37,7 +37,7 @@ impl NeededPacks {
         Ok(())
     }
 
-    /// What a next head has to state, so that the fold yields `needed`: packs added and packs dropped.
+    /// The packs that the next head must add and drop to turn this set into `needed`.
     pub fn difference(&self, needed: &[PackRef]) -> (Vec<PackRef>, Vec<PackId>) {
         let needed: BTreeMap<PackId, PackRef> = needed.iter().map(|pack| (pack.pack, *pack)).collect();
         let added = needed.values().filter(|pack| !self.0.contains_key(&pack.pack)).copied().collect();

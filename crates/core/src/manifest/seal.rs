@@ -1,4 +1,4 @@
-//! Writes a manifest: seals the body, completes the head, signs.
+//! Writes a manifest: encrypts the body, completes the head and signs it.
 
 use super::bases::{ManifestBases, NextBody};
 use super::body::{BlobEntry, ManifestBody, Versioned};
@@ -14,32 +14,32 @@ use crate::merkle::labelled_hash;
 use crate::seal::{Aead, OpeningKey, Recipient, Scope, SigningKey, new_data_key};
 use crate::time::{Interval, WallTime};
 
-/// What the caller knows of a snapshot's head.
+/// The fields of a head that the caller supplies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManifestDraft {
-    /// What the body will be bound to.
+    /// The scope that the body will be bound to.
     pub scope: Scope,
     /// The source.
     pub source: SourceId,
-    /// Place in the chain, from 1.
+    /// Position in the chain, from 1.
     pub sequence: u64,
-    /// Hash of the head before; none at sequence 1.
+    /// Hash of the previous head; `None` at sequence 1.
     pub previous: Option<HeadHash>,
     /// The snapshot.
     pub snapshot: SnapshotId,
     /// Root over all classes and blobs: [`snapshot_root`].
     pub root: SnapshotRoot,
-    /// Whether everything that was to be captured was.
+    /// Whether everything that was selected was captured.
     pub complete: bool,
-    /// Whether the list of packs begins anew.
+    /// Whether the list of packs restarts.
     pub restarts_packs: bool,
     /// The source host's clock when reading began.
     pub started: WallTime,
-    /// The source host's clock when all was read.
+    /// The source host's clock when reading ended.
     pub finished: WallTime,
     /// The measured interval.
     pub interval: Option<Interval>,
-    /// Sums.
+    /// The snapshot's totals.
     pub totals: SnapshotTotals,
     /// The classes, in any order.
     pub classes: Vec<ClassHead>,
@@ -55,9 +55,9 @@ pub struct SealedManifest {
     pub bytes: Vec<u8>,
     /// Its head.
     pub head: ManifestHead,
-    /// The name under which the next head knows it.
+    /// The hash by which the next head refers to this one.
     pub head_hash: HeadHash,
-    /// Opens the body, for a spool on this host. Never leaves the host unwrapped.
+    /// The key that decrypts the body, for a spool on this host. It never leaves the host unwrapped.
     pub opening_key: OpeningKey,
 }
 
@@ -85,7 +85,7 @@ pub fn snapshot_root(ids: &IdFunctions, classes: &[ClassHead], blobs: &[BlobEntr
     SnapshotRoot(ids.snapshot.digest(&message))
 }
 
-/// What body and wrapped key are bound to: label, version, scope, source, snapshot, sequence.
+/// The context that the body and the wrapped key are bound to: label, version, scope, source, snapshot, sequence.
 pub(super) fn context(version: u16, scope: &Scope, source: SourceId, snapshot: SnapshotId, sequence: u64) -> Vec<u8> {
     let mut context = b"strongroom manifest v1".to_vec();
     context.extend_from_slice(&version.to_be_bytes());
@@ -97,7 +97,7 @@ pub(super) fn context(version: u16, scope: &Scope, source: SourceId, snapshot: S
 }
 
 impl ManifestDraft {
-    /// Writes a self-contained manifest: seals the body and signs the head.
+    /// Writes a self-contained manifest: encrypts the body and signs the head.
     pub fn seal(
         self,
         body: &ManifestBody,
@@ -186,7 +186,7 @@ impl ManifestDraft {
     }
 }
 
-/// The hash of a sealed body that the head states.
+/// The hash of an encrypted body, as the head stores it.
 pub(super) fn body_hash(scope: &Scope, sealed: &[u8]) -> [u8; 32] {
     labelled_hash(scope.profile, "manifest body", sealed)
 }

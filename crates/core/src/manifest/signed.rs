@@ -1,7 +1,7 @@
-//! A signed head by itself: the bytes of a manifest up to its body.
+//! A signed head on its own: the bytes of a manifest before its body.
 //!
-//! Owns the check of a head whose body is elsewhere, for those who keep the catalogue. The signature is over the same
-//! bytes as that of the file, so one signature serves both; the body stays bound by its hash in the head.
+//! The catalogue uses this to verify a head whose body is stored elsewhere. The signature covers the same bytes as in
+//! the file, so one signature serves both. The body remains bound by its hash in the head.
 
 use super::head::ManifestHead;
 use super::{MAGIC, ManifestError};
@@ -9,7 +9,7 @@ use crate::codec::Reader;
 use crate::id::{HeadHash, SourceId};
 use crate::seal::{SIGNATURE_LEN, VerifyingKey};
 
-/// A head that its source signed. Its place in the chain is for the caller to check.
+/// A head with a verified signature of its source. The caller must check its position in the chain.
 #[derive(Clone, Debug)]
 pub struct SignedHead {
     head: ManifestHead,
@@ -18,14 +18,14 @@ pub struct SignedHead {
 }
 
 impl SignedHead {
-    /// The bytes of a manifest file that come before the body, if it has them.
+    /// The bytes of a manifest file before the body; `None` if the file is truncated or not a manifest.
     pub fn of_manifest(manifest: &[u8]) -> Option<&[u8]> {
         let len = manifest.strip_prefix(MAGIC)?.first_chunk::<4>().copied()?;
         let head = usize::try_from(u32::from_be_bytes(len)).ok()?;
         manifest.get(..(MAGIC.len() + len.len() + SIGNATURE_LEN).checked_add(head)?)
     }
 
-    /// The source that the head claims to be of, to find the key to check it with.
+    /// The source that the unverified head names, for looking up its verifying key.
     pub fn claimed_source(bytes: &[u8]) -> Result<SourceId, ManifestError> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(ManifestError::NotAManifest)?;
         let mut reader = Reader::new(rest, "signed head");
@@ -52,12 +52,12 @@ impl SignedHead {
         Ok(Self { head, hash, bytes: bytes.len() as u64 })
     }
 
-    /// The head's facts.
+    /// The head's fields.
     pub const fn head(&self) -> &ManifestHead {
         &self.head
     }
 
-    /// The name under which the next head knows this one.
+    /// The hash by which the next head refers to this one.
     pub const fn hash(&self) -> HeadHash {
         self.hash
     }

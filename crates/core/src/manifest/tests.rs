@@ -1,4 +1,4 @@
-//! A manifest is read as it was written, or refused; chains and lists of packs hold together.
+//! Tests that a manifest round-trips or is rejected, and that chains and pack lists stay consistent.
 
 mod deltas;
 
@@ -96,7 +96,7 @@ fn verify(bytes: &[u8], profile: Profile, after: Predecessor) -> Result<Verified
 }
 
 #[test]
-fn what_was_sealed_is_read_in_both_profiles_and_for_both_recipients() {
+fn a_manifest_round_trips_in_both_cipher_suites_and_for_both_recipients() {
     for profile in PROFILES {
         let sealed = seal(draft(profile, 1, None));
         let read = verify(&sealed.bytes, profile, Predecessor::None).unwrap();
@@ -115,7 +115,7 @@ fn what_was_sealed_is_read_in_both_profiles_and_for_both_recipients() {
 }
 
 #[test]
-fn every_flipped_byte_and_every_cut_is_an_error() {
+fn every_flipped_byte_and_every_truncation_is_an_error() {
     for profile in PROFILES {
         let bytes = seal(draft(profile, 1, None)).bytes;
         for at in 0..bytes.len() {
@@ -128,7 +128,7 @@ fn every_flipped_byte_and_every_cut_is_an_error() {
 }
 
 #[test]
-fn a_head_follows_its_predecessor_alone() {
+fn a_head_verifies_only_after_its_predecessor() {
     let profile = Profile::Blake3;
     let first = verify(&seal(draft(profile, 1, None)).bytes, profile, Predecessor::None).unwrap();
     let second = seal(draft(profile, 2, Some(first.hash()))).bytes;
@@ -149,14 +149,14 @@ fn a_head_follows_its_predecessor_alone() {
 fn a_signature_of_another_key_is_refused() {
     let profile = Profile::Blake3;
     let bytes = seal(draft(profile, 1, None)).bytes;
-    let stranger = SigningKey::from_seed(profile, &[8; 32]).unwrap();
+    let other_key = SigningKey::from_seed(profile, &[8; 32]).unwrap();
     let manifest = UnverifiedManifest::parse(&bytes).unwrap();
-    let verified = manifest.verify(&[stranger.verifying_key().clone()], Predecessor::None);
+    let verified = manifest.verify(&[other_key.verifying_key().clone()], Predecessor::None);
     assert!(matches!(verified, Err(ManifestError::UnknownSigner { .. })));
 }
 
 #[test]
-fn tells_foreign_and_unknown_files_apart() {
+fn distinguishes_other_files_from_unknown_versions_and_features() {
     let mut bytes = seal(draft(Profile::Blake3, 1, None)).bytes;
     assert!(matches!(UnverifiedManifest::parse(b"{}"), Err(ManifestError::NotAManifest)));
     bytes[13] = 3;
@@ -167,7 +167,7 @@ fn tells_foreign_and_unknown_files_apart() {
 }
 
 #[test]
-fn packs_needed_are_the_fold_over_the_chain() {
+fn needed_packs_accumulate_along_the_chain() {
     let with = |added: &[u8], dropped: &[u8], restarts_packs: bool| {
         let mut draft = draft(Profile::Blake3, 1, None);
         draft.packs_added = added.iter().map(|byte| pack(*byte)).collect();
@@ -213,7 +213,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn a_head_alone_is_believed_on_its_signature_and_on_nothing_less() {
+fn a_standalone_head_requires_a_valid_signature() {
     for profile in PROFILES {
         let sealed = seal(draft(profile, 1, None));
         let bytes = SignedHead::of_manifest(&sealed.bytes).unwrap();

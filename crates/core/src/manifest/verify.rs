@@ -1,4 +1,4 @@
-//! Reads a manifest, one stage of trust after the other.
+//! Reads a manifest in stages: parse, verify, decrypt.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use crate::digest::IdFunctions;
 use crate::id::{HeadHash, SnapshotRoot};
 use crate::seal::{Aead, OpeningKey, OpensDataKeys, SIGNATURE_LEN, VerifyingKey, WrappedKey};
 
-/// Which head came before, as far as the caller knows.
+/// The previous head, as far as the caller knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Predecessor {
-    /// There was none: the head must be the first.
+    /// There is no previous head: this must be the first.
     None,
     /// The head must follow this one.
     Head {
@@ -24,11 +24,11 @@ pub enum Predecessor {
         /// Its hash.
         hash: HeadHash,
     },
-    /// The head is read by itself; its place in the chain stays unproven.
+    /// The head is read on its own, and its position in the chain is not verified.
     Unchecked,
 }
 
-/// A manifest whose bytes have the right shape. Nothing it says is a fact yet.
+/// A well-formed manifest whose contents can't be trusted yet.
 #[derive(Clone, Debug)]
 pub struct UnverifiedManifest {
     head: ManifestHead,
@@ -39,7 +39,7 @@ pub struct UnverifiedManifest {
 }
 
 impl UnverifiedManifest {
-    /// Takes a file apart.
+    /// Parses a manifest file.
     pub fn parse(bytes: &[u8]) -> Result<Self, ManifestError> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(ManifestError::NotAManifest)?;
         let mut reader = Reader::new(rest, "manifest");
@@ -60,7 +60,7 @@ impl UnverifiedManifest {
         Self { bases, ..self }
     }
 
-    /// What the head claims, to find the keys to check it with.
+    /// The unverified head, for looking up the keys that verify it.
     pub const fn claimed_head(&self) -> &ManifestHead {
         &self.head
     }
@@ -99,7 +99,7 @@ impl UnverifiedManifest {
     }
 }
 
-/// A manifest that its source signed, in its place of the chain.
+/// A manifest whose signature and position in the chain are verified.
 #[derive(Clone, Debug)]
 pub struct VerifiedManifest {
     head: ManifestHead,
@@ -118,23 +118,23 @@ struct SealedBody {
 }
 
 impl VerifiedManifest {
-    /// The head's facts.
+    /// The head's fields.
     pub const fn head(&self) -> &ManifestHead {
         &self.head
     }
 
-    /// The name under which the next head knows this one.
+    /// The hash by which the next head refers to this one.
     pub const fn hash(&self) -> HeadHash {
         self.hash
     }
 
-    /// What a next head is to follow.
+    /// This head as the predecessor of the next.
     pub const fn as_predecessor(&self) -> Predecessor {
         Predecessor::Head { sequence: self.head.sequence, hash: self.hash }
     }
 
-    /// Links a delta manifest to its base, without which its body can't be opened. `earlier` is sorted by source and
-    /// sequence number, and is linked already.
+    /// Links a delta manifest to its base, without which its body can't be decrypted. `earlier` must be sorted by
+    /// source and sequence number, and already linked.
     pub fn link_base(&mut self, earlier: &[Self]) {
         let Some(delta) = &self.head.delta else { return };
         let Some((&sequence, below)) = delta.bases.split_last() else { return };
@@ -154,7 +154,7 @@ impl VerifiedManifest {
         self.bases.as_ref().err().copied()
     }
 
-    /// Opens the body with the keys of a keyring or of this host.
+    /// Decrypts the body with the keys of a keyring or of this host.
     pub fn open_body(&self, keys: &dyn OpensDataKeys) -> Result<ManifestBody, ManifestError> {
         let bases = self.bases.as_ref().map_err(|&sequence| ManifestError::MissingBase { sequence })?;
         let mut json: Option<Vec<u8>> = None;
@@ -165,7 +165,7 @@ impl VerifiedManifest {
         parse_body(&json.unwrap_or_default())
     }
 
-    /// The root that the classes and blobs of a body have; nothing if the head states other classes.
+    /// Computes the root of a body's classes and blobs; `None` if the head lists different classes.
     pub fn root_of(&self, ids: &IdFunctions, body: &ManifestBody) -> Option<SnapshotRoot> {
         let captured = body.classes.iter().filter(|entry| entry.captured);
         // Tags are not part of the root.
@@ -176,7 +176,7 @@ impl VerifiedManifest {
         is_stated.then(|| snapshot_root(ids, &captured, &body.blobs))
     }
 
-    /// Opens the body of a self-contained manifest with its data key. A delta manifest needs [`Self::open_body`].
+    /// Decrypts the body of a self-contained manifest with its data key. A delta manifest needs [`Self::open_body`].
     pub fn open_body_with(&self, key: &OpeningKey) -> Result<ManifestBody, ManifestError> {
         if self.head.delta.is_some() {
             return Err(ManifestError::WrongKey { needed: self.head.key.key_id });
@@ -184,7 +184,7 @@ impl VerifiedManifest {
         parse_body(&self.decrypt(&self.body, key, None)?)
     }
 
-    /// The JSON of its own body or of a base.
+    /// Decrypts and decompresses this manifest's body, or that of a base, to JSON.
     fn decrypt(&self, body: &SealedBody, key: &OpeningKey, base: Option<&[u8]>) -> Result<Vec<u8>, ManifestError> {
         let aead = Aead::new(self.head.scope.profile, key.expose())?;
         let mut sealed = body.bytes.clone();

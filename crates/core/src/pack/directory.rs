@@ -3,16 +3,16 @@
 //! ```text
 //!   footer     = envelope of:
 //!     varint(frames)
-//!     varint(sealed length)*       a column over the frames
+//!     varint(encrypted length)*    a column over the frames
 //!     varint(plain length)*
 //!     varint(objects)*
 //!     kind (1)*                    a column over the objects
 //!     hint (6)*
 //! ```
 //!
-//! Columns, so that the kinds nearly vanish in compression and an object costs little more than its hint. Lengths stand
-//! in here alone, so whoever has no key sees one padded size. All of it is checked: frames must fill exactly the space
-//! between header and footer.
+//! The layout is columnar, so that the kinds compress to almost nothing and an object costs little more than its hint.
+//! Frame lengths are stored only here, so without the key only the padded file size is visible. Readers validate the
+//! directory: the frames must exactly fill the space between header and footer.
 
 use crate::codec::{Reader, put_varint};
 use crate::frame::{CompressedFrame, ObjectKind};
@@ -21,16 +21,16 @@ use crate::limits::{FRAME_PLAIN_BYTES_MAX, PACK_FRAMES_MAX, PACK_OBJECTS_MAX};
 
 use super::PackError;
 
-/// Where one frame lies.
+/// The location and size of one frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameInfo {
     /// Offset in the file.
     pub offset: u64,
     /// Length in the file.
     pub sealed_len: u32,
-    /// Length after opening and decompressing.
+    /// Length after decryption and decompression.
     pub plain_len: u32,
-    /// The number of the frame's first object among all of the pack.
+    /// The index of the frame's first object among all objects of the pack.
     pub first_object: u32,
     /// How many objects it holds.
     pub objects: u32,
@@ -45,7 +45,7 @@ pub struct DirectoryEntry {
     pub hint: Hint,
 }
 
-/// What a pack holds, and where.
+/// The frames and objects of a pack, with their locations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directory {
     frames: Vec<FrameInfo>,
@@ -54,7 +54,7 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// A directory of frames that begin at an offset.
+    /// Creates an empty directory whose first frame starts at `offset`.
     pub(super) const fn starting_at(offset: u64) -> Self {
         Self { frames: Vec::new(), objects: Vec::new(), end: offset }
     }
@@ -80,7 +80,7 @@ impl Directory {
         self.end
     }
 
-    /// Enters a frame that was sealed behind the last one; gives its number.
+    /// Adds a frame after the last one, and returns its number.
     pub(super) fn push(&mut self, frame: &CompressedFrame, sealed_len: usize) -> Result<u32, PackError> {
         let number = self.frames.len();
         if number >= PACK_FRAMES_MAX {
@@ -122,7 +122,7 @@ impl Directory {
         out
     }
 
-    /// Reads the plaintext of a footer; frames begin at `start`.
+    /// Parses the plaintext of a footer. The first frame is at offset `start`.
     pub fn decode(plain: &[u8], start: u64) -> Result<Self, PackError> {
         let mut reader = Reader::new(plain, "footer");
         let frames = reader.bounded(PACK_FRAMES_MAX as u64)?;

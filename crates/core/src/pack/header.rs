@@ -1,24 +1,25 @@
-//! The clear header of a pack.
+//! The plaintext header of a pack.
 //!
 //! ```text
 //!   magic          8   53 52 50 41 43 4b 0d 0a  "SRPACK\r\n"
 //!   version        2   1
 //!   compatible     4   flags that any reader may ignore; none yet
-//!   read-only      4   flags that a reader may ignore, since it changes nothing; none yet
-//!   incompatible   4   bit 0: FIPS profile
+//!   read-only      4   flags that a reader may ignore, but a writer may not; none yet
+//!   incompatible   4   bit 0: FIPS suite
 //!   pack id       16
 //!   source id     16
 //!   home domain   16
 //!   environment   32   hash of its name
-//!   places        32   hash of the label of allowed places
+//!   places        32   hash of the label of allowed locations
 //!   wrap kind      1   1 HPKE to an epoch, 2 host key
 //!   epoch          4   0 under a host key
 //!   key id         8
-//!   wrapped key   80 in the BLAKE3 profile, 113 in the FIPS profile
+//!   wrapped key   80 in the BLAKE3 suite, 113 in the FIPS suite
 //! ```
 //!
-//! All numbers are big-endian. Everything before the wrapped key is bound to it as associated data, so a header can't be
-//! changed without the data key being lost; the pack id, scope and profile are bound to every sealed part besides.
+//! All numbers are big-endian. Everything before the wrapped key is bound to it as associated data, so changing the
+//! header makes the data key impossible to unwrap. The pack id, scope and cipher suite are also bound to every
+//! encrypted part.
 
 use crate::codec::Reader;
 use crate::digest::Profile;
@@ -32,14 +33,14 @@ const VERSION: u16 = 1;
 const INCOMPATIBLE_FIPS: u32 = 1;
 const CLEAR_LEN: usize = 8 + 2 + 3 * 4 + 3 * 16 + 2 * 32 + 1 + 4 + KeyId::LEN;
 
-/// What a pack is, before anything is in it.
+/// The identity of a pack, which is independent of its contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PackIdentity {
     /// The pack's random id, and the name of its file.
     pub pack: PackId,
-    /// Whose records it holds.
+    /// The source whose records the pack holds.
     pub source: SourceId,
-    /// What its seals are bound to.
+    /// The scope that the pack's ciphertext is bound to.
     pub scope: Scope,
 }
 
@@ -56,22 +57,22 @@ impl PackIdentity {
     }
 }
 
-/// The header as it stands in the file: clear, and believed only once the data key is unwrapped.
+/// The header as it is stored. It is plaintext, and is authenticated only once the data key is unwrapped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PackHeader {
-    /// What the pack is.
+    /// The pack's identity.
     pub identity: PackIdentity,
-    /// The data key, and who can open it.
+    /// The wrapped data key, and the id of the key that unwraps it.
     pub key: WrappedKey,
-    /// Flags that readers may ignore, as they stand in the file: they are bound to the wrapped key.
+    /// Flags that readers may ignore. They are kept as stored, because they are bound to the wrapped key.
     ignored_flags: [u32; 2],
 }
 
 impl PackHeader {
-    /// Bytes that hold the header of any profile: what a reader asks for first.
+    /// The longest header of any cipher suite, and so the size of a reader's first read.
     pub const LEN_MAX: usize = Self::len(Profile::Fips);
 
-    /// The length of the header in a profile.
+    /// The length of the header in a cipher suite.
     pub const fn len(profile: Profile) -> usize {
         CLEAR_LEN + wrapped_len(profile)
     }
@@ -81,7 +82,7 @@ impl PackHeader {
         Self { identity, key, ignored_flags: [0; 2] }
     }
 
-    /// The bytes before the wrapped key, which it is bound to.
+    /// The bytes before the wrapped key, which are its associated data.
     pub(super) fn clear_bytes(&self) -> Vec<u8> {
         let PackIdentity { pack, source, scope } = self.identity;
         let incompatible = match scope.profile {
@@ -112,7 +113,7 @@ impl PackHeader {
         out
     }
 
-    /// Reads a header from the first bytes of a file; more than the header may be given.
+    /// Parses a header from the start of a file. Trailing bytes are ignored.
     pub fn parse(bytes: &[u8]) -> Result<Self, PackError> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(PackError::NotAPack)?;
         let mut reader = Reader::new(rest, "header");

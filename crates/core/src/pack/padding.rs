@@ -1,10 +1,11 @@
-//! The sizes that packs are padded to, so that a size says little about its content.
+//! The sizes that packs are padded to, so that a pack's size reveals little about its content.
 //!
-//! From 256 KiB on: Padmé (Nikitin et al., "Reducing Metadata Leakage from Encrypted Files and Communication with
-//! PURBs", 2019), which costs at most 3.2 % there. Below: eight geometric steps an octave, 2^(e + k/8) rounded up, which
-//! cost at most 9.1 %. `docs/design/decisions/encryption.md#padding` has the reasons.
+//! Packs of 256 KiB or more use Padmé (Nikitin et al., "Reducing Metadata Leakage from Encrypted Files and
+//! Communication with PURBs", 2019), which costs at most 3.2 % in that range. Smaller packs use eight geometric steps
+//! per power of two, 2^(e + k/8) rounded up, which cost at most 9.1 %. `docs/design/decisions/encryption.md#padding`
+//! has the reasons.
 
-/// From this size on, Padmé.
+/// The smallest size that uses Padmé.
 const PADME_FROM: u64 = 256 * 1024;
 
 /// 2^(k/8) · 2^16, rounded up.
@@ -61,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn small_packs_have_eight_sizes_an_octave() {
+    fn small_packs_have_eight_sizes_per_power_of_two() {
         for exponent in 8..18 {
             let sizes: BTreeSet<u64> = ((1_u64 << exponent) + 1..=1 << (exponent + 1)).map(padded_len).collect();
             assert_eq!(sizes.len(), 8, "octave {exponent}");

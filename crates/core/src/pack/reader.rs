@@ -1,4 +1,4 @@
-//! Reads a pack, given its bytes piece by piece.
+//! Reads a pack from byte ranges that the caller supplies.
 //!
 //! ```text
 //!   first bytes ──PackHeader::parse──► header ──open(keys)──► PackReader
@@ -19,7 +19,7 @@ use super::header::{PackHeader, PackIdentity};
 use super::writer::{FrameNumber, TRAILER_PLAIN_LEN};
 use super::{PackError, Part, ROOT_LEN};
 
-/// Where the footer lies.
+/// The location of the footer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trailer {
     /// Offset of the footer in the file.
@@ -28,7 +28,7 @@ pub struct Trailer {
     pub footer_len: u64,
 }
 
-/// A pack whose data key is at hand.
+/// Decrypts the parts of a pack with its unwrapped data key.
 pub struct PackReader {
     identity: PackIdentity,
     aead: Aead,
@@ -41,29 +41,29 @@ impl PackHeader {
         PackReader::new(self.identity, &key)
     }
 
-    /// Unwraps the data key, to be handed over by a custodian or kept with a spooled pack.
+    /// Unwraps and returns the data key, for a key provider to pass on or for storage with a spooled pack.
     pub fn opening_key(&self, keys: &dyn OpensDataKeys) -> Result<OpeningKey, PackError> {
         Ok(keys.open_data_key(&self.key, &self.clear_bytes())?)
     }
 }
 
 impl PackReader {
-    /// Reads a pack under a data key that was handed over.
+    /// Creates a reader from a data key that is already unwrapped.
     pub fn new(identity: PackIdentity, key: &OpeningKey) -> Result<Self, PackError> {
         Ok(Self { identity, aead: Aead::new(identity.scope.profile, key.expose())? })
     }
 
-    /// What the pack is.
+    /// The pack's identity.
     pub const fn identity(&self) -> &PackIdentity {
         &self.identity
     }
 
-    /// How many bytes at the end of the file hold trailer and root.
+    /// The size of the trailer and root at the end of the file.
     pub const fn tail_len(profile: Profile) -> usize {
         TRAILER_PLAIN_LEN + aead_overhead(profile) + ROOT_LEN
     }
 
-    /// Opens the trailer of a file of `file_len` bytes, given its end: [`Self::tail_len`] bytes or more.
+    /// Decrypts the trailer of a file of `file_len` bytes. `end` must hold at least its last [`Self::tail_len`] bytes.
     pub fn trailer(&self, file_len: u64, end: &[u8]) -> Result<Trailer, PackError> {
         let what = Part::Trailer.what();
         let damaged = || PackError::Damaged { what };
@@ -86,7 +86,7 @@ impl PackReader {
         Ok(Trailer { footer_offset, footer_len })
     }
 
-    /// Opens the footer, given exactly its bytes.
+    /// Decrypts and parses the footer, given exactly its bytes.
     pub fn directory(
         &self,
         trailer: &Trailer,
@@ -104,9 +104,9 @@ impl PackReader {
         Ok(directory)
     }
 
-    /// Opens a frame, given exactly its bytes.
+    /// Decrypts and decompresses a frame, given exactly its bytes.
     ///
-    /// Where the caller has the directory at hand, [`Self::check_frame`] compares the two.
+    /// A caller that has the directory can check the frame against it with [`Self::check_frame`].
     pub fn open_frame(
         &self,
         number: FrameNumber,
@@ -117,7 +117,7 @@ impl PackReader {
         Ok(decompressor.frame(envelope)?)
     }
 
-    /// Compares an opened frame with what the directory says of it.
+    /// Checks a decrypted frame against its directory entry.
     pub fn check_frame(directory: &Directory, info: &FrameInfo, frame: &Frame) -> Result<(), PackError> {
         let entries = directory.objects_of(info);
         let equal = frame.plain_len() == info.plain_len as usize
@@ -131,7 +131,7 @@ impl PackReader {
     }
 }
 
-/// A pack that lies in memory as a whole: small ones, and those of tests.
+/// A pack that is entirely in memory, for small packs and tests.
 pub struct OpenPack<'a> {
     bytes: &'a [u8],
     reader: PackReader,
@@ -139,7 +139,7 @@ pub struct OpenPack<'a> {
 }
 
 impl<'a> OpenPack<'a> {
-    /// Opens header, trailer and footer.
+    /// Unwraps the data key, and decrypts the trailer and footer.
     pub fn open(bytes: &'a [u8], keys: &dyn OpensDataKeys, decompressor: &mut Decompressor) -> Result<Self, PackError> {
         let reader = PackHeader::parse(bytes)?.open(keys)?;
         let trailer = reader.trailer(bytes.len() as u64, bytes)?;
@@ -148,12 +148,12 @@ impl<'a> OpenPack<'a> {
         Ok(Self { bytes, reader, directory })
     }
 
-    /// What the pack holds.
+    /// The pack's directory.
     pub const fn directory(&self) -> &Directory {
         &self.directory
     }
 
-    /// Opens one frame and compares it with the directory.
+    /// Decrypts one frame and checks it against the directory.
     pub fn frame(&self, number: FrameNumber, decompressor: &mut Decompressor) -> Result<Frame, PackError> {
         let info = usize::try_from(number).ok().and_then(|number| self.directory.frames().get(number));
         let info = info.ok_or(PackError::Damaged { what: "no such frame" })?;

@@ -1,4 +1,4 @@
-//! Packs give back what they were given, to the right key alone, and notice every changed byte.
+//! Tests that packs round-trip, decrypt only with the right key, and detect every modified byte.
 
 use proptest::prelude::*;
 
@@ -62,7 +62,7 @@ fn read(bytes: &[u8], keys: &dyn OpensDataKeys) -> Result<Vec<Vec<u8>>, PackErro
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
     #[test]
-    fn what_goes_in_comes_out(
+    fn objects_round_trip_with_the_right_key_only(
         bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..40_000), 0..20),
         fips: bool,
     ) {
@@ -121,13 +121,13 @@ fn every_flipped_byte_is_an_error_or_harmless_padding() {
                 }
             }
         }
-        // Padding and root alone.
+        // Only flips in the padding and the root are harmless.
         assert!(harmless < 2 * (bytes.len() / 10 + ROOT_LEN + 28), "{harmless} of {}", bytes.len());
     }
 }
 
 #[test]
-fn every_cut_is_an_error() {
+fn every_truncation_is_an_error() {
     let key = epoch(Profile::Blake3);
     let (bytes, _) = write(identity(Profile::Blake3), Recipient::Epoch(key.public()), &frames(&[vec![7; 900]]));
     for len in 0..bytes.len() {
@@ -138,7 +138,7 @@ fn every_cut_is_an_error() {
 }
 
 #[test]
-fn tells_foreign_unknown_and_damaged_files_apart() {
+fn distinguishes_other_files_unknown_versions_and_corruption() {
     let key = epoch(Profile::Blake3);
     let (bytes, _) = write(identity(Profile::Blake3), Recipient::Epoch(key.public()), &frames(&[vec![7; 90]]));
     let with = |at: usize, byte: u8| {
@@ -149,7 +149,7 @@ fn tells_foreign_unknown_and_damaged_files_apart() {
     assert!(matches!(read(b"PK\x03\x04", &key), Err(PackError::NotAPack)));
     assert!(matches!(with(9, 2), PackError::UnknownVersion { found: 2 }));
     assert!(matches!(with(18, 0x80), PackError::UnknownFeature { flags: 0x8000_0000 }));
-    // Flags that readers may ignore are read over, and still bound to the wrapped key.
+    // Ignorable flags are accepted by the parser, but are still bound to the wrapped key.
     assert!(matches!(with(13, 1), PackError::Damaged { .. }));
     assert!(matches!(
         with(bytes.len() - ROOT_LEN - 1, bytes[bytes.len() - ROOT_LEN - 1] ^ 1),
@@ -158,7 +158,7 @@ fn tells_foreign_unknown_and_damaged_files_apart() {
 }
 
 #[test]
-fn parts_of_other_packs_do_not_open() {
+fn parts_of_other_packs_do_not_decrypt() {
     let profile = Profile::Blake3;
     let key = epoch(profile);
     let frames = frames(&[vec![7; 900]]);
@@ -177,7 +177,7 @@ fn parts_of_other_packs_do_not_open() {
 }
 
 #[test]
-fn a_pack_of_one_seed_is_the_same_every_time() {
+fn the_same_seed_produces_the_same_pack() {
     let key = epoch(Profile::Blake3);
     let frames = frames(&[vec![7; 90]]);
     let (first, _) = write(identity(Profile::Blake3), Recipient::Epoch(key.public()), &frames);
@@ -197,7 +197,7 @@ fn an_object_costs_at_most_seven_bytes_of_directory() {
 }
 
 #[test]
-fn refuses_a_key_of_the_other_profile() {
+fn refuses_a_key_of_the_other_cipher_suite() {
     let key = epoch(Profile::Fips);
     let begun =
         PackWriter::begin(identity(Profile::Blake3), Recipient::Epoch(key.public()), &Seeded::new(1), &mut Vec::new());

@@ -4,8 +4,8 @@
 //!   begin ──► append* ──► finish        each call appends bytes for the caller to store
 //! ```
 //!
-//! The data key is drawn in `begin` and dropped in `finish`; nobody can hand one in. If the bytes are lost on the way,
-//! the writer is dropped with them: there is no way to seal a second plaintext under a number that was used.
+//! `begin` generates the data key and `finish` drops it; callers can't supply one. If the output is lost, the writer is
+//! dropped with it, so a part number is never reused to encrypt a second plaintext.
 
 use zeroize::Zeroizing;
 
@@ -21,19 +21,19 @@ use super::directory::Directory;
 use super::header::{PackHeader, PackIdentity};
 use super::{PackError, Part, ROOT_LEN, padded_len};
 
-/// The zstd level of footers: hints are random, so no effort is worth much.
+/// The zstd level for footers. Hints are random, so a higher level gains little.
 const FOOTER_LEVEL: i32 = 3;
 
 /// The plaintext of a trailer: offset and length of the footer, length of the padding.
 pub(super) const TRAILER_PLAIN_LEN: usize = 24;
 
-/// The space that an open pack has left: for a frame with the largest chunk, and for the trailer and the seals.
+/// The space that a pack keeps free for one frame with the largest chunk, the trailer and the encryption overhead.
 const RESERVE_BYTES: u64 = CHUNK_BYTES_MAX as u64 + 1024;
 
 /// The number of a frame in its pack, counted from zero.
 pub type FrameNumber = u32;
 
-/// A pack under way.
+/// Writes one pack.
 pub struct PackWriter {
     header: PackHeader,
     aead: Aead,
@@ -42,7 +42,7 @@ pub struct PackWriter {
     directory: Directory,
 }
 
-/// What is known of a pack once it is complete.
+/// The metadata of a finished pack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SealedPack {
     /// Its id.
@@ -51,14 +51,14 @@ pub struct SealedPack {
     pub bytes: u64,
     /// The root over its ciphertext.
     pub root: MerkleRoot,
-    /// Its header, which an index keeps so that opening it needs no read.
+    /// Its header, which an index stores so that unwrapping the data key needs no read.
     pub header: PackHeader,
-    /// What it holds, and where.
+    /// Its directory of frames and objects.
     pub directory: Directory,
 }
 
 impl PackWriter {
-    /// Begins a pack: draws its data key, wraps it and appends the header to `out`.
+    /// Starts a pack: generates and wraps its data key, and appends the header to `out`.
     pub fn begin(
         identity: PackIdentity,
         recipient: Recipient<'_>,
@@ -87,30 +87,30 @@ impl PackWriter {
         self.header.identity.pack
     }
 
-    /// The profile of the pack.
+    /// The pack's cipher suite.
     pub const fn profile(&self) -> Profile {
         self.header.identity.scope.profile
     }
 
-    /// Bytes given out so far.
+    /// The number of bytes written so far.
     pub const fn bytes(&self) -> u64 {
         self.directory.end()
     }
 
-    /// Whether it is time for another pack, because one more frame could take the file past its target size.
+    /// Whether a new pack should be started, because one more frame could take the file past its target size.
     pub fn is_full(&self) -> bool {
         self.bytes() + self.directory.encoded_len_max() as u64 + RESERVE_BYTES > PACK_BYTES_TARGET
             || self.directory.objects().len() * 10 >= PACK_OBJECTS_MAX * 9
     }
 
-    /// A key that opens this pack, for a spool on this host. Never leaves the host unwrapped.
+    /// The key that decrypts this pack, for a spool on this host. It never leaves the host unwrapped.
     pub fn opening_key(&self) -> OpeningKey {
         OpeningKey::from_bytes(*self.key)
     }
 
-    /// Seals a frame and appends it to `out`; gives its number.
+    /// Encrypts a frame, appends it to `out`, and returns its number.
     ///
-    /// After an error the writer is of no more use, since part of a number may be spent.
+    /// After an error the writer must be discarded, since the frame's number may already be used.
     pub fn append(&mut self, frame: &CompressedFrame, out: &mut Vec<u8>) -> Result<FrameNumber, PackError> {
         let sealed_len = frame.envelope.len() + aead_overhead(self.profile());
         let number = self.directory.push(frame, sealed_len)?;

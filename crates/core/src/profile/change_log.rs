@@ -1,4 +1,4 @@
-//! The keys of a record rule that tell who changed a record: `log`, `logged_with` and `modified`.
+//! The keys of a record rule that identify who changed a record: `log`, `logged_with` and `modified`.
 //!
 //! A *field* is a column, or a column followed by member names in its JSON document: `json.owner.name`.
 
@@ -22,21 +22,21 @@ pub struct LogRule {
     /// Classes with further columns of an entry, each with the entry's column that holds the key. Their fields are
     /// written `CLASS.FIELD`.
     pub join: BTreeMap<String, String>,
-    /// The field with the user, for entries in which the one of `[[changes]]` is empty.
+    /// The field with the user, for entries in which the user field of `[[changes]]` is empty.
     pub user: Option<String>,
     /// Fields with the name of the changed record. The first with a value applies.
     pub name: Vec<String>,
     /// The field with the id that all entries of one request or run share.
     pub change: Option<String>,
-    /// Values of `change` that stand for no id.
+    /// Values of `change` that mean that there is no id.
     pub no_change: Vec<String>,
-    /// The field that tells what was done.
+    /// The field with the action that was performed.
     pub action: Option<String>,
     /// Values or patterns of `action` for a created record.
     pub added: Vec<String>,
-    /// The same for a deleted record.
+    /// Values or patterns of `action` for a deleted record.
     pub removed: Vec<String>,
-    /// The same for an updated record.
+    /// Values or patterns of `action` for an updated record.
     pub changed: Vec<String>,
     /// The field with the record before the change, as a JSON object.
     pub before: Option<String>,
@@ -44,9 +44,9 @@ pub struct LogRule {
     pub after: Vec<String>,
     /// Classes whose records are listed in `after`, each with the member that holds the list.
     pub nested: BTreeMap<String, String>,
-    /// Fields that name what was changed. Arrays on the way to a member are searched.
+    /// Fields that name the changed attributes. Arrays along the path to a member are searched.
     pub fields: Vec<String>,
-    /// The fields of the changed record, by the log's name for them, where the two differ by more than `_id`.
+    /// Maps the log's field names to those of the changed record, where they differ by more than `_id`.
     pub columns: BTreeMap<String, String>,
     /// The column of the changed record whose JSON members the log names, if it does not name columns.
     pub document: Option<String>,
@@ -71,7 +71,7 @@ pub struct LoggedWith {
     /// Values also match if they continue with this separator.
     #[serde(default)]
     pub below: Option<String>,
-    /// The log's names for the dependent records. Entries that are known to have changed none of them don't count.
+    /// The log's names for the dependent records. Entries that are known to have changed none of them are ignored.
     #[serde(default)]
     pub fields: Vec<String>,
 }
@@ -83,7 +83,7 @@ pub struct LoggedWith {
 pub struct LastModified {
     /// The user.
     pub by: String,
-    /// The time. A change that left it as it was bypassed the application.
+    /// The time. A change that did not update it bypassed the application.
     pub at: String,
     /// The number of edits, which shows whether there were others before the last one.
     #[serde(default)]
@@ -95,9 +95,9 @@ pub struct LastModified {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct HistoryRows {
-    /// The field that tells them apart.
+    /// The field that distinguishes history rows from current rows.
     pub field: String,
-    /// Values or patterns that mean history. Without any, every value does.
+    /// Values or patterns that mean history. If empty, every value means history.
     #[serde(default)]
     pub values: Vec<String>,
     /// Values or patterns that mean current.

@@ -1,20 +1,20 @@
-//! What a profile must be beyond its shape. Every fault names the key that is wrong.
+//! Validates a profile beyond what deserialisation checks. Every error names the invalid key.
 
 use super::model::{ClassRule, Profile, Role};
 use super::pattern::{is_pattern, names_class};
 use super::records::RecordRule;
 
-/// Names of profiles are words of command lines.
+/// Maximum length of a profile's name, which is typed on the command line.
 const NAME_CHARS_MAX: usize = 60;
 
-/// A product has some hundreds of classes; what has more rules than this is no profile.
+/// Maximum number of class rules. A product has a few hundred classes, so more rules than this indicate a mistake.
 const RULES_MAX: usize = 10_000;
 
 /// A profile that can't be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {message}", key.join("."))]
 pub struct ProfileFault {
-    /// The way to the key that is wrong.
+    /// The path to the invalid key.
     pub key: Vec<String>,
     /// What is wrong.
     pub message: String,
@@ -27,7 +27,7 @@ impl ProfileFault {
 }
 
 impl Profile {
-    /// Checks what its shape can't say.
+    /// Checks the constraints that deserialisation can't.
     pub fn check(&self) -> Result<(), ProfileFault> {
         self.check_names()?;
         if self.classes.len() > RULES_MAX {
@@ -75,7 +75,7 @@ impl Profile {
         Ok(())
     }
 
-    /// A part can only hang on an earlier part, and the timeline shows no secret column.
+    /// Checks that a part depends only on an earlier part, and that the timeline shows no secret column.
     fn check_entities(&self) -> Result<(), ProfileFault> {
         for rule in &self.entities {
             for (at, part) in rule.parts.iter().enumerate() {
@@ -102,7 +102,7 @@ impl Profile {
         Ok(())
     }
 
-    /// What is recorded in clear words may be no secret, and must be captured to be recorded.
+    /// Checks that the recorded values include no secret column, and come from classes that are captured.
     fn check_integrations(&self) -> Result<(), ProfileFault> {
         for integration in &self.integrations {
             let fault = |message: String| Err(ProfileFault::new(&["integrations"], message));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_never_recorded_as_state() {
+    fn an_integration_may_not_record_a_secret_column() {
         let rule = ClassRule { secret: Some(vec!["secret".into()]), ..ClassRule::default() };
         let hook = |column: &str| Integration {
             name: "webhooks".into(),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EntityRule {
-    /// What people call one.
+    /// The user-facing name of this kind of entity.
     pub label: String,
     /// The class of the roots, or a pattern of classes.
     pub class: String,
@@ -28,9 +28,9 @@ pub struct EntityRule {
 pub struct EntityPart {
     /// Their classes, or patterns of classes.
     pub classes: Vec<String>,
-    /// Their column.
+    /// The column that links them to the root.
     pub column: String,
-    /// The column of the root that it equals.
+    /// The column of the root that `column` equals.
     pub equals: String,
     /// The class of an earlier part that has `equals`, instead of the root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -51,10 +51,10 @@ pub struct ChangeRule {
     /// The unit, if that time is a number since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<TimeUnit>,
-    /// The field that says who made the change.
+    /// The field with the user who made the change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// The fields that describe it.
+    /// The fields that describe the change.
     pub what: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! What all rules of a profile together say of one class.
+//! Merges the rules of a profile into the effective settings of one class.
 
 use std::collections::BTreeSet;
 
@@ -7,42 +7,44 @@ use super::pattern::{fits, names_class, specificity, unqualified};
 use super::span::Span;
 use crate::manifest::ClassTags;
 
-/// What all rules together say of one class.
+/// The effective settings of one class, merged from all matching rules.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassFacts {
-    /// Whether any rule speaks of it.
+    /// Whether any rule matches the class.
     pub is_known: bool,
-    /// How early it is needed; the second tier where nobody says.
+    /// How early the class is needed after a disaster. Defaults to the second tier.
     pub tier: Tier,
     /// Where its records come from.
     pub role: Role,
     /// How it is rebuilt, if it is derived.
     pub rebuild: Option<String>,
-    /// What people call one of its records.
+    /// The user-facing name for one of its records.
     pub label: Option<String>,
-    /// The columns by which people know a record.
+    /// The columns that identify a record to users.
     pub display: Vec<String>,
-    /// Sets of columns that identify a record beside its key.
+    /// Sets of columns that identify a record, other than its key.
     pub natural_keys: Vec<Vec<String>>,
-    /// Columns about people.
+    /// Columns with personal data.
     pub personal: BTreeSet<String>,
     /// Columns with credentials.
     pub secret: BTreeSet<String>,
-    /// The column of the last change.
+    /// The column with the time of a record's last change.
     pub updated: Option<String>,
-    /// How old the newest change may be.
+    /// The maximum age of the newest change.
     pub stale_after: Option<Span>,
-    /// How much smaller it may have become, in percent.
+    /// The maximum decrease in the number of records, in percent.
     pub shrink_percent_max: Option<u8>,
 }
 
 impl Profile {
-    /// What the rules say of a class. A name or pattern with a dot is compared with the whole name of the class, one
-    /// without with the name without its schema. Of all that fit, each key is taken from the most specific that has it;
-    /// columns about people and secret ones are taken from all. Row versions are masked and left out as their table is.
+    /// Returns the effective settings of a class.
+    ///
+    /// A name or pattern with a dot is matched against the full class name, and any other against the name without its
+    /// schema. Each key is taken from the most specific matching rule that sets it. Personal and secret columns are
+    /// merged from all matching rules. A class of row versions is masked and excluded like its table.
     pub fn facts(&self, class: &str) -> ClassFacts {
-        let Some(table) = ClassFacts::versioned_class(class) else { return self.own_facts(class) };
-        let table = self.own_facts(&table);
+        let Some(table) = ClassFacts::versioned_class(class) else { return self.merge_rules(class) };
+        let table = self.merge_rules(&table);
         let role = if table.role.is_left_out() { table.role } else { Role::History };
         ClassFacts { role, label: None, natural_keys: Vec::new(), stale_after: None, shrink_percent_max: None, ..table }
     }
@@ -58,7 +60,7 @@ impl Profile {
         self.owner(class).map_or_else(|| subject.to_owned(), |owner| format!("{subject} (owner: {owner})"))
     }
 
-    fn own_facts(&self, class: &str) -> ClassFacts {
+    fn merge_rules(&self, class: &str) -> ClassFacts {
         let short = unqualified(class);
         let fitting = |name: &&String| fits(name, if name.contains('.') { class } else { short });
         let mut names: Vec<&String> = self.classes.keys().filter(fitting).collect();
@@ -91,7 +93,7 @@ fn first<T>(rules: &[&ClassRule], value: impl Fn(&ClassRule) -> Option<T>) -> Op
 }
 
 impl ClassFacts {
-    /// Follows the name of a system-versioned table, in the name of the class that holds all versions of its rows.
+    /// The suffix after a system-versioned table's name that names the class with all versions of its rows.
     pub const VERSIONS_SUFFIX: &str = "__system_history";
 
     /// For a class of row versions, the class of its table.
@@ -100,12 +102,12 @@ impl ClassFacts {
         matches!(quote, "" | "\"").then(|| format!("{table}{quote}"))
     }
 
-    /// What is known of a class of which nothing is known.
+    /// The default settings, for a class that no rule matches.
     pub fn unknown() -> Self {
         Profile::default().facts("")
     }
 
-    /// What policy may know of the class.
+    /// The class's tags, which policies can see.
     pub fn tags(&self) -> ClassTags {
         let tier = match self.tier {
             Tier::First => ClassTags::TIER_1,
@@ -120,7 +122,7 @@ impl ClassFacts {
         flags.into_iter().filter(|(is_set, _)| *is_set).fold(tier, |tags, (_, tag)| tags.with(tag))
     }
 
-    /// What people call the class in a sentence: `device (public.dcim_device)`, or its name alone.
+    /// The class's name for messages: `device (public.dcim_device)`, or just the name if it has no label.
     pub fn called(&self, class: &str) -> String {
         self.label.as_ref().map_or_else(|| class.to_owned(), |label| format!("{label} ({class})"))
     }

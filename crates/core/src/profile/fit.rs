@@ -1,11 +1,11 @@
-//! Whether a source is of the product of a profile, and which of its schemas are.
+//! Recognises whether a source runs a profile's product, and in which schemas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::model::Profile;
 use super::pattern::split;
 
-/// The schemas to which a profile's rules apply. Tables of the same name elsewhere are something else.
+/// The schemas to which a profile's rules apply. Tables of the same name in other schemas are unrelated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scope {
     schemas: Option<BTreeSet<String>>,
@@ -24,8 +24,7 @@ impl Scope {
 }
 
 impl Profile {
-    /// Where in a source the product is; nothing if the source is not of it, or if the profile does not say how its
-    /// product is recognised.
+    /// Returns the schemas that hold the product; `None` if there are none, or the profile has no `recognise` section.
     pub fn recognise<'a>(&self, classes: impl IntoIterator<Item = &'a str>) -> Option<Scope> {
         let wanted = self.recognise.as_ref()?;
         let mut tables: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -42,7 +41,7 @@ impl Profile {
         (!schemas.is_empty()).then_some(Scope { schemas: Some(schemas) })
     }
 
-    /// Why a source is not of the product, in words.
+    /// Explains why a source does not match the product.
     pub fn misfit<'a>(&self, classes: impl IntoIterator<Item = &'a str>) -> String {
         let tables: BTreeSet<&str> = classes.into_iter().map(|class| split(class).1).collect();
         let Some(wanted) = &self.recognise else { return "the profile does not say how it is recognised".to_owned() };
@@ -80,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn why_a_source_is_not_of_the_product_is_told() {
+    fn a_mismatch_with_the_product_is_explained() {
         assert_eq!(profile().misfit(["a.device"]), "it has no class site");
         assert_eq!(profile().misfit(["device", "site", "other"]), "it has other, which X does not have");
     }

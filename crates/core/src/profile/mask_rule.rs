@@ -24,7 +24,7 @@ pub struct MaskRule {
     pub keep: Vec<FieldPath>,
     /// Columns that the class marks as personal or secret, and of which only the fields in these rules are masked.
     pub partial: Vec<String>,
-    /// Texts that a person's name follows, anywhere in the class.
+    /// Texts that precede a person's name, anywhere in the class.
     pub prefixes: Vec<String>,
     /// Values that get no pseudonym, such as the names of system accounts.
     pub except: ValuePatterns,
@@ -33,7 +33,7 @@ pub struct MaskRule {
 }
 
 impl MaskRule {
-    /// Whether it applies only to some records.
+    /// Whether the rule applies only to some records.
     pub fn is_conditional(&self) -> bool {
         !self.when.is_empty() || !self.unless.is_empty()
     }
@@ -58,7 +58,7 @@ impl MaskRule {
     }
 }
 
-/// Values or patterns, which match in any case.
+/// Values or patterns that match case-insensitively.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Literal")]
 pub struct ValuePatterns(Vec<String>);
@@ -85,7 +85,7 @@ impl From<Literal> for ValuePatterns {
 }
 
 impl ValuePatterns {
-    /// Whether a value is one of them. The padding of a fixed-length column is ignored.
+    /// Whether a value matches any of the patterns. The padding of a fixed-length column is ignored.
     pub fn matches(&self, value: &str) -> bool {
         !self.0.is_empty() && {
             let value = value.trim_end_matches(' ').to_lowercase();
@@ -102,7 +102,7 @@ impl fmt::Display for ValuePatterns {
 
 /// A column, or members of the JSON in it: `data.owner`, `data.users[*].name`, `data..email`, `data["a.b"]`.
 ///
-/// Names match in any ASCII case, and may be patterns. A path passes through all elements of an array.
+/// Names match regardless of ASCII case, and may be patterns. A path passes through all elements of an array.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct FieldPath {
@@ -123,19 +123,19 @@ impl FieldPath {
         &self.column
     }
 
-    /// Whether it starts at this column.
+    /// Whether the path starts at this column.
     pub fn is_in(&self, column: &str) -> bool {
         has_name(&self.column, column)
     }
 
-    /// Whether it names no member.
+    /// Whether the path names only a column.
     pub const fn is_whole_column(&self) -> bool {
         self.steps.is_empty()
     }
 
     /// Whether a value with these enclosing members, outermost first, is the field or a part of it.
     pub fn contains(&self, members: &[impl AsRef<str>]) -> bool {
-        leads_to(&self.steps, members)
+        matches_prefix(&self.steps, members)
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -167,10 +167,10 @@ fn has_name(pattern: &str, name: &str) -> bool {
         || (is_pattern(pattern) && fits(&pattern.to_ascii_lowercase(), &name.to_ascii_lowercase()))
 }
 
-fn leads_to(steps: &[PathStep], mut members: &[impl AsRef<str>]) -> bool {
+fn matches_prefix(steps: &[PathStep], mut members: &[impl AsRef<str>]) -> bool {
     let Some((step, later)) = steps.split_first() else { return true };
     while let Some((member, inner)) = members.split_first() {
-        let is_found = has_name(&step.name, member.as_ref()) && leads_to(later, inner);
+        let is_found = has_name(&step.name, member.as_ref()) && matches_prefix(later, inner);
         if is_found || !step.is_at_any_depth {
             return is_found;
         }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What masking does beyond the personal and secret columns.
+/// Masking settings beyond the personal and secret columns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Masking {
@@ -10,11 +10,11 @@ pub struct Masking {
     pub patterns: Vec<String>,
     /// Secret columns under a unique constraint, which get meaningless values instead of blanks.
     pub unique_secrets: Vec<ColumnName>,
-    /// What a clone switches off.
+    /// The switches that are turned off in a clone.
     pub disable: Vec<Switch>,
 }
 
-/// A column of the classes with a name or pattern.
+/// A column of the classes that match a name or pattern.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ColumnName {
@@ -24,17 +24,17 @@ pub struct ColumnName {
     pub column: String,
 }
 
-/// A column that turns on something which acts outside the application, such as a webhook.
+/// A column that enables a feature with effects outside the application, such as a webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Switch {
-    /// What it turns on, in the plural.
+    /// The name of the feature, in the plural.
     pub label: String,
     /// The name or pattern of the class.
     pub class: String,
     /// The column.
     pub column: String,
-    /// The value that turns it off, unless that is false or 0.
+    /// The value that disables the feature, if it is not false or 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
 }

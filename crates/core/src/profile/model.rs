@@ -1,4 +1,4 @@
-//! The shape of a profile. Every key that is not known here is refused where the document is read.
+//! The data model of a profile. Unknown keys are rejected when the document is parsed.
 
 use std::collections::BTreeMap;
 
@@ -11,52 +11,52 @@ use super::records::RecordRule;
 use super::span::Span;
 use crate::graph::rules::ReferenceRules;
 
-/// What is known of one product.
+/// The description of one product.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Profile {
-    /// Its name on command lines.
+    /// The profile's name on the command line.
     pub name: String,
-    /// The product, as people call it.
+    /// The product's display name.
     pub product: String,
-    /// What it covers, in a sentence or two.
+    /// A description of the profile, in a sentence or two.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub about: String,
-    /// The versions of the product that it was written for, in words.
+    /// The product versions that the profile was written for, as free text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub covers: String,
-    /// How a source of the product is recognised; without it, the profile is only ever used by name.
+    /// How a source of the product is recognised. Without it, the profile must be selected by name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recognise: Option<Recognition>,
-    /// Where the versions of the application and its parts stand.
+    /// Where the versions of the application and its components are stored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub versions: Option<VersionTable>,
     /// Rules by class name or pattern.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub classes: BTreeMap<String, ClassRule>,
-    /// References beside those that the source declares.
+    /// References in addition to those that the source declares.
     #[serde(default)]
     pub references: ReferenceRules,
-    /// What connects the system with others, to be recorded with every snapshot.
+    /// Integrations with other systems, which are recorded with every snapshot.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub integrations: Vec<Integration>,
-    /// Secrets that lie outside the source, and without which a restored copy does not work.
+    /// Secrets that are stored outside the source, and without which a restored copy does not work.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub external_secrets: Vec<ExternalSecret>,
-    /// What is to be done after a whole restore, in this order.
+    /// The steps to take after a full restore, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after_restore: Vec<RestoreStep>,
-    /// What is to be done after a partial restore, in this order, depending on the classes that it wrote. Snapshots
-    /// store it beside the profile, because release 0.1.0 rejects a stored profile with unknown keys.
+    /// The steps to take after a partial restore, in order, depending on the classes that it wrote. Snapshots store
+    /// them separately from the profile, because release 0.1.0 rejects a stored profile with unknown keys.
     #[serde(default, skip_serializing)]
     pub after_partial_restore: Vec<RebuildStep>,
-    /// The groups of records that users think of as one thing. The first rule that fits a class applies.
+    /// The groups of records that users think of as one thing. The first rule that matches a class applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entities: Vec<EntityRule>,
     /// The classes in which the product records its changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ChangeRule>,
-    /// What masking does beyond the personal and secret columns.
+    /// Masking settings beyond the personal and secret columns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub masking: Option<Masking>,
     /// How the application treats its records. Snapshots store it beside the profile, like `after_partial_restore`.
@@ -78,14 +78,14 @@ impl Profile {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recognition {
-    /// Classes that must all be there, in one schema.
+    /// Classes that must all exist in one schema.
     pub classes: Vec<String>,
-    /// Classes of which none may be there, for products that share others.
+    /// Classes that must not exist. They distinguish products that share the required classes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<String>,
 }
 
-/// A class whose records tell versions, such as Django's migrations: of each name, the last record counts.
+/// A class whose records hold versions, such as Django's migrations. The last record of each name is used.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VersionTable {
@@ -96,7 +96,7 @@ pub struct VersionTable {
     pub name: String,
     /// The column with its version, or `PREFIX*` if the names with that prefix end in their version.
     pub version: String,
-    /// The column by whose greatest value the last record is known. Empty if versions have no order, as with hashes.
+    /// The column whose highest value marks the last record. Empty if versions have no order, as with hashes.
     #[serde(default)]
     pub order: String,
 }
@@ -116,19 +116,19 @@ impl VersionTable {
     }
 }
 
-/// How early a class is needed again: 1 first, 3 last.
+/// How early a class is needed after a disaster: 1 first, 3 last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "u8", into = "u8")]
 pub enum Tier {
-    /// Nothing works without it.
+    /// Data without which nothing works.
     First,
-    /// What hangs on the first.
+    /// Data that depends on the first tier.
     Second,
-    /// Notes, settings of people, history.
+    /// Notes, user settings and history.
     Third,
 }
 
-/// A tier that there is not.
+/// An invalid tier number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("there is no tier {0}: use 1, 2 or 3")]
 pub struct NoTier(u8);
@@ -156,7 +156,7 @@ impl From<Tier> for u8 {
     }
 }
 
-/// Where the records of a class come from, and so whether they can be had again.
+/// Where the records of a class come from, which determines whether they can be recreated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
@@ -165,16 +165,16 @@ pub enum Role {
     Curated,
     /// Collected by machines, which can collect it again.
     Discovered,
-    /// What happened: only grows, and may name what is gone.
+    /// Past events: append-only, and may refer to deleted records.
     History,
-    /// Of the moment: left out.
+    /// Short-lived data: excluded from snapshots.
     Transient,
-    /// Computed from other classes: left out and rebuilt.
+    /// Computed from other classes: excluded from snapshots and rebuilt.
     Derived,
 }
 
 impl Role {
-    /// The word for it in documents.
+    /// The role's name in profile documents.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Curated => "curated",
@@ -191,12 +191,12 @@ impl Role {
     }
 }
 
-/// What is said of a class, or of all classes that fit a pattern. What is not said is taken from the next rule that
-/// fits, which is less specific.
+/// Settings for a class, or for all classes that match a pattern. Unset keys are taken from the next most specific
+/// matching rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClassRule {
-    /// How early it is needed.
+    /// How early the class is needed after a disaster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tier: Option<Tier>,
     /// Where its records come from.
@@ -205,44 +205,44 @@ pub struct ClassRule {
     /// How a derived class is rebuilt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<String>,
-    /// What people call one of its records.
+    /// The user-facing name for one of its records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// The columns by which people know a record.
+    /// The columns that identify a record to users.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub display: Option<Vec<String>>,
-    /// Sets of columns that identify a record beside its key.
+    /// Sets of columns that identify a record, other than its key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub natural_keys: Option<Vec<Vec<String>>>,
-    /// Columns about people.
+    /// Columns with personal data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub personal: Option<Vec<String>>,
     /// Columns with credentials and the like.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<Vec<String>>,
-    /// The column that says when a record was last changed.
+    /// The column with the time of a record's last change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updated: Option<String>,
-    /// How old the newest change of the class may be.
+    /// The maximum age of the class's newest change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stale_after: Option<Span>,
-    /// How much smaller than in the preceding snapshot the class may be, in percent of its records.
+    /// The maximum decrease in the class's records since the preceding snapshot, in percent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrink_percent_max: Option<u8>,
-    /// The versions of the product that have the class, in words, where not all have it.
+    /// The product versions that have the class, as free text, if not all versions have it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub only_in: Option<String>,
 }
 
-/// Something that connects the system with others.
+/// An integration with other systems.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Integration {
-    /// What it is, for example `webhooks`.
+    /// The name of the integration, for example `webhooks`.
     pub name: String,
-    /// The class that holds it.
+    /// The class that stores the integration.
     pub class: String,
-    /// The columns whose different values are recorded.
+    /// The columns whose distinct values are recorded.
     pub columns: Vec<String>,
 }
 
@@ -281,6 +281,6 @@ impl RebuildStep {
 pub struct RestoreStep {
     /// What to do.
     pub step: String,
-    /// What for.
+    /// The step's purpose.
     pub why: String,
 }

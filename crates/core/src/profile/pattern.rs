@@ -1,4 +1,4 @@
-//! Names of classes in profiles: plain ones, and patterns in which `*` stands for any text.
+//! Class names in profiles: plain names, and patterns in which `*` matches any text.
 
 use std::cmp::Reverse;
 
@@ -7,7 +7,8 @@ pub fn is_pattern(name: &str) -> bool {
     name.contains('*')
 }
 
-/// Schema and table of a class name; the schema is empty where the source has none. Dots within quotes part nothing.
+/// Splits a class name into schema and table. The schema is empty if the source has none. Dots inside quotes are not
+/// separators.
 pub(super) fn split(class: &str) -> (&str, &str) {
     let mut in_quotes = false;
     let mut dot = None;
@@ -26,12 +27,12 @@ pub fn unqualified(class: &str) -> &str {
     split(class).1
 }
 
-/// Whether a name or pattern means a class, with or without its schema.
+/// Whether a name or pattern matches a class, with or without its schema.
 pub fn names_class(pattern: &str, class: &str) -> bool {
     fits(pattern, class) || fits(pattern, unqualified(class))
 }
 
-/// Whether a text fits a pattern.
+/// Whether a text matches a pattern.
 pub fn fits(pattern: &str, text: &str) -> bool {
     let Some((head, rest)) = pattern.split_once('*') else { return pattern == text };
     let Some(mut text) = text.strip_prefix(head) else { return false };
@@ -44,8 +45,8 @@ pub fn fits(pattern: &str, text: &str) -> bool {
     text.ends_with(tail)
 }
 
-/// How specific a name or pattern is: greater is more so. Names come before patterns, then more characters before
-/// fewer, then fewer stars; what is equal in all that goes by the alphabet, so that the order is total.
+/// A sort key that is greater for more specific names and patterns. Names rank above patterns, then more characters
+/// above fewer, then fewer stars above more. Ties are broken alphabetically, so the order is total.
 pub(super) fn specificity(pattern: &str) -> (bool, usize, Reverse<usize>, Reverse<&str>) {
     let stars = pattern.bytes().filter(|byte| *byte == b'*').count();
     (stars == 0, pattern.len() - stars, Reverse(stars), Reverse(pattern))
@@ -56,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_text() {
+    fn a_star_matches_any_text() {
         for (pattern, text, fit) in [
             ("dcim_device", "dcim_device", true),
             ("dcim_device", "dcim_devices", false),
@@ -75,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn names_beat_patterns_and_long_patterns_short_ones() {
+    fn names_outrank_patterns_and_long_patterns_outrank_short_ones() {
         let mut patterns = ["*", "dcim_*", "dcim_device*", "dcim_device", "*_devices*", "a*"];
         patterns.sort_by(|a, b| specificity(b).cmp(&specificity(a)));
         assert_eq!(patterns, ["dcim_device", "dcim_device*", "*_devices*", "dcim_*", "a*", "*"]);
     }
 
     #[test]
-    fn dots_within_quotes_part_nothing() {
+    fn dots_inside_quotes_are_not_separators() {
         for (class, schema, table) in [
             ("public.dcim_device", "public", "dcim_device"),
             ("device", "", "device"),

@@ -1,6 +1,7 @@
-//! The profile section `records`: what a search and a partial restore must know about the application's own logic.
+//! The profile section `records`: the application logic that a search and a partial restore must take into account.
 //!
-//! Column names match in any case. A *path* is `REFERENCE.COLUMN`: a column of the record that a foreign key leads to.
+//! Column names match case-insensitively. A *path* is `REFERENCE.COLUMN`: a column of the record that a foreign key
+//! refers to.
 
 use std::collections::BTreeMap;
 
@@ -37,13 +38,13 @@ pub struct RecordRule {
     pub deleted: Option<SoftDeletion>,
     /// Uniqueness that only the application enforces.
     pub unique: Vec<UniqueRule>,
-    /// Columns that are set once, when a record is created. They tell a reused key from a renamed record.
+    /// Columns that are set once, when a record is created. They distinguish a reused key from a renamed record.
     pub identity: Vec<String>,
     /// Further columns that `search` reads.
     pub search: Vec<String>,
-    /// The path of the name that qualifies a record's own, as in `database.table`.
+    /// The path of the name that qualifies a record's own name, as in `database.table`.
     pub qualified_by: Option<String>,
-    /// The rows that are history, which a revert leaves alone.
+    /// The rows that are history, which a revert does not modify.
     pub history: Option<HistoryRows>,
     /// Columns, or `column.member`, that the application rewrites with every edit. They never conflict in a revert, and
     /// never make a snapshot suspect.
@@ -54,7 +55,7 @@ pub struct RecordRule {
     pub logged_with: Vec<LoggedWith>,
     /// The fields that name a record's last editor.
     pub modified: Option<LastModified>,
-    /// The share of the records in which one column may change between two backups, in percent.
+    /// The maximum share of records in which one column may change between two backups, in percent.
     pub changed_percent_max: Option<u8>,
     /// How many records may be added between two backups, in percent of the class.
     pub growth_percent_max: Option<u32>,
@@ -96,7 +97,7 @@ pub struct ExtractedColumns {
     pub from: String,
     /// The class of the new record. Its other columns get that class's `defaults`.
     pub class: String,
-    /// The columns of the new record, each with the old record's column that fills it.
+    /// Maps each column of the new record to the old record's column that supplies its value.
     pub columns: BTreeMap<String, String>,
     /// The new record's column that gets the type of the old record's class, for a generic reference.
     #[serde(default)]
@@ -125,7 +126,7 @@ pub struct Containment {
 pub struct SoftDeletion {
     /// A column, or a member of the JSON document in a column: `json.deleted`.
     pub field: String,
-    /// The values that mean deleted. Without any, every value that is not empty does.
+    /// The values that mean deleted. If empty, any non-empty value means deleted.
     #[serde(default)]
     pub values: Vec<String>,
     /// Applies only to records whose columns have these values.
@@ -140,7 +141,7 @@ pub struct SoftDeletion {
 pub struct UniqueRule {
     /// The columns. A record is exempt if the first is empty; in the others, NULL equals NULL.
     pub columns: Vec<String>,
-    /// Whether the first column holds an IP address whose prefix length does not count.
+    /// Whether the first column holds an IP address whose prefix length is ignored.
     #[serde(default)]
     pub host_address: bool,
     /// Two records are exempt if both have one of these values in one of these columns or paths.

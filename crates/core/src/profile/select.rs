@@ -1,7 +1,7 @@
-//! What becomes of each class of a source under a profile.
+//! Decides which classes of a source a profile includes in snapshots.
 //!
-//! A class that a kept class refers to by a declared key is kept, and so on: without it, a restore could not hold the
-//! source's own constraints.
+//! A class that an included class refers to by a declared foreign key is included too, transitively. Otherwise a
+//! restore could not satisfy the source's own constraints.
 
 use std::collections::BTreeMap;
 
@@ -13,33 +13,33 @@ use crate::record::ClassSchema;
 /// Whether a class is captured, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It is captured.
+    /// The class is captured.
     Kept,
-    /// It is captured although its role says otherwise, because this class refers to it.
+    /// The class is captured despite its role, because the named class refers to it.
     KeptFor(String),
-    /// It is left out, for this reason.
+    /// The class is excluded, for this reason.
     LeftOut(String),
 }
 
-/// One class under a profile.
+/// The decision for one class.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selected {
     /// The class.
     pub class: String,
-    /// What the rules say of it.
+    /// The class's effective settings.
     pub facts: ClassFacts,
-    /// What becomes of it.
+    /// Whether the class is captured, and why.
     pub fate: Fate,
 }
 
-/// All classes of a source under a profile.
+/// The decisions for all classes of a source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
     classes: BTreeMap<String, Selected>,
 }
 
 impl Selection {
-    /// Decides on every class.
+    /// Decides for each class whether it is captured.
     pub fn new<'a>(profile: &Profile, scope: &Scope, schemas: impl IntoIterator<Item = &'a ClassSchema>) -> Self {
         let schemas: Vec<&ClassSchema> = schemas.into_iter().collect();
         let mut classes: BTreeMap<String, Selected> = BTreeMap::new();
@@ -50,11 +50,11 @@ impl Selection {
             classes.insert(class.clone(), Selected { class, facts, fate });
         }
         let mut this = Self { classes };
-        this.keep_what_is_referred_to(&schemas);
+        this.keep_referenced_classes(&schemas);
         this
     }
 
-    fn keep_what_is_referred_to(&mut self, schemas: &[&ClassSchema]) {
+    fn keep_referenced_classes(&mut self, schemas: &[&ClassSchema]) {
         let by_name: BTreeMap<&str, &ClassSchema> =
             schemas.iter().map(|schema| (schema.name.as_str(), *schema)).collect();
         let is_kept = |class: &&str| self.classes.get(*class).is_some_and(|class| !class.is_left_out());
@@ -81,7 +81,7 @@ impl Selection {
         self.classes.values()
     }
 
-    /// Classes of which no rule speaks.
+    /// The classes that no rule matches.
     pub fn unknown(&self) -> impl Iterator<Item = &str> {
         self.classes().filter(|class| !class.facts.is_known).map(|class| class.class.as_str())
     }
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_kept_class_refers_to_is_kept_and_so_on() {
+    fn referenced_classes_are_kept_transitively() {
         let schemas = [
             schema("s.dev", &["s.path", "s.dev"]),
             schema("s.path", &["s.tmp_a"]),

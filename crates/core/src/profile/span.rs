@@ -8,10 +8,10 @@ use crate::time::parse_seconds;
 
 const MICROS_PER_SECOND: i64 = 1_000_000;
 
-/// Units by their letters, the longest first, in seconds.
+/// Unit suffixes and their lengths in seconds, longest first.
 const UNITS: [(&str, i64); 3] = [("d", 86_400), ("h", 3_600), ("m", 60)];
 
-/// Longer spans than a hundred years mean nothing here, and keep the arithmetic far from its ends.
+/// Maximum span: about a hundred years. Longer spans are of no use, and the limit rules out overflow.
 const SECONDS_MAX: i64 = 100 * 366 * 86_400;
 
 /// A span of time: `90d`, `12h`, `30m`, `2w`.
@@ -21,7 +21,7 @@ pub struct Span {
     seconds: i64,
 }
 
-/// A text that is no span of time.
+/// A text that is not a valid span.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not a duration: use a whole number and w, d, h or m, for example 90d")]
 pub struct NoSpan {
@@ -55,7 +55,7 @@ impl From<Span> for String {
 }
 
 impl fmt::Display for Span {
-    /// In the largest unit that gives a whole number below which people still count; weeks are shown as days.
+    /// Uses the largest unit that gives a whole number. Weeks are shown as days.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let fitting = UNITS.iter().find(|(_, unit)| self.seconds % unit == 0);
         match fitting {
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_span_is_refused() {
+    fn invalid_spans_are_rejected() {
         for text in ["", "d", "0d", "-1d", "1.5d", "90", "99999999999999999999d", "200000d", "3s"] {
             assert!(Span::try_from(text.to_owned()).is_err(), "{text}");
         }

@@ -1,6 +1,7 @@
 //! The cells of a record: one (column id, value) pair each.
 //!
-//! Owns the byte form of a cell and the walk over a record's cells. Never interprets a value.
+//! This module encodes cells and iterates over the cells of a record. Apart from [`Cell::wall_time`], it does not
+//! interpret values.
 
 use crate::codec::{Malformed, Reader, put_varint};
 use crate::id::BlobId;
@@ -11,7 +12,7 @@ use super::civil;
 use super::schema::ColumnId;
 use super::value::{Codec, DynamicValue};
 
-/// How a cell's bytes are to be read.
+/// How a cell's bytes are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CellKind {
     /// The canonical form of the column's codec.
@@ -25,7 +26,7 @@ pub enum CellKind {
 }
 
 impl CellKind {
-    /// The number that stands for the kind in a cell.
+    /// The kind's number in an encoded cell.
     #[inline]
     pub const fn number(self) -> u8 {
         match self {
@@ -36,7 +37,7 @@ impl CellKind {
         }
     }
 
-    /// The kind behind a number.
+    /// Decodes a kind from the low two bits of a number.
     #[inline]
     pub const fn from_number(number: u8) -> Self {
         match number & 3 {
@@ -93,8 +94,8 @@ impl Cell<'_> {
 }
 
 impl Cell<'_> {
-    /// The time that the cell tells, if it tells one. Times without a zone count as UTC; numbers are no times, since
-    /// their unit is not known.
+    /// Parses the cell as a time, if it holds one. Times without a zone are taken as UTC. Numbers are not parsed, since
+    /// their unit is unknown.
     pub fn wall_time(&self, codec: Codec) -> Option<WallTime> {
         let micros = match (self.kind, codec) {
             (CellKind::Canonical, Codec::Timestamp | Codec::TimestampZone) => {
@@ -114,7 +115,7 @@ impl Cell<'_> {
     }
 }
 
-/// Microseconds of a time in one of the ISO forms.
+/// Parses an ISO 8601 time into microseconds since 1970.
 fn parse_time(text: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(text).ok()?;
     let with_zone = text.parse::<jiff::Timestamp>().map(jiff::Timestamp::as_microsecond);
@@ -130,7 +131,7 @@ pub fn put_cell(out: &mut Vec<u8>, previous: ColumnId, cell: Cell<'_>) {
     out.extend_from_slice(cell.bytes);
 }
 
-/// Appends what precedes a cell's value.
+/// Appends a cell's header: the column gap, length and kind.
 #[inline(always)]
 #[expect(clippy::inline_always, reason = "runs for every cell, and the call costs more than the work")]
 pub(crate) fn put_cell_head(out: &mut Vec<u8>, previous: ColumnId, cell: Cell<'_>) {
@@ -144,7 +145,7 @@ pub(crate) fn put_cell_head(out: &mut Vec<u8>, previous: ColumnId, cell: Cell<'_
     }
 }
 
-/// Walks the cells of a record.
+/// An iterator over the cells of a record.
 #[derive(Clone, Debug)]
 pub struct Cells<'a> {
     reader: Reader<'a>,
@@ -152,12 +153,12 @@ pub struct Cells<'a> {
 }
 
 impl<'a> Cells<'a> {
-    /// A walk over a record's bytes.
+    /// Starts at the first cell of a record.
     pub const fn new(record: &'a [u8]) -> Self {
         Self { reader: Reader::new(record, "record"), previous: ColumnId(0) }
     }
 
-    /// The next cell, or nothing at the end.
+    /// The next cell, or `None` at the end.
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "runs for every cell, and the call costs more than the work")]
     pub fn next_cell(&mut self) -> Result<Option<Cell<'a>>, Malformed> {

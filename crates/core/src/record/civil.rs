@@ -1,8 +1,8 @@
-//! The text of dates and timestamps in ISO form, as PostgreSQL writes it under `DateStyle = 'ISO, YMD'`, UTC.
+//! Dates and timestamps in ISO form, as PostgreSQL writes them with `DateStyle = 'ISO, YMD'` in UTC.
 //!
-//! Owns the exact conversion between that text and counts from 2000-01-01, PostgreSQL's own epoch, so that every value
-//! of the engine's range fits 64 bits. A parser accepts only what the matching formatter writes: what it refuses is
-//! kept as text, so no value is ever changed by the round trip. Calendar arithmetic after Howard Hinnant,
+//! This module converts exactly between that text and counts from 2000-01-01, PostgreSQL's own epoch, so that every
+//! value in the engine's range fits in 64 bits. Each parser accepts only what the matching formatter writes. Rejected
+//! values are kept as text, so the round trip never changes a value. The calendar arithmetic follows Howard Hinnant,
 //! "chrono-Compatible Low-Level Date Algorithms".
 
 const DAYS_1970_TO_2000: i64 = 10_957;
@@ -58,7 +58,7 @@ fn digits(text: &[u8]) -> Option<u32> {
     Some(value)
 }
 
-/// Splits a trailing " BC" off and says whether it was there.
+/// Strips a trailing " BC" and returns whether it was present.
 fn split_era(text: &[u8]) -> (&[u8], bool) {
     text.strip_suffix(b" BC").map_or((text, false), |rest| (rest, true))
 }
@@ -86,7 +86,7 @@ fn parse_day(text: &[u8], before_christ: bool) -> Option<(i64, &[u8])> {
     Some((days_from_civil(year, month, day), rest))
 }
 
-/// Days since 2000-01-01 of a date's text; `i32::MAX` and `i32::MIN` stand for the infinities.
+/// Parses a date into days since 2000-01-01. `i32::MAX` and `i32::MIN` represent the infinities.
 pub(super) fn parse_date(text: &[u8]) -> Option<i32> {
     match text {
         b"infinity" => return Some(i32::MAX),
@@ -117,8 +117,8 @@ fn parse_time(text: &[u8]) -> Option<(i64, &[u8])> {
     Some((micros, rest))
 }
 
-/// Microseconds since 2000-01-01 00:00 of a timestamp's text; the ends of `i64` stand for the infinities. With `zone`,
-/// the text ends in `+00`.
+/// Parses a timestamp into microseconds since 2000-01-01 00:00. `i64::MAX` and `i64::MIN` represent the infinities.
+/// With `zone`, the time must be followed by `+00`.
 pub(super) fn parse_timestamp(text: &[u8], zone: bool) -> Option<i64> {
     match text {
         b"infinity" => return Some(i64::MAX),
@@ -133,7 +133,7 @@ pub(super) fn parse_timestamp(text: &[u8], zone: bool) -> Option<i64> {
     (rest.is_empty() && total != i64::MAX && total != i64::MIN).then_some(total)
 }
 
-/// Microseconds since 1970 of a timestamp; nothing for the infinities.
+/// Converts a timestamp to microseconds since 1970; `None` for the infinities.
 pub(super) const fn unix_micros(total: i64) -> Option<i64> {
     if total == i64::MAX || total == i64::MIN {
         return None;
@@ -141,7 +141,7 @@ pub(super) const fn unix_micros(total: i64) -> Option<i64> {
     total.checked_add(DAYS_1970_TO_2000 * MICROS_PER_DAY)
 }
 
-/// Microseconds since 1970 of a day's beginning; nothing for the infinities.
+/// Converts the start of a day to microseconds since 1970; `None` for the infinities.
 pub(super) fn unix_micros_of_day(days: i32) -> Option<i64> {
     if days == i32::MAX || days == i32::MIN {
         return None;
@@ -179,7 +179,7 @@ pub(super) fn put_date(out: &mut Vec<u8>, days: i32) {
     }
 }
 
-/// Writes a timestamp's text, with `+00` behind it if it carries a zone.
+/// Writes a timestamp's text, followed by `+00` if it has a zone.
 pub(super) fn put_timestamp(out: &mut Vec<u8>, total: i64, zone: bool) {
     match total {
         i64::MAX => return out.extend_from_slice(b"infinity"),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_canonical_text_is_taken() {
+    fn only_the_canonical_text_is_accepted() {
         for text in [
             "2000-01-01 00:00:00.10",
             "2000-02-30 00:00:00",

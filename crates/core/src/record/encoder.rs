@@ -1,7 +1,7 @@
-//! From the source's cells to canonical record, key and digest: the hot path of every scan.
+//! Encodes a source's rows into canonical records, keys and digests. This is the hot path of every scan.
 //!
 //! An encoder belongs to one class and one reader thread and reuses its buffers: nothing is allocated per row. It does
-//! not judge values; what a codec can't hold stays text.
+//! not validate values: a value that its codec can't represent is stored as text.
 
 use std::ops::Range;
 
@@ -15,15 +15,15 @@ use super::key::{KeyError, KeyPlan};
 use super::schema::{ClassSchema, ColumnId};
 use super::value::{Codec, DynamicValue};
 
-/// The longest text of bytes that stand in the record: `\x` and two digits each.
+/// The longest hexadecimal text whose bytes are stored inline: `\x` and two digits per byte.
 const HEX_INLINE_BYTES_MAX: usize = 2 + 2 * VALUE_INLINE_BYTES_MAX;
 
-/// A value that was too long for its record.
+/// A value that is too long to be stored inline in its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LargeValue {
-    /// The blob that stands for it in the record.
+    /// The id of the blob that replaces it in the record.
     pub id: BlobId,
-    /// Where its bytes lie in [`Encoded::large_bytes`].
+    /// The range of its bytes in [`Encoded::large_bytes`].
     pub span: Range<usize>,
 }
 
@@ -36,7 +36,7 @@ pub struct Encoded<'a> {
     pub record: &'a [u8],
     /// The record's digest.
     pub digest: RecordDigest,
-    /// Values that the record only refers to.
+    /// Values that the record stores as blob references.
     pub large: &'a [LargeValue],
     /// The bytes of those values.
     pub large_bytes: &'a [u8],
@@ -158,10 +158,10 @@ impl RecordEncoder {
     fn put_large(&mut self, column: ColumnId, kind: CellKind, bytes: &[u8]) {
         let start = self.large_bytes.len();
         self.large_bytes.extend_from_slice(bytes);
-        self.refer(column, kind, start);
+        self.put_blob_reference(column, kind, start);
     }
 
-    /// Adds bytes in hexadecimal digits, and makes no copy of them on the way: there may be half a gigabyte.
+    /// Decodes a large hexadecimal value without an intermediate copy, since it may be half a gigabyte.
     fn put_large_hex(&mut self, column: ColumnId, text: &[u8]) {
         let start = self.large_bytes.len();
         let kind = if Codec::HexBytes.encode(text, &mut self.large_bytes) {
@@ -170,11 +170,11 @@ impl RecordEncoder {
             self.large_bytes.extend_from_slice(text);
             CellKind::Text
         };
-        self.refer(column, kind, start);
+        self.put_blob_reference(column, kind, start);
     }
 
-    /// Puts a reference to the last of the large bytes, from `start` on, into the record.
-    fn refer(&mut self, column: ColumnId, kind: CellKind, start: usize) {
+    /// Appends a cell that refers to the blob in `large_bytes[start..]`.
+    fn put_blob_reference(&mut self, column: ColumnId, kind: CellKind, start: usize) {
         let bytes = self.large_bytes.get(start..).unwrap_or_default();
         let id = self.ids.blob(bytes);
         let mut reference = id.as_bytes().to_vec();
@@ -186,7 +186,7 @@ impl RecordEncoder {
 }
 
 impl Encoded<'_> {
-    /// Appends the row in the form in which scans pass rows on and spill them: key, digest, record, large values.
+    /// Appends the row in the format in which scans pass on and spill rows: key, digest, record, large values.
     pub fn put(&self, out: &mut Vec<u8>) {
         put_bytes(out, self.key);
         out.extend_from_slice(self.digest.as_bytes());

@@ -1,12 +1,12 @@
 //! Keys: the order of records within a class.
 //!
-//! A key is the concatenation of its columns' values, each in a self-delimiting form whose byte order is the order of
-//! the values: numbers by value, everything else by bytes. It never depends on a collation. One tag byte a component
-//! keeps the types apart, so that values of mixed types have an order too.
+//! A key is the concatenation of its columns' values, each in a self-delimiting, order-preserving encoding: numbers
+//! sort by value, and everything else by bytes. The order never depends on a collation. Each component starts with a
+//! type tag, so that values of mixed types are ordered too.
 //!
 //! ```text
 //! 05                       NULL
-//! 10 i64 + 2^63            whole number          18 f64 bits, ordered     double
+//! 10 i64 + 2^63            integer               18 f64 bits, ordered     double
 //! 20 16 bytes              UUID                  28 i64 + 2^63            timestamp     29 i32 + 2^31   date
 //! 30 escaped 00 00         text                  31 escaped 00 00         bytes         32 escaped 00 00  text of a typed column
 //! escaped: each 00 is written 00 FF
@@ -41,7 +41,7 @@ impl Deref for Key {
     }
 }
 
-/// A record from which no key can be made.
+/// Why a record's key can't be computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// The record does not follow the format.
@@ -55,7 +55,7 @@ pub enum KeyError {
     },
 }
 
-/// The key of a record in a class without one: the digest and an ordinal among equal records.
+/// The key of a record in a keyless class: the digest and an ordinal among equal records.
 pub fn keyless_key(digest: RecordDigest, ordinal: u32) -> [u8; 20] {
     let mut key = [0; 20];
     key[..16].copy_from_slice(digest.as_bytes());
@@ -70,7 +70,7 @@ pub struct KeyPlan {
 }
 
 impl KeyPlan {
-    /// The plan of a class, or nothing if it is keyless.
+    /// The plan of a class, or `None` if it is keyless.
     pub fn new(schema: &ClassSchema) -> Option<Self> {
         let KeySpec::Columns(ids) = &schema.key else { return None };
         let columns = ids.iter().filter_map(|id| schema.column(*id)).map(|column| (column.id, column.codec)).collect();

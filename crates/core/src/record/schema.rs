@@ -1,7 +1,8 @@
 //! The schema of a class: its columns with their stable ids, its key and its references.
 //!
-//! Column ids are Strongroom's own. A column keeps its id for the life of the class line, under whatever name; the id
-//! of a dropped column is never given again. So records stay the same when a column is added, renamed or dropped.
+//! Strongroom assigns column ids itself. A column keeps its id for the whole history of the class, even if it is
+//! renamed, and the id of a dropped column is never reused. So records stay the same when a column is added, renamed or
+//! dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,21 +27,21 @@ pub struct Column {
     pub name: String,
     /// The type as the source writes it, for example `character varying(64)`.
     pub source_type: String,
-    /// How values stand in records.
+    /// How values are encoded in records.
     pub codec: Codec,
     /// Whether the source allows NULL.
     pub nullable: bool,
-    /// The source's own number of the column (`attnum`, `cid`), by which a renamed column is known again.
+    /// The source's own number of the column (`attnum`, `cid`), by which a renamed column is recognised.
     pub source_ordinal: u32,
 }
 
-/// What identifies a record within its class.
+/// How a record is identified within its class.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KeySpec {
     /// The values of these columns, in this order.
     Columns(Vec<ColumnId>),
-    /// Nothing: the record digest, and an ordinal among equal records.
+    /// No key columns: the record digest and an ordinal among equal records serve as the key.
     Keyless,
 }
 
@@ -60,8 +61,8 @@ pub struct Reference {
 /// The schema of one class.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClassSchema {
-    /// What the source calls the class, `schema.table` in SQL. A part is written plain, unless it is empty or holds a dot
-    /// or a quote: then as SQL quotes it.
+    /// The class's name in the source, `schema.table` in SQL. A part is quoted as in SQL only if it is empty or
+    /// contains a dot or a quote.
     pub name: String,
     /// Columns by ascending id.
     pub columns: Vec<Column>,
@@ -70,7 +71,7 @@ pub struct ClassSchema {
     /// Declared references.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub references: Vec<Reference>,
-    /// The greatest id of a column that was dropped from this class line; 0 where none was.
+    /// The highest id of any column that was ever dropped from this class; 0 if there is none.
     #[serde(default)]
     pub dropped_id_max: u32,
 }
@@ -95,7 +96,7 @@ pub enum SchemaError {
 }
 
 impl ClassSchema {
-    /// Checks what the encoder and every reader rely on.
+    /// Checks the invariants that the encoder and all readers rely on.
     pub fn validate(&self) -> Result<(), SchemaError> {
         let ascending = self.columns.windows(2).all(|pair| matches!(pair, [a, b] if a.id < b.id));
         if !ascending || self.columns.first().is_some_and(|column| column.id.0 == 0) {
@@ -139,8 +140,8 @@ impl ClassSchema {
         (self.column(id)?.codec == Codec::Text).then_some(id)
     }
 
-    /// The digest that enters the class root. It covers what gives records their meaning: names, types, codecs and key,
-    /// but not the source's own numbering, which a restore may change.
+    /// The digest that is part of the class root. It covers names, types, codecs and the key, which determine the
+    /// meaning of records. It omits the source's own column numbers, which a restore may change.
     pub fn digest(&self, ids: &IdFunctions) -> SchemaDigest {
         let mut text = Vec::new();
         let mut put = |part: &str| crate::codec::put_bytes(&mut text, part.as_bytes());
@@ -160,9 +161,11 @@ impl ClassSchema {
         ids.schema(&text)
     }
 
-    /// Gives the columns of `self`, as freshly read from the source, the ids that `earlier` gave them: by name where
-    /// the codec still agrees, else, for a column that was renamed, by the source's own number. New columns get ids that
-    /// were never given before. Columns are then in ascending order of ids, and key and references follow.
+    /// Renumbers the columns of a schema freshly read from the source with the ids that they have in `earlier`.
+    ///
+    /// Columns are matched by name if the codec is unchanged, and renamed columns by the source's own number. New
+    /// columns get ids that were never used before. The columns are then sorted by id, and the key and references are
+    /// updated.
     pub fn adopt_ids(&mut self, earlier: &Self) {
         let mut next = earlier.next_column_id();
         let mut taken = BTreeSet::new();
@@ -240,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_column_keeps_its_id_and_a_dropped_one_never_comes_back() {
+    fn a_column_keeps_its_id_and_a_dropped_id_is_never_reused() {
         let first = schema(&[("id", 1), ("name", 2), ("note", 3)]);
         let mut dropped = schema(&[("id", 1), ("name", 2)]);
         dropped.adopt_ids(&first);
@@ -257,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn columns_that_the_source_numbers_anew_are_known_by_their_names() {
+    fn columns_that_the_source_renumbers_are_matched_by_name() {
         let first = schema(&[("id", 1), ("gone", 2), ("name", 3)]);
         let mut second = schema(&[("id", 1), ("name", 2)]);
         second.adopt_ids(&first);

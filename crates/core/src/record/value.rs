@@ -1,7 +1,7 @@
-//! Codecs: how a column's values stand in records.
+//! Codecs: how a column's values are encoded in records.
 //!
-//! A codec turns the source's canonical text into typed bytes where these are smaller and give the very same text
-//! back; anything else keeps its text. The codec belongs to the schema, not to the value, except for engines whose
+//! A codec converts the source's canonical text to typed bytes if they are smaller and convert back to exactly the same
+//! text. Any other value is kept as text. The codec belongs to the schema, not to the value, except for engines whose
 //! values carry their own storage class.
 
 use serde::{Deserialize, Serialize};
@@ -10,13 +10,13 @@ use crate::codec::{Malformed, Reader, put_varint, unzigzag, zigzag};
 
 use super::civil;
 
-/// How the values of a column are held.
+/// How the values of a column are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Codec {
-    /// The source's text as it is.
+    /// The source's text, verbatim.
     Text,
-    /// A whole number of at most 64 bits: zigzag varint.
+    /// An integer of at most 64 bits: zigzag varint.
     Integer,
     /// A UUID in lower case with dashes: its 16 bytes.
     Uuid,
@@ -32,14 +32,14 @@ pub enum Codec {
     Dynamic,
 }
 
-/// A value of an engine in which each value has its own type.
+/// A value of a dynamically typed engine.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum DynamicValue<'a> {
-    /// A whole number.
+    /// An integer.
     Integer(i64),
     /// A double, bit for bit.
     Real(f64),
-    /// Text in whatever bytes the source holds, valid UTF-8 or not.
+    /// Text in the source's bytes, which need not be valid UTF-8.
     Text(&'a [u8]),
     /// Bytes.
     Blob(&'a [u8]),
@@ -84,7 +84,7 @@ impl<'a> DynamicValue<'a> {
 }
 
 impl Codec {
-    /// The name that enters schema digests and documents.
+    /// The codec's name in schema digests and documents.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Text => "text",
@@ -98,8 +98,8 @@ impl Codec {
         }
     }
 
-    /// Appends the typed form of a source text and says true, or appends nothing and says false when the text must be
-    /// kept as it is.
+    /// Appends the typed form of a source text and returns true. Returns false and appends nothing if the value must be
+    /// kept as text.
     #[inline]
     pub fn encode(self, text: &[u8], out: &mut Vec<u8>) -> bool {
         match self {
@@ -125,7 +125,7 @@ impl Codec {
         true
     }
 
-    /// Appends the source's text of a typed form.
+    /// Converts a typed form back to the source's text, and appends it.
     pub fn decode(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Malformed> {
         let mut reader = Reader::new(bytes, self.name());
         match self {
@@ -150,7 +150,7 @@ impl Codec {
     }
 }
 
-/// Reads the only text that formatting the number gives: no plus, no leading zero, no "-0".
+/// Parses an integer in canonical form only: no plus sign, no leading zero, no "-0".
 #[inline]
 pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
     let (negative, digits) = text.strip_prefix(b"-").map_or((false, text), |rest| (true, rest));
@@ -238,7 +238,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn through(codec: Codec, text: &[u8]) -> Option<Vec<u8>> {
+    fn round_trip(codec: Codec, text: &[u8]) -> Option<Vec<u8>> {
         let mut typed = Vec::new();
         codec.encode(text, &mut typed).then(|| {
             let mut back = Vec::new();
@@ -260,12 +260,12 @@ mod tests {
             (Codec::Date, "infinity"),
             (Codec::Timestamp, "-infinity"),
         ] {
-            assert_eq!(through(codec, text.as_bytes()).as_deref(), Some(text.as_bytes()), "{text}");
+            assert_eq!(round_trip(codec, text.as_bytes()).as_deref(), Some(text.as_bytes()), "{text}");
         }
     }
 
     #[test]
-    fn what_is_not_canonical_stays_text() {
+    fn non_canonical_values_stay_text() {
         for (codec, text) in [
             (Codec::Integer, "-0"),
             (Codec::Integer, "007"),
@@ -279,7 +279,7 @@ mod tests {
             (Codec::HexBytes, "\\xabc"),
             (Codec::HexBytes, "abc"),
         ] {
-            assert_eq!(through(codec, text.as_bytes()), None, "{text}");
+            assert_eq!(round_trip(codec, text.as_bytes()), None, "{text}");
         }
     }
 
@@ -287,7 +287,7 @@ mod tests {
         #[test]
         fn any_text_survives_any_codec(text in ".{0,60}", codec in prop::sample::select(vec![Codec::Integer, Codec::Uuid,
             Codec::Timestamp, Codec::TimestampZone, Codec::Date, Codec::HexBytes, Codec::Text])) {
-            if let Some(back) = through(codec, text.as_bytes()) {
+            if let Some(back) = round_trip(codec, text.as_bytes()) {
                 prop_assert_eq!(back, text.as_bytes());
             }
         }

@@ -1,11 +1,12 @@
 //! Authenticated encryption under a data key: AES-256-GCM.
 //!
-//! BLAKE3 profile: the nonce is the 12-byte big-endian part number, stored nowhere. FIPS profile: the module draws the
-//! nonce itself and it stands in front of the ciphertext. In both, the part number is in the associated data as well.
+//! BLAKE3 suite: the nonce is the 12-byte big-endian part number, and is not stored. FIPS suite: the cryptographic
+//! module generates the nonce, which is stored before the ciphertext. In both suites, the part number is also in the
+//! associated data.
 //!
-//! Invariant: a data key is made inside a writer, which counts its parts and is consumed when the pack ends. What comes
-//! out of a writer, or out of a wrap, is an [`OpeningKey`], and no writer takes one: so a key never meets two plaintexts
-//! under one nonce.
+//! Invariant: a data key is generated inside a writer, which numbers its parts and is consumed when the pack ends.
+//! Writers and unwrapping return only an [`OpeningKey`], which no writer accepts. So a key never encrypts two
+//! plaintexts under one nonce.
 
 use aws_lc_rs::aead::{self, AES_256_GCM, LessSafeKey, NONCE_LEN, Nonce, RandomizedNonceKey, UnboundKey};
 use zeroize::{Zeroize, ZeroizeOnDrop};
@@ -15,23 +16,23 @@ use crate::digest::Profile;
 
 const TAG_LEN: usize = 16;
 
-/// A data key that can only open. It is as secret as what it opens.
+/// A data key that can only decrypt. It is as secret as the data that it decrypts.
 #[derive(Clone, Zeroize, ZeroizeOnDrop)]
 pub struct OpeningKey([u8; 32]);
 
 impl OpeningKey {
-    /// A key that was unwrapped, or handed over by a custodian.
+    /// A key that was unwrapped, or received from a key provider.
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// The secret, for wrapping and handing over only.
+    /// The secret, only for wrapping or transferring the key.
     pub const fn expose(&self) -> &[u8; 32] {
         &self.0
     }
 }
 
-/// Bytes that sealing adds to a plaintext.
+/// The number of bytes that encryption adds to a plaintext.
 pub(crate) const fn aead_overhead(profile: Profile) -> usize {
     match profile {
         Profile::Blake3 => TAG_LEN,
@@ -54,7 +55,7 @@ impl Aead {
         })
     }
 
-    /// Seals `plaintext` as part `number` and appends the result.
+    /// Encrypts `plaintext` as part `number` and appends the result.
     pub(crate) fn seal_append(
         &self,
         number: u64,
@@ -86,7 +87,7 @@ impl Aead {
         Ok(())
     }
 
-    /// Opens part `number` in place.
+    /// Decrypts part `number` in place.
     pub(crate) fn open<'a>(
         &self,
         number: u64,
@@ -119,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn opens_only_its_own_part_in_both_profiles() {
+    fn decrypts_only_its_own_part_in_both_cipher_suites() {
         for profile in [Profile::Blake3, Profile::Fips] {
             let aead = Aead::new(profile, &[7; 32]).unwrap();
             let mut sealed = Vec::new();

@@ -1,9 +1,9 @@
-//! HPKE (RFC 9180) in base mode, one message a context.
+//! HPKE (RFC 9180) in base mode, with one message per context.
 //!
-//! Suites: DHKEM(X25519, HKDF-SHA256), HKDF-SHA256, AES-256-GCM in the BLAKE3 profile and DHKEM(P-256, HKDF-SHA256),
-//! HKDF-SHA256, AES-256-GCM in the FIPS profile. All primitives come from aws-lc; what is here is the composition that
-//! the RFC spells out, with the ephemeral key derived from injected randomness (its §7.1.3), so that a simulation
-//! replays. `docs/design/decisions/encryption.md#hpke` says why it is our own.
+//! The BLAKE3 suite uses DHKEM(X25519, HKDF-SHA256), and the FIPS suite uses DHKEM(P-256, HKDF-SHA256). Both use
+//! HKDF-SHA256 and AES-256-GCM. All primitives come from aws-lc, and this module only composes them as the RFC
+//! specifies. The ephemeral key is derived from injected randomness (RFC 9180 §7.1.3), so that simulations can be
+//! replayed. `docs/design/decisions/encryption.md#hpke` explains why no HPKE library is used.
 //!
 //! ```text
 //!   ikm (32 random bytes) ─DeriveKeyPair─► ephemeral pair ─DH─► shared secret ─KeySchedule─► key, nonce ─► AES-256-GCM
@@ -17,12 +17,12 @@ use super::SealError;
 use crate::digest::Profile;
 use crate::entropy::{Entropy, random_array};
 
-/// HKDF-SHA256 in the registry of KDFs.
+/// The id of HKDF-SHA256 in the registry of KDFs.
 const KDF_ID: u16 = 0x0001;
 /// Length of private keys in both key-encapsulation mechanisms.
 const PRIVATE_LEN: usize = 32;
 
-/// A sealed message with the encapsulated key that opens it.
+/// An encrypted message with its encapsulated key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sealed {
     /// The encapsulated key: the serialised ephemeral public key.
@@ -31,7 +31,7 @@ pub struct Sealed {
     pub ciphertext: Vec<u8>,
 }
 
-/// A private key and its public key, serialised as RFC 9180 §7.1.1 has it.
+/// A private key and its public key, serialised as in RFC 9180 §7.1.1.
 pub struct KeyPair {
     /// The private key.
     pub private: Zeroizing<[u8; PRIVATE_LEN]>,
@@ -52,7 +52,7 @@ pub fn derive_key_pair(profile: Profile, ikm: &[u8; 32]) -> Result<KeyPair, Seal
     Suite::of(profile).kem.derive_key_pair(ikm)
 }
 
-/// Seals a message to a public key.
+/// Encrypts a message to a public key.
 pub fn seal(
     profile: Profile,
     public: &[u8],
@@ -65,7 +65,7 @@ pub fn seal(
     Suite::of(profile).seal(&ikm, public, info, aad, plaintext)
 }
 
-/// Opens a message with a private key.
+/// Decrypts a message with a private key.
 pub fn open(
     profile: Profile,
     private: &[u8],
@@ -173,7 +173,8 @@ impl Kem {
         }
     }
 
-    /// RFC 9180 §7.1.3. For P-256, draws candidates until one is a scalar; the chance of a second is below 2^-32.
+    /// RFC 9180 §7.1.3. For P-256, derives candidates until one is a valid scalar; the chance of a retry is below
+    /// 2^-32.
     fn derive_key_pair(self, ikm: &[u8; 32]) -> Result<KeyPair, SealError> {
         let suite = self.suite_id();
         let prk = Zeroizing::new(labelled_extract(&suite, &[], "dkp_prk", ikm));
@@ -205,7 +206,7 @@ impl Kem {
         Ok(public.as_ref().to_vec())
     }
 
-    /// Encap and Decap after the key pair is made: the shared secret over the exchange and its context.
+    /// The common part of Encap and Decap: derives the shared secret from the key exchange and its context.
     fn shared_secret(
         self,
         private: &[u8],
@@ -213,7 +214,7 @@ impl Kem {
         kem_context: &[&[u8]],
     ) -> Result<Zeroizing<[u8; 32]>, SealError> {
         let private = self.private_key(private)?;
-        // Only the serialised form of the RFC, never the compressed or DER ones that the library would also take.
+        // Accept only the RFC's serialisation, not the compressed or DER forms that the library also accepts.
         let expected = match self {
             Self::X25519 => 32,
             Self::P256 => 65,

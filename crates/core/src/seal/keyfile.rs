@@ -1,4 +1,4 @@
-//! The key file as a document: a random 256-bit master key, as it is or under a passphrase.
+//! The key file format: a random 256-bit master key, unprotected or encrypted under a passphrase.
 //!
 //! ```text
 //!   {"format": "strongroom key file", "version": 1, "profile": "blake3", "key_id": "…",
@@ -7,8 +7,9 @@
 //!              | {"kind": "pbkdf2-hmac-sha-256", "iterations": 600000, "salt": "…", "sealed": "…"}
 //! ```
 //!
-//! `sealed` is the master key under the key that the passphrase gives. `check` is a hash over all other fields, so that
-//! a damaged file and a wrong passphrase are different errors; `key_id` tells a wrong file from both.
+//! `sealed` is the master key, encrypted under the key derived from the passphrase. `check` is a hash over all other
+//! fields, so that a corrupt file and a wrong passphrase give different errors. `key_id` distinguishes a wrong file
+//! from both.
 
 use std::num::NonZeroU32;
 
@@ -29,25 +30,25 @@ use crate::merkle::labelled_hash;
 const FORMAT: &str = "strongroom key file";
 const VERSION: u64 = 1;
 const CONTEXT: &[u8] = b"strongroom v1 key file";
-/// A hostile file may not ask for more memory than a host can spare, or for days of work.
+/// Cost limits, so that a hostile file can't demand more memory than a host can spare, or days of work.
 const MEMORY_KIB_MAX: u32 = 1 << 20;
 const PASSES_MAX: u32 = 64;
 const LANES_MAX: u32 = 16;
 const ITERATIONS_MAX: u32 = 100_000_000;
 
-/// What a passphrase costs whoever guesses it.
+/// The parameters of passphrase key derivation, which set the cost of each guess.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PassphraseCost {
-    /// Argon2id (RFC 9106), for the BLAKE3 profile.
+    /// Argon2id (RFC 9106), for the BLAKE3 suite.
     Argon2id {
         /// Memory in KiB.
         memory_kib: u32,
-        /// Passes over it.
+        /// Passes over the memory.
         passes: u32,
-        /// Lanes.
+        /// The degree of parallelism.
         lanes: u32,
     },
-    /// PBKDF2 with HMAC-SHA-256 (SP 800-132), for the FIPS profile.
+    /// PBKDF2 with HMAC-SHA-256 (SP 800-132), for the FIPS suite.
     Pbkdf2 {
         /// Iterations.
         iterations: u32,
@@ -55,8 +56,8 @@ pub enum PassphraseCost {
 }
 
 impl PassphraseCost {
-    /// What new key files use: the second recommendation of RFC 9106 §4 (64 MiB, three passes, four lanes), or 600,000
-    /// iterations.
+    /// The cost for new key files: the second recommendation of RFC 9106 §4 (64 MiB, three passes, four lanes), or
+    /// 600,000 PBKDF2 iterations.
     pub const fn standard(profile: Profile) -> Self {
         match profile {
             Profile::Blake3 => Self::Argon2id { memory_kib: 64 * 1024, passes: 3, lanes: 4 },
@@ -64,7 +65,7 @@ impl PassphraseCost {
         }
     }
 
-    /// The least that the algorithms take: for tests, which protect nothing.
+    /// The minimum cost that the algorithms accept. It gives no protection and is for tests only.
     pub const fn for_tests(profile: Profile) -> Self {
         match profile {
             Profile::Blake3 => Self::Argon2id { memory_kib: 8, passes: 1, lanes: 1 },
@@ -93,10 +94,10 @@ impl PassphraseCost {
     }
 }
 
-/// A key file can't be read or made.
+/// A key file can't be read or created.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// The document is not one of ours.
+    /// The document is not a Strongroom key file.
     #[error("not a key file")]
     NotAKeyFile,
     /// A later version of the format.
@@ -114,13 +115,13 @@ pub enum KeyFileError {
     /// The key is protected, and no passphrase was given.
     #[error("the key file needs a passphrase")]
     PassphraseNeeded,
-    /// The document is whole, and the passphrase is not that of its key.
+    /// The document is intact, but the passphrase is wrong.
     #[error("wrong passphrase for the key file")]
     WrongPassphrase,
-    /// Sealing failed.
+    /// Encryption failed.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// No randomness.
+    /// Random bytes are unavailable.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
 }
@@ -176,7 +177,8 @@ impl Protection {
         }
     }
 
-    /// What is hashed into `check`: a byte of kind, three numbers, salt and key material behind their lengths.
+    /// The fields that are hashed into `check`: a kind byte, three numbers, and the length-prefixed salt and key
+    /// material.
     fn parts(&self) -> (u8, [u32; 3], &[u8], &[u8]) {
         match self {
             Self::None { key } => (0, [0; 3], &[], &key.0),
@@ -203,7 +205,7 @@ pub struct MasterKey {
 }
 
 impl MasterKey {
-    /// Draws a new one.
+    /// Generates a new master key.
     pub fn generate(profile: Profile, entropy: &dyn Entropy) -> Result<Self, KeyFileError> {
         Ok(Self::from_bytes(profile, Zeroizing::new(random_array(entropy)?)))
     }
@@ -217,7 +219,7 @@ impl MasterKey {
         &self.key
     }
 
-    /// The document to store, unprotected or under a passphrase.
+    /// Serialises the key file, unprotected or encrypted under a passphrase.
     pub fn to_json(
         &self,
         passphrase: Option<(&[u8], PassphraseCost)>,
@@ -242,7 +244,7 @@ impl MasterKey {
         Ok(json)
     }
 
-    /// Reads a stored document.
+    /// Parses and unlocks a key file.
     pub fn from_json(json: &[u8], passphrase: Option<&[u8]>) -> Result<Self, KeyFileError> {
         let envelope: Envelope = serde_json::from_slice(json).map_err(|_| KeyFileError::NotAKeyFile)?;
         if envelope.format != FORMAT {
@@ -304,7 +306,7 @@ mod tests {
     const PROFILES: [Profile; 2] = [Profile::Blake3, Profile::Fips];
 
     #[test]
-    fn comes_back_with_and_without_a_passphrase() {
+    fn round_trips_with_and_without_a_passphrase() {
         for profile in PROFILES {
             let entropy = Seeded::new(1);
             let master = MasterKey::generate(profile, &entropy).unwrap();
@@ -319,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_not_a_wrong_passphrase() {
+    fn corruption_is_not_reported_as_a_wrong_passphrase() {
         let entropy = Seeded::new(1);
         let master = MasterKey::generate(Profile::Blake3, &entropy).unwrap();
         let cost = PassphraseCost::for_tests(Profile::Blake3);
@@ -338,15 +340,16 @@ mod tests {
     }
 
     #[test]
-    fn a_hostile_cost_is_refused_before_it_is_paid() {
+    fn an_excessive_cost_is_rejected_before_key_derivation() {
         let cost = PassphraseCost::Argon2id { memory_kib: u32::MAX, passes: 1, lanes: 1 };
         assert!(matches!(cost.derive(b"x", &[0; 16]), Err(KeyFileError::Damaged { .. })));
         let cost = PassphraseCost::Pbkdf2 { iterations: u32::MAX };
         assert!(matches!(cost.derive(b"x", &[0; 16]), Err(KeyFileError::Damaged { .. })));
     }
 
-    /// RFC 9106 §5.3 uses secret and associated data, which we do not; this vector is that of the reference program
-    /// `echo -n password | argon2 somesalt -id -t 2 -m 16 -p 1 -l 32`, quoted in its README and tests.
+    /// The vector of RFC 9106 §5.3 needs a secret and associated data, which key files don't use. This vector is from
+    /// the README and tests of the reference implementation:
+    /// `echo -n password | argon2 somesalt -id -t 2 -m 16 -p 1 -l 32`.
     #[test]
     fn argon2id_agrees_with_the_reference() {
         let cost = PassphraseCost::Argon2id { memory_kib: 65_536, passes: 2, lanes: 1 };

@@ -1,12 +1,12 @@
 //! The keyring of a home domain: its epochs and the id keys of its sources, as one small document.
 //!
-//! It lies as `keys/<domain>.keyring` in every depot that holds the domain's packs and is replaced as a whole by a
-//! durable rename. Each epoch's private key is wrapped once per recovery jurisdiction (and for escrow), bound to domain,
-//! epoch, public key and jurisdiction. Each source's id key is sealed by HPKE to an epoch's public key, bound to domain
-//! and source, so that an agent registers a source with public material alone. Signing public keys are clear:
-//! heads are verified without any secret.
+//! The keyring is stored as `keys/<domain>.keyring` in every depot that holds the domain's packs, and is replaced
+//! atomically by a durable rename. Each epoch's private key is wrapped once per recovery jurisdiction (and for escrow),
+//! bound to the domain, epoch, public key and jurisdiction. Each source's id key is encrypted with HPKE to an epoch's
+//! public key, bound to the domain and source, so an agent needs only public keys to register a source. Public signing
+//! keys are not encrypted, so heads can be verified without any secret.
 //!
-//! Epochs and sources are never removed, because packs stay as they are. Wraps are replaced only by a newer signed
+//! Epochs and sources are never removed, because packs are immutable. Wraps are replaced only by a newer signed
 //! revision (`signed.rs`), and a revocation adds an epoch (`succession.rs`).
 
 mod document;
@@ -38,7 +38,7 @@ const ID_KEY_INFO: &[u8] = b"strongroom v1 id key";
 /// A keyring can't be read or used.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyringError {
-    /// The document is not one of ours.
+    /// The document is not a Strongroom keyring.
     #[error("not a keyring")]
     NotAKeyring,
     /// A later version of the format.
@@ -47,7 +47,7 @@ pub enum KeyringError {
         /// The version that the document states.
         found: u64,
     },
-    /// The document breaks its format.
+    /// The document does not follow the format.
     #[error("the keyring is damaged: {what}")]
     Damaged {
         /// What is wrong.
@@ -64,7 +64,7 @@ pub enum KeyringError {
     /// The source was never registered here.
     #[error("source {source_id} is not in the keyring")]
     UnknownSource {
-        /// The source asked for.
+        /// The requested source.
         source_id: SourceId,
     },
     /// The source is registered already; its id key never changes.
@@ -76,7 +76,7 @@ pub enum KeyringError {
     /// A keyring needs at least one key service.
     #[error("no key service to wrap for")]
     NoRecovery,
-    /// Sealing or opening failed.
+    /// Encryption or decryption failed.
     #[error(transparent)]
     Seal(#[from] SealError),
     /// A key service failed.
@@ -99,9 +99,9 @@ impl KeyringError {
     }
 }
 
-/// A key service with the jurisdiction that it can recover for.
+/// A key service, and the jurisdiction for which it provides recovery.
 pub struct Recovery<'a> {
-    /// The recovery jurisdiction, as policy writes it; `escrow` for an offline key.
+    /// The recovery jurisdiction, as policies name it; `escrow` for an offline key.
     pub jurisdiction: &'a str,
     /// The service.
     pub service: &'a dyn KeyService,
@@ -136,11 +136,11 @@ struct Source {
     epoch: EpochNumber,
     id_key: hpke::Sealed,
     signers: Vec<VerifyingKey>,
-    /// The authority's signatures, by the signing key that each is for.
+    /// The authority's signature for each endorsed signing key.
     endorsements: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-/// All that is needed to seal for a domain, and, with a key service, to open.
+/// The keys needed to encrypt for a domain and, together with a key service, to decrypt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keyring {
     profile: Profile,
@@ -152,7 +152,7 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// The keyring of a new domain, with its first epoch.
+    /// Creates the keyring of a new domain, with its first epoch.
     pub fn create(
         profile: Profile,
         domain: DomainId,
@@ -165,7 +165,7 @@ impl Keyring {
         Ok(keyring)
     }
 
-    /// Adds an epoch, under which all new packs are sealed. Old packs stay readable.
+    /// Adds an epoch, under which all new packs are encrypted. Old packs stay readable.
     pub fn rotate(
         &mut self,
         recoveries: &[Recovery<'_>],
@@ -206,7 +206,7 @@ impl Keyring {
         self.newest_epoch().map_or(EpochNumber(0), EpochPublicKey::epoch)
     }
 
-    /// Decrypts a message that was encrypted to any of its epochs.
+    /// Decrypts a message that was encrypted to any of the keyring's epochs.
     pub fn decrypt_message(
         &self,
         keys: &dyn OpensDataKeys,
@@ -219,7 +219,7 @@ impl Keyring {
         newest.or_else(|error| attempts.find_map(Result::ok).ok_or(error))
     }
 
-    /// The profile of the domain.
+    /// The cipher suite of the domain.
     pub const fn profile(&self) -> Profile {
         self.profile
     }
@@ -229,24 +229,24 @@ impl Keyring {
         self.domain
     }
 
-    /// The public key that new packs are sealed to.
+    /// The public key that new packs are encrypted to.
     pub fn newest_epoch(&self) -> Option<&EpochPublicKey> {
         self.epochs.last().map(|epoch| &epoch.public)
     }
 
-    /// The public key of the first epoch, which identifies the domain's keys for good.
+    /// The public key of the first epoch, which permanently identifies the domain's keys.
     pub fn first_epoch(&self) -> Option<&EpochPublicKey> {
         self.epochs.first().map(|epoch| &epoch.public)
     }
 
-    /// The recovery jurisdictions of an epoch, each with the kind and name of the service that can open it.
+    /// The recovery jurisdictions of an epoch, each with the kind and name of the service that can unwrap its key.
     pub fn recoveries(&self, epoch: EpochNumber) -> Vec<(&str, &ServiceKind, &str)> {
         let found = self.epochs.iter().find(|entry| entry.public.epoch() == epoch);
         let wraps = found.map(|entry| entry.wraps.as_slice()).unwrap_or_default();
         wraps.iter().map(|wrap| (wrap.jurisdiction.as_str(), &wrap.service, wrap.service_id.as_str())).collect()
     }
 
-    /// Enters a source: its id key, sealed to the newest epoch, and the key that will sign its heads.
+    /// Registers a source: its id key, encrypted to the newest epoch, and the key that verifies its heads.
     pub fn register_source(
         &mut self,
         source: SourceId,
@@ -266,7 +266,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// The keyring that an agent brings to depots: the epochs of this one, and one source.
+    /// The keyring that an agent uploads to depots: this keyring's epochs, and one newly registered source.
     pub fn for_source(
         &self,
         source: SourceId,
@@ -279,13 +279,13 @@ impl Keyring {
         Ok(own)
     }
 
-    /// The part of it that belongs to one source: its epochs, and that source as it is.
+    /// A copy of the keyring with only this source; `None` if the source is not registered.
     pub fn part_of(&self, source: SourceId) -> Option<Self> {
         let own = self.sources.iter().find(|entry| entry.id == source)?.clone();
         Some(Self { sources: vec![own], ..self.without_sources() })
     }
 
-    /// What is needed to seal for the domain, and no more.
+    /// A copy without sources, which holds only what is needed to encrypt for the domain.
     #[must_use]
     pub fn without_sources(&self) -> Self {
         let (epochs, signature) = (self.epochs.clone(), self.signature.clone());
@@ -319,10 +319,10 @@ impl Keyring {
         self.sources.iter().find(|entry| entry.id == source).map_or(&[], |entry| &entry.signers)
     }
 
-    /// Unwraps every epoch that this key service can; [`KeyringError::WrongKey`] if no wrap names it.
+    /// Unwraps every epoch that this key service can. Returns [`KeyringError::WrongKey`] if no wrap names the service.
     ///
-    /// A depot or an agent may have added wraps, so one that does not open is an error only if none opens. A service that
-    /// can't be reached is an error at once.
+    /// A depot or an agent may have added wraps, so a wrap that fails to decrypt is an error only if all of them fail.
+    /// An unreachable service is an immediate error.
     pub fn open(&self, service: &dyn KeyService) -> Result<OpenKeyring, KeyringError> {
         let (kind, id) = (service.kind(), service.id());
         let wraps = || self.epochs.iter().flat_map(|epoch| &epoch.wraps);
@@ -365,7 +365,7 @@ impl Keyring {
         Ok((EpochPrivateKey::from_parts(public.clone(), private)?, marked.is_some()))
     }
 
-    /// A source's id key, by an opened keyring.
+    /// Decrypts a source's id key with an opened keyring.
     pub fn id_key(&self, source: SourceId, opened: &OpenKeyring) -> Result<IdKey, KeyringError> {
         let entry = self.sources.iter().find(|entry| entry.id == source);
         let entry = entry.ok_or(KeyringError::UnknownSource { source_id: source })?;
@@ -402,7 +402,7 @@ fn unwrap_listed(
     if service.id() == id { service.unwrap_named(context, wrapped) } else { service.unwrap(context, wrapped) }
 }
 
-/// The private keys of a domain's epochs, while a custodian or a rescue works.
+/// The unwrapped private keys of a domain's epochs, held while a key provider or the `rescue` command needs them.
 #[derive(Clone)]
 pub struct OpenKeyring {
     epochs: BTreeMap<KeyId, EpochPrivateKey>,
@@ -412,7 +412,7 @@ pub struct OpenKeyring {
 }
 
 impl OpenKeyring {
-    /// The key that opened it.
+    /// The key that unwrapped the keyring.
     pub const fn key(&self) -> &KeyInfo {
         &self.key
     }

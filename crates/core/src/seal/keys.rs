@@ -1,7 +1,7 @@
-//! The keys that wrap data keys: the epochs of a home domain, and the key of one host.
+//! The keys that wrap data keys: the epoch keys of a home domain, and the key of one host.
 //!
-//! A data key is wrapped once, when its pack is begun, and the header that carries the wrap never changes. The clear
-//! [`KeyId`] beside it tells a wrong key from damage.
+//! A data key is wrapped once, when its pack is started, and the header that carries the wrap never changes. The
+//! plaintext [`KeyId`] beside it distinguishes a wrong key from corruption.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ use crate::merkle::labelled_hash;
 
 const INFO: &[u8] = b"strongroom v1 data key";
 const WHAT: &str = "a wrapped data key";
-/// A wrapped data key: 32 bytes and a tag.
+/// Length of an encrypted data key: 32 bytes and a tag.
 const WRAP_LEN: usize = 32 + 16;
 
 /// The number of an epoch of one home domain, counted from 1.
@@ -32,7 +32,7 @@ impl fmt::Display for EpochNumber {
     }
 }
 
-/// To whom a data key is wrapped.
+/// The kind of key that a data key is wrapped for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum WrapKind {
@@ -43,7 +43,7 @@ pub enum WrapKind {
 }
 
 impl WrapKind {
-    /// The kind of a byte in a header.
+    /// Decodes the kind from its byte in a header.
     pub(crate) const fn from_byte(byte: u8) -> Result<Self, Malformed> {
         match byte {
             1 => Ok(Self::Epoch),
@@ -53,30 +53,31 @@ impl WrapKind {
     }
 }
 
-/// A wrapped data key with what says who can open it. All clear.
+/// A wrapped data key, with plaintext fields that identify the key that unwraps it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WrappedKey {
     /// How it is wrapped.
     pub kind: WrapKind,
     /// The epoch; 0 under a host key.
     pub epoch: EpochNumber,
-    /// The key that opens it.
+    /// The key that unwraps it.
     pub key_id: KeyId,
-    /// Encapsulated key and ciphertext, or nonce and ciphertext filled up with zeros: 80 bytes, or 113 in the FIPS profile.
+    /// The encapsulated key and ciphertext, or the nonce and ciphertext padded with zeros: 80 bytes, or 113 in the FIPS
+    /// suite.
     pub bytes: Vec<u8>,
 }
 
-/// Length of [`WrappedKey::bytes`] in a profile.
+/// Length of [`WrappedKey::bytes`] in a cipher suite.
 pub(crate) const fn wrapped_len(profile: Profile) -> usize {
     hpke::enc_len(profile) + WRAP_LEN
 }
 
-/// Draws a data key for one writer.
+/// Generates a data key for one writer.
 pub(crate) fn new_data_key(entropy: &dyn Entropy) -> Result<Zeroizing<[u8; 32]>, SealError> {
     Ok(Zeroizing::new(random_array(entropy)?))
 }
 
-/// An epoch's public key: all that an agent needs to seal.
+/// An epoch's public key, the only key that an agent needs to encrypt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EpochPublicKey {
     profile: Profile,
@@ -99,7 +100,7 @@ impl EpochPublicKey {
         self.epoch
     }
 
-    /// The name of the key in headers.
+    /// The key's id in headers.
     pub const fn id(&self) -> KeyId {
         self.id
     }
@@ -109,13 +110,13 @@ impl EpochPublicKey {
         &self.bytes
     }
 
-    /// The profile that the key belongs to.
+    /// The key's cipher suite.
     pub const fn profile(&self) -> Profile {
         self.profile
     }
 }
 
-/// An epoch's private key, held by a custodian or a rescue while it works.
+/// An epoch's private key, held while a key provider or the `rescue` command needs it.
 #[derive(Clone)]
 pub struct EpochPrivateKey {
     public: EpochPublicKey,
@@ -123,7 +124,7 @@ pub struct EpochPrivateKey {
 }
 
 impl EpochPrivateKey {
-    /// Makes the key pair of a new epoch.
+    /// Generates the key pair of a new epoch.
     pub fn generate(profile: Profile, epoch: EpochNumber, entropy: &dyn Entropy) -> Result<Self, SealError> {
         let pair = hpke::derive_key_pair(profile, &Zeroizing::new(random_array::<32>(entropy)?))?;
         Ok(Self { public: EpochPublicKey::new(profile, epoch, pair.public)?, private: pair.private })
@@ -135,26 +136,26 @@ impl EpochPrivateKey {
         Ok(Self { public, private: Zeroizing::new(private) })
     }
 
-    /// The public half.
+    /// The public key.
     pub const fn public(&self) -> &EpochPublicKey {
         &self.public
     }
 
-    /// The secret half, for wrapping by key services only.
+    /// The private key, only for wrapping by key services.
     pub(crate) const fn expose(&self) -> &Zeroizing<[u8; 32]> {
         &self.private
     }
 
-    /// Opens what was sealed by HPKE to this key.
+    /// Decrypts an HPKE message that was encrypted to this key.
     pub(crate) fn open(&self, info: &[u8], aad: &[u8], sealed: &hpke::Sealed) -> Result<Zeroizing<Vec<u8>>, SealError> {
         hpke::open(self.public.profile, &*self.private, info, aad, sealed)
     }
 }
 
-/// Before the address of a server, so that the hash is of nothing else.
+/// The domain separation label that precedes a server's address in the hash.
 const HOST_GROUP: &[u8] = b"strongroom v1 host group\0";
 
-/// The key of one host, under which its image and its spooled data keys lie.
+/// The key of one host, which encrypts its local snapshot cache and its spooled data keys.
 #[derive(Clone)]
 pub struct HostKey {
     profile: Profile,
@@ -169,25 +170,25 @@ impl HostKey {
         Self { profile, id: short_id(check), key: Zeroizing::new(bytes) }
     }
 
-    /// The name of the key in headers.
+    /// The key's id in headers.
     pub const fn id(&self) -> KeyId {
         self.id
     }
 
-    /// The profile that the key belongs to.
+    /// The key's cipher suite.
     pub const fn profile(&self) -> Profile {
         self.profile
     }
 
-    /// The host group of a database server, by its address in one spelling. Whoever lacks the key can't tell the address
-    /// from the id, not even by trying addresses; sources that this host knows on one server get one id.
+    /// The host group of a database server, from its normalised address. Sources on the same server get the same id
+    /// from this host. Without the key, the address can't be recovered from the id, even by guessing addresses.
     pub fn host_group(&self, server: &str) -> HostGroup {
         let hash = KeyedHash::new(self.profile, &self.key).digest(&[HOST_GROUP, server.as_bytes()].concat());
         let [id @ .., _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _] = hash;
         HostGroup(id)
     }
 
-    /// Seals a small secret under the host key: nonce, then ciphertext. `context` is bound to it.
+    /// Encrypts a small secret under the host key, bound to `context`. Returns the nonce followed by the ciphertext.
     pub fn wrap(&self, context: &[u8], secret: &[u8], entropy: &dyn Entropy) -> Result<Vec<u8>, SealError> {
         self.wrap_in_place(context, secret.to_vec(), entropy)
     }
@@ -217,7 +218,7 @@ impl HostKey {
         Ok(body)
     }
 
-    /// Opens what [`Self::wrap`] sealed.
+    /// Decrypts the result of [`Self::wrap`].
     pub fn unwrap(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, SealError> {
         let damaged = || SealError::Damaged { what: "a key wrapped for this host" };
         let (nonce, body) = wrapped.split_first_chunk::<NONCE_LEN>().ok_or_else(damaged)?;
@@ -231,7 +232,7 @@ impl HostKey {
     }
 }
 
-/// Who a new pack is sealed for.
+/// The key that a new pack is encrypted for.
 #[derive(Clone, Copy)]
 pub enum Recipient<'a> {
     /// A home domain, by the public key of its newest epoch.
@@ -241,7 +242,7 @@ pub enum Recipient<'a> {
 }
 
 impl Recipient<'_> {
-    /// The profile of the recipient's key.
+    /// The cipher suite of the recipient's key.
     pub const fn profile(&self) -> Profile {
         match self {
             Self::Epoch(key) => key.profile,
@@ -249,7 +250,7 @@ impl Recipient<'_> {
         }
     }
 
-    /// The clear fields of the wrap, before there is one: they are part of what the wrap is bound to.
+    /// The plaintext fields of the wrap. They are needed before wrapping, because the wrap is bound to them.
     pub(crate) const fn address(&self) -> (WrapKind, EpochNumber, KeyId) {
         match self {
             Self::Epoch(key) => (WrapKind::Epoch, key.epoch, key.id),
@@ -272,9 +273,9 @@ impl Recipient<'_> {
     }
 }
 
-/// Whoever can turn wrapped data keys into opening keys: an opened keyring, a host key, later a custodian.
+/// A holder of keys that can unwrap data keys, such as an opened keyring or a host key.
 pub trait OpensDataKeys {
-    /// Unwraps one; [`SealError::WrongKey`] if it is for somebody else.
+    /// Unwraps a data key. Returns [`SealError::WrongKey`] if it is wrapped for another key.
     fn open_data_key(&self, wrapped: &WrappedKey, context: &[u8]) -> Result<OpeningKey, SealError>;
 }
 
@@ -312,7 +313,7 @@ fn opening_key(bytes: &[u8]) -> Result<OpeningKey, SealError> {
     Ok(key)
 }
 
-/// The name of a public key.
+/// The id of a public key.
 pub(crate) fn public_key_id(profile: Profile, key: &[u8]) -> KeyId {
     short_id(labelled_hash(profile, "public key", key))
 }

@@ -1,7 +1,7 @@
-//! Encrypts a message to an epoch's public key, so that it can cross hosts that must not read it.
+//! Encrypts a message to an epoch's public key, so that it can pass through hosts that must not read it.
 //!
 //! ```text
-//!   wrapped data key   80 or 113 bytes, by profile
+//!   wrapped data key   80 or 113 bytes, by cipher suite
 //!   ciphertext         the compressed message under that key, with `context` as associated data
 //! ```
 

@@ -1,8 +1,9 @@
-//! Which cryptographic module this build has.
+//! Reports which cryptographic module this build uses.
 //!
-//! The FIPS profile fixes algorithms; what carries them out is a matter of the build, and can't be read from a repository.
+//! The FIPS cipher suite fixes only the algorithms. Their implementation depends on the build, and can't be determined
+//! from a repository.
 
-/// Whether AWS-LC is here in the form of its FIPS module, and says that it is in its approved mode.
+/// Whether this build uses the AWS-LC FIPS module, and the module reports that it is in approved mode.
 pub fn is_fips_module() -> bool {
     aws_lc_rs::try_fips_mode().is_ok()
 }

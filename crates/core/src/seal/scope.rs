@@ -1,24 +1,25 @@
-//! What sealed bytes are bound to.
+//! The context that ciphertext is bound to.
 
 use crate::digest::Profile;
 use crate::id::{DomainId, EnvironmentHash, PlacesHash};
 use crate::merkle::labelled_hash;
 
-/// Where sealed bytes belong. Part of the associated data of everything that is sealed, and clear in headers.
+/// The context of a ciphertext. It is part of the associated data of packs and manifests, and is stored in plaintext in
+/// their headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scope {
-    /// The algorithms in use.
+    /// The cipher suite.
     pub profile: Profile,
-    /// Whose keys seal.
+    /// The domain whose keys encrypt the data.
     pub domain: DomainId,
     /// Production, test, and so on.
     pub environment: EnvironmentHash,
-    /// The label of places where the bytes may lie.
+    /// The label of the locations in which the data may be stored.
     pub places: PlacesHash,
 }
 
 impl Scope {
-    /// The scope of a source, from the names that policy uses.
+    /// Builds a source's scope from the names that policies use.
     pub fn new(profile: Profile, domain: DomainId, environment: &str, places: &str) -> Self {
         Self {
             profile,
@@ -40,7 +41,7 @@ impl Scope {
     }
 }
 
-/// The profile's number in the formats.
+/// The cipher suite's number in the formats.
 pub(crate) const fn profile_byte(profile: Profile) -> u8 {
     match profile {
         Profile::Blake3 => 1,

@@ -1,6 +1,7 @@
-//! Keys for what a process spills to disk and reads back itself.
+//! Keys for data that a process spills to disk and reads back itself.
 //!
-//! A scratch key lives in one process and is never stored. Whoever seals gives each part a number of its own.
+//! A scratch key exists in one process only and is never stored. The caller must give each encrypted part a unique
+//! number.
 
 use zeroize::{Zeroize as _, Zeroizing};
 
@@ -12,11 +13,11 @@ use crate::entropy::{Entropy, EntropyError, random_array};
 const AAD: &[u8] = b"strongroom scratch v1";
 const WHAT: &str = "scratch data";
 
-/// A key that no other process will ever have.
+/// An ephemeral key that never leaves this process.
 pub struct ScratchKey(Aead);
 
 impl ScratchKey {
-    /// Draws a key.
+    /// Generates a key.
     pub fn generate(entropy: &dyn Entropy) -> Result<Self, ScratchKeyError> {
         let mut bytes: Zeroizing<[u8; 32]> = Zeroizing::new(random_array(entropy)?);
         let aead = Aead::new(Profile::Blake3, &bytes)?;
@@ -24,27 +25,27 @@ impl ScratchKey {
         Ok(Self(aead))
     }
 
-    /// Seals part `number`, which must be new under this key, and appends the result.
+    /// Encrypts part `number` and appends the result. The number must not have been used with this key before.
     pub fn seal(&self, number: u64, plaintext: &[u8], out: &mut Vec<u8>) -> Result<(), SealError> {
         self.0.seal_append(number, AAD, plaintext, out)
     }
 
-    /// Opens part `number` in place; its plaintext is the first so many bytes.
+    /// Decrypts part `number` in place, and returns the length of the plaintext at the start of the buffer.
     pub fn open(&self, number: u64, sealed: &mut [u8]) -> Result<usize, SealError> {
         let plain = self.0.open(number, AAD, sealed, WHAT)?;
         Ok(plain.len())
     }
 
-    /// Bytes that sealing adds.
+    /// The number of bytes that encryption adds.
     pub const fn overhead() -> usize {
         aead_overhead(Profile::Blake3)
     }
 }
 
-/// No scratch key could be made.
+/// A scratch key could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum ScratchKeyError {
-    /// No random bytes are to be had.
+    /// Random bytes are unavailable.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
     /// The cipher refused the key.

@@ -1,7 +1,7 @@
-//! Key services: whatever keeps the key that wraps the epochs' private keys.
+//! Key services: the providers that hold the key that wraps the epochs' private keys.
 //!
-//! A key file, a PKCS#11 token, Vault transit, AWS KMS and Azure Key Vault all can do two things: wrap a short secret
-//! bound to a context, and undo that. Nothing more is asked of them, so the key itself never has to leave a token.
+//! A key file, a PKCS#11 token, Vault transit, AWS KMS and Azure Key Vault can all wrap a short secret bound to a
+//! context, and unwrap it. Only these two operations are required, so the key itself never has to leave a token.
 
 use std::error::Error;
 use std::fmt;
@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use crate::error::Code;
 
-/// Which kind of service keeps a key; the text stands in keyrings.
+/// The kind of service that holds a key. Keyrings store this text.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ServiceKind(pub String);
@@ -29,30 +29,31 @@ impl fmt::Display for ServiceKind {
     }
 }
 
-/// A key that can wrap and unwrap, wherever it lies.
+/// A local or remote key that can wrap and unwrap secrets.
 pub trait KeyService: Send + Sync {
     /// The kind of service.
     fn kind(&self) -> ServiceKind;
 
-    /// The name of the key within its kind: a wrap says who made it.
+    /// The name of the key within its kind. Each wrap records the name of the key that made it.
     fn id(&self) -> String;
 
     /// Wraps a secret; only the same context unwraps it.
     fn wrap(&self, context: &[u8], secret: &[u8]) -> Result<Vec<u8>, KeyServiceError>;
 
-    /// Unwraps what this key wrapped.
+    /// Unwraps a secret that this key wrapped.
     fn unwrap(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, KeyServiceError>;
 
-    /// The same for a wrap that a keyring lists under this key's name. If the name is an alias, it may have moved since.
+    /// Unwraps a secret that a keyring lists under this key's name. If the name is an alias, it may point to another
+    /// key by now.
     fn unwrap_named(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, KeyServiceError> {
         self.unwrap(context, wrapped)
     }
 }
 
-/// A key service did not do what it was asked.
+/// A request to a key service failed.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyServiceError {
-    /// The wrap does not open under this key and context.
+    /// The wrap does not decrypt under this key and context.
     #[error("the {kind} key {id} can't decrypt this wrapped key: it was modified, or created for another purpose")]
     Damaged {
         /// The kind of service.
@@ -60,25 +61,25 @@ pub enum KeyServiceError {
         /// The name of the key.
         id: String,
     },
-    /// The service said no.
+    /// The service rejected the request.
     #[error("the {kind} key {id} rejected the request")]
     Refused {
         /// The kind of service.
         kind: ServiceKind,
         /// The name of the key.
         id: String,
-        /// What it said.
+        /// The service's error.
         #[source]
         source: Box<dyn Error + Send + Sync>,
     },
-    /// The service can't be reached now; worth another try.
+    /// The service is unreachable; a retry may succeed.
     #[error("the {kind} key {id} can't be reached")]
     Unavailable {
         /// The kind of service.
         kind: ServiceKind,
         /// The name of the key.
         id: String,
-        /// What went wrong.
+        /// The underlying error.
         #[source]
         source: Box<dyn Error + Send + Sync>,
     },

@@ -1,7 +1,7 @@
-//! Signatures of manifest heads: Ed25519 in the BLAKE3 profile, ECDSA over P-256 with SHA-256 in the FIPS profile.
+//! Signatures of manifest heads: Ed25519 in the BLAKE3 suite, ECDSA over P-256 with SHA-256 in the FIPS suite.
 //!
-//! A signing key belongs to one source on one host and comes from 32 injected random bytes. Ed25519 signatures are a
-//! function of key and message; the FIPS module draws the nonce of an ECDSA signature itself.
+//! A signing key belongs to one source on one host and is derived from 32 injected random bytes. Ed25519 signatures are
+//! deterministic. For ECDSA signatures, the FIPS module generates the nonce itself.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{
@@ -13,7 +13,7 @@ use super::{SealError, hpke, keys::public_key_id};
 use crate::digest::Profile;
 use crate::id::KeyId;
 
-/// Length of a signature in both profiles.
+/// Length of a signature in both cipher suites.
 pub const SIGNATURE_LEN: usize = 64;
 
 /// Signs the manifest heads of one source.
@@ -28,7 +28,7 @@ enum Pair {
 }
 
 impl SigningKey {
-    /// The key that belongs to 32 random bytes.
+    /// Derives the key from a seed of 32 random bytes.
     pub fn from_seed(profile: Profile, seed: &[u8; 32]) -> Result<Self, SealError> {
         let bad = |_| SealError::BadKey { what: "a signing seed" };
         let (pair, public) = match profile {
@@ -48,7 +48,7 @@ impl SigningKey {
         Ok(Self { pair, verifying: VerifyingKey::new(profile, public)? })
     }
 
-    /// The public half.
+    /// The public key.
     pub const fn verifying_key(&self) -> &VerifyingKey {
         &self.verifying
     }
@@ -64,7 +64,7 @@ impl SigningKey {
     }
 }
 
-/// Checks the manifest heads of one source.
+/// Verifies the manifest heads of one source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifyingKey {
     profile: Profile,
@@ -73,12 +73,12 @@ pub struct VerifyingKey {
 }
 
 impl VerifyingKey {
-    /// A public key of which nothing is known but its bytes: their number tells the profile.
+    /// Parses a public key, inferring its cipher suite from its length.
     pub fn read(bytes: &[u8]) -> Result<Self, SealError> {
         Self::new(if bytes.len() == 32 { Profile::Blake3 } else { Profile::Fips }, bytes.to_vec())
     }
 
-    /// The algorithms that it belongs to.
+    /// The key's cipher suite.
     pub const fn profile(&self) -> Profile {
         self.profile
     }
@@ -95,7 +95,7 @@ impl VerifyingKey {
         Ok(Self { profile, id: public_key_id(profile, &bytes), bytes })
     }
 
-    /// The name of the key in heads.
+    /// The key's id in heads.
     pub const fn id(&self) -> KeyId {
         self.id
     }
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn verifies_only_its_own_message_in_both_profiles() {
+    fn verifies_only_its_own_message_in_both_cipher_suites() {
         for profile in [Profile::Blake3, Profile::Fips] {
             let key = SigningKey::from_seed(profile, &[9; 32]).unwrap();
             let other = SigningKey::from_seed(profile, &[8; 32]).unwrap();

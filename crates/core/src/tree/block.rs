@@ -1,7 +1,7 @@
-//! Blocks: records side by side, column by column.
+//! Blocks: records stored in a columnar layout.
 //!
-//! Values of one column compress far better next to each other than spread over rows. A block is a pure transposition:
-//! it gives back the very bytes of its records. Used by the full form of leaves and for the new records of deltas.
+//! The values of a column compress far better when they are adjacent. A block is a pure transposition, so it decodes to
+//! exactly the original bytes of its records. Full leaves and the new records of deltas are stored as blocks.
 //!
 //! ```text
 //! block  = varint(records)  varint(columns)  column*
@@ -19,11 +19,11 @@ const ALL_PRESENT: u8 = 1;
 const ALL_CANONICAL: u8 = 2;
 const ONE_LENGTH: u8 = 4;
 
-/// Values up to this length are copied with a fixed length, which needs no call of `memcpy`.
+/// Values up to this length are copied with a fixed length, which avoids a call to `memcpy`.
 const SHORT_VALUE_BYTES: usize = 32;
 
 #[derive(Default)]
-struct Gathered {
+struct ColumnBuffer {
     rows: Vec<u32>,
     kinds: Vec<u8>,
     lengths: Vec<u32>,
@@ -33,7 +33,7 @@ struct Gathered {
 /// Turns records into blocks; reuses its buffers.
 #[derive(Default)]
 pub struct BlockWriter {
-    columns: Vec<Gathered>,
+    columns: Vec<ColumnBuffer>,
     used: Vec<u32>,
     records: u32,
 }
@@ -44,7 +44,7 @@ impl BlockWriter {
         Self::default()
     }
 
-    /// Takes one record.
+    /// Adds one record.
     pub fn push(&mut self, record: &[u8]) -> Result<(), Malformed> {
         let mut cells = Cells::new(record);
         while let Some(cell) = cells.next_cell()? {
@@ -53,7 +53,7 @@ impl BlockWriter {
                 return Err(Malformed::new("record: column id"));
             }
             if at >= self.columns.len() {
-                self.columns.resize_with(at + 1, Gathered::default);
+                self.columns.resize_with(at + 1, ColumnBuffer::default);
             }
             let length = u32::try_from(cell.bytes.len()).map_err(|_| Malformed::new("record: cell length"))?;
             let Some(column) = self.columns.get_mut(at) else { continue };
@@ -69,7 +69,7 @@ impl BlockWriter {
         Ok(())
     }
 
-    /// Appends the block of all records taken, and starts anew.
+    /// Appends the block of all added records to `out`, and resets the writer.
     pub fn finish(&mut self, out: &mut Vec<u8>) {
         self.used.sort_unstable();
         put_varint(out, u64::from(self.records));
@@ -87,7 +87,7 @@ impl BlockWriter {
     }
 }
 
-impl Gathered {
+impl ColumnBuffer {
     fn put(&self, records: u32, out: &mut Vec<u8>) {
         let all_present = self.rows.len() == records as usize;
         let all_canonical = self.kinds.iter().all(|kind| *kind == 0);
@@ -199,7 +199,8 @@ impl<'a> Column<'a> {
     }
 }
 
-/// Reads a block's columns, and passes each on with the number of bytes after it. Returns the number of records.
+/// Reads a block's columns, and calls `take` with each one and the number of bytes after it. Returns the number of
+/// records.
 fn read_columns<'a>(reader: &mut Reader<'a>, mut take: impl FnMut(Column<'a>, usize)) -> Result<usize, Malformed> {
     let records = reader.bounded(LEAF_RECORDS_MAX as u64)?;
     let count = reader.bounded(RECORD_COLUMNS_MAX as u64)?;
@@ -215,7 +216,7 @@ fn read_columns<'a>(reader: &mut Reader<'a>, mut take: impl FnMut(Column<'a>, us
     Ok(records)
 }
 
-/// Reads a block and passes on the position of each column's values. `end` is the position of the reader's end.
+/// Reads a block and calls `take` with the byte range of each column's values. `end` is the offset of the reader's end.
 pub(super) fn value_ranges(
     reader: &mut Reader<'_>,
     end: usize,
@@ -224,12 +225,12 @@ pub(super) fn value_ranges(
     read_columns(reader, |column, after| take(end - after - column.values.remaining()..end - after)).map(drop)
 }
 
-/// The number of records in the block that comes next, left unread.
+/// The number of records in the next block, without consuming it.
 pub fn block_records(reader: &Reader<'_>) -> Result<usize, Malformed> {
     reader.clone().bounded(LEAF_RECORDS_MAX as u64)
 }
 
-/// Reads a block and hands each record on.
+/// Reads a block and calls `record` with each record.
 pub fn read_block(
     reader: &mut Reader<'_>,
     mut record: impl FnMut(&[u8]) -> Result<(), Malformed>,
@@ -271,7 +272,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_block_gives_back_its_records(rows in prop::collection::vec(prop::collection::btree_map(1_u32..40,
+        fn a_block_round_trips_its_records(rows in prop::collection::vec(prop::collection::btree_map(1_u32..40,
             (0_u8..4, prop::collection::vec(any::<u8>(), 0..40)), 0..8), 0..40)) {
             let records: Vec<_> = rows.iter().map(record).collect();
             let mut writer = BlockWriter::new();
@@ -291,7 +292,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_read_or_refused(bytes: Vec<u8>) {
+        fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>) {
             let _ = read_block(&mut Reader::new(&bytes, "block"), |_| Ok(()));
         }
     }

@@ -1,8 +1,8 @@
-//! Borders: where one part of a tree ends and the next begins.
+//! Chooses borders: where one part of a tree ends and the next begins.
 //!
-//! A part ends at the item with the smallest keyed hash among those that would give it between T/2 and 3T/2 items. No
-//! cut is forced by a size, so a change moves borders only near itself. Where fewer than 3T/2 items are left, they
-//! form the last part whole: an append touches that part alone.
+//! For a target size T, a part ends at the item with the smallest keyed hash among those that would give it between T/2
+//! and 3T/2 items. No border is forced by a size limit, so a change moves only nearby borders. If fewer than 3T/2 items
+//! remain, they all form the last part, so an append changes only that part.
 
 use std::collections::VecDeque;
 
@@ -11,7 +11,7 @@ struct Item<T> {
     value: T,
 }
 
-/// Cuts an ordered stream of items into parts.
+/// Splits an ordered stream of items into parts.
 pub struct Cutter<T> {
     shortest: usize,
     longest: usize,
@@ -19,25 +19,25 @@ pub struct Cutter<T> {
 }
 
 impl<T> Cutter<T> {
-    /// A cutter whose parts aim at `target` items.
+    /// Creates a cutter with a target of `target` items per part.
     pub fn new(target: u32) -> Self {
         let target = target.max(2) as usize;
         Self { shortest: target / 2, longest: target + target / 2, waiting: VecDeque::with_capacity(target * 2) }
     }
 
-    /// Takes the next item with its border hash. Gives a part when the window is full.
+    /// Adds the next item with its border hash. Returns a part when the window is full.
     #[inline]
     pub fn push(&mut self, hash: u64, value: T) -> Option<Vec<T>> {
         self.waiting.push_back(Item { hash, value });
         (self.waiting.len() >= self.longest).then(|| self.cut())
     }
 
-    /// Items that wait for their part.
+    /// The number of buffered items that are not in a part yet.
     pub fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
-    /// The last part, if anything is left.
+    /// Returns the last part, if any items remain.
     pub fn finish(self) -> Option<Vec<T>> {
         (!self.waiting.is_empty()).then(|| self.waiting.into_iter().map(|item| item.value).collect())
     }
@@ -67,7 +67,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn parts_keep_their_bounds_and_lose_nothing(n in 0_u64..3000, target in 8_u32..100) {
+        fn parts_respect_their_size_bounds_and_keep_every_item(n in 0_u64..3000, target in 8_u32..100) {
             let hashes: Vec<_> = (0..n).map(scattered).collect();
             let cut = parts(&hashes, target);
             prop_assert_eq!(cut.concat(), hashes);

@@ -1,8 +1,8 @@
-//! Delta forms of leaves: what changed against an earlier generation.
+//! Delta forms of leaves: the changes since an earlier generation.
 //!
-//! What happens to the same columns of nearly every record is said once. Any other changed record stands as operations
-//! on its columns. Strings that differ only in the middle are spliced, so that one changed member of a JSON
-//! document costs that member.
+//! A change to the same columns of nearly every record is stored once, as a *sweep*. Any other changed record is stored
+//! as operations on its columns. Strings that differ only in the middle are spliced, so changing one member of a JSON
+//! document costs only the size of that member.
 //!
 //! ```text
 //! delta leaf = varint(generation ≥ 1)  base hint (6)  varint(first ordinal)
@@ -13,7 +13,7 @@
 //! operation  = varint(column id gap << 2 | 0 set · 1 unset · 2 splice)
 //! set        = varint(length << 2 | kind) value            splice = varint(prefix) varint(suffix) varint(length) middle
 //! ```
-//! Positions count the base's records; a gap counts those skipped since the one before.
+//! Positions index the base's records. A gap is the number of records skipped since the previous position.
 
 mod operations;
 mod sweep;
@@ -26,17 +26,17 @@ use crate::limits::LEAF_RECORDS_MAX;
 use crate::record::KeyError;
 
 use super::block::{BlockWriter, read_block};
-use super::leaf::{Assembly, Leaf, LeafContext, Packed};
+use super::leaf::{LeafBuilder, Leaf, LeafContext, Packed};
 
-/// Where a record that both leaves have lies in the base, and where in the new leaf.
+/// For a key that is in both leaves: its position in the base, and its position in the new leaf.
 type Pair = (usize, usize);
 
-/// What a delta says before its changes.
+/// The header of a delta.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeltaHead {
     /// The generation of the part, at least 1.
     pub generation: u32,
-    /// The short name of the base.
+    /// The hint of the base.
     pub base: Hint,
 }
 
@@ -57,7 +57,7 @@ impl DeltaHead {
     }
 }
 
-/// Appends the delta that leads from `base` to `leaf`.
+/// Appends the delta from `base` to `leaf`.
 pub fn put_delta(
     context: &LeafContext,
     head: DeltaHead,
@@ -94,7 +94,7 @@ pub fn put_delta(
     Ok(())
 }
 
-/// The operations on single records that lead from the swept base to the leaf.
+/// The per-record operations that turn the base, after the sweep, into the leaf.
 fn changes(base: &Leaf, leaf: &Leaf, both: &[Pair]) -> Result<Positions, Malformed> {
     let mut changed = Positions::default();
     let mut found = Vec::new();
@@ -107,7 +107,7 @@ fn changes(base: &Leaf, leaf: &Leaf, both: &[Pair]) -> Result<Positions, Malform
     Ok(changed)
 }
 
-/// Ascending positions with something behind each.
+/// An encoded list of ascending positions, each followed by a payload.
 #[derive(Default)]
 struct Positions {
     count: u64,
@@ -129,7 +129,7 @@ impl Positions {
     }
 }
 
-/// Applies a delta to its base. The result is a complete, checked leaf; whether it is the wanted one, its id tells.
+/// Applies a delta to its base. The result is a complete, validated leaf. The caller must check its id.
 pub fn apply_delta(context: &LeafContext, base: &Leaf, body: &[u8]) -> Result<Leaf, KeyError> {
     let mut reader = Reader::new(body, "delta leaf");
     DeltaHead::read(&mut reader)?;
@@ -180,7 +180,7 @@ fn read_changed(reader: &mut Reader<'_>, base: &Leaf) -> Result<Vec<(usize, Vec<
     Ok(changed)
 }
 
-/// Walks the base without what is gone, with changed records in place.
+/// Iterates over the base's records that were not removed, each with its new contents if it changed.
 fn survivors<'a>(
     base: &'a Leaf,
     gone: &'a [usize],
@@ -200,7 +200,7 @@ fn merge_keyed(
     changed: &[(usize, Vec<u8>)],
     fresh: &Packed,
 ) -> Result<Leaf, KeyError> {
-    let mut leaf = base.room_alike();
+    let mut leaf = base.empty_with_similar_capacity();
     let mut added = Leaf::default();
     let mut key = Vec::new();
     let Some(plan) = &context.key_plan else { return Err(Malformed::new("delta leaf: keys").into()) };
@@ -244,9 +244,9 @@ fn merge_keyless(
     let kept = survivors(base, gone, changed).map(|(at, record)| record.unwrap_or_else(|| base.record(at)));
     let mut records: Vec<_> = kept.chain(fresh.iter()).map(|record| (context.ids.record(record), record)).collect();
     records.sort_by_key(|(digest, _)| *digest);
-    let mut assembly = Assembly::new(context, first_ordinal, base.room_alike());
+    let mut builder = LeafBuilder::new(context, first_ordinal, base.empty_with_similar_capacity());
     for (digest, record) in records {
-        assembly.push_digested(record, digest)?;
+        builder.push_digested(record, digest)?;
     }
-    Ok(assembly.finish()?)
+    Ok(builder.finish()?)
 }

@@ -1,8 +1,8 @@
-//! What differs between two trees of one class, at the cost of the difference.
+//! Compares two trees of one class, in time proportional to their difference.
 //!
-//! Level by level, parts that both trees have are set aside by their ids. A key lies in exactly one leaf of a tree; so
-//! a key in a leaf of one tree alone can't lie in a leaf that both have, and comparing the leaves that are left is
-//! exact. What is left falls into stretches of keys, which can be compared side by side.
+//! At each level, parts whose ids occur in both trees are skipped. A key is in exactly one leaf of a tree, so a key in
+//! a leaf that only one tree has can't also be in a shared leaf. Comparing the remaining leaves is therefore exact.
+//! They are split into key ranges (*stretches*), which can be compared in parallel.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;
@@ -34,7 +34,7 @@ pub struct Differing {
     after: Vec<Child>,
 }
 
-/// A stretch of keys, with the leaves that may hold keys of it.
+/// A key range, with the leaves that may hold keys in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stretch<'a> {
     from: &'a [u8],
@@ -44,7 +44,7 @@ pub struct Stretch<'a> {
 }
 
 impl Differing {
-    /// Cuts the keys into stretches of about so many leaves of the side that has more.
+    /// Splits the keys into ranges of about `leaves` leaves, counted in the tree that has more differing leaves.
     pub fn stretches(&self, leaves: usize) -> Vec<Stretch<'_>> {
         let longer = if self.before.len() > self.after.len() { &self.before } else { &self.after };
         let cuts: Vec<&[u8]> = longer.iter().map(|leaf| &*leaf.first_key).step_by(leaves.max(1)).skip(1).collect();
@@ -58,14 +58,14 @@ impl Differing {
     }
 }
 
-/// The leaves that may hold keys of a stretch: one that begins before it may reach into it.
+/// The leaves that may hold keys in a range. A leaf that starts before the range may extend into it.
 fn within<'a>(leaves: &'a [Child], from: &[u8], until: Option<&[u8]>) -> &'a [Child] {
     let end = until.map_or(leaves.len(), |until| leaves.partition_point(|leaf| &*leaf.first_key < until));
     let start = leaves.partition_point(|leaf| &*leaf.first_key <= from).saturating_sub(1);
     leaves.get(start..end).unwrap_or_default()
 }
 
-/// Finds the leaves that only one of two trees has. Both are trees of one line: same id key, same parameters.
+/// Finds the leaves that only one of two trees has. Both trees must have the same id key and parameters.
 pub fn differing_leaves<S: PartSource>(
     reader: &TreeReader<'_, S>,
     before: Option<Top>,
@@ -75,7 +75,7 @@ pub fn differing_leaves<S: PartSource>(
     let (mut old_level, mut new_level) = (level(before), level(after));
     loop {
         if old_level == new_level {
-            set_common_aside(&mut old, &mut new);
+            remove_common_parts(&mut old, &mut new);
         }
         match old_level.cmp(&new_level) {
             Ordering::Equal if old_level == 0 => {
@@ -106,7 +106,7 @@ fn start(top: Option<Top>) -> Vec<Child> {
     top.map(|top| Child { first_key: Key::from_bytes(&[]), id: top.id, records: top.records }).into_iter().collect()
 }
 
-fn set_common_aside(old: &mut Vec<Child>, new: &mut Vec<Child>) {
+fn remove_common_parts(old: &mut Vec<Child>, new: &mut Vec<Child>) {
     let in_old: HashSet<PartId> = old.iter().map(|part| part.id).collect();
     let common: HashSet<PartId> = new.iter().map(|part| part.id).filter(|id| in_old.contains(id)).collect();
     old.retain(|part| !common.contains(&part.id));
@@ -125,19 +125,19 @@ fn expand<S: PartSource>(
     Ok(children)
 }
 
-/// Compares the records of a stretch and hands each difference on. One reader serves both trees, since a leaf of the
-/// earlier one is often the base of its successor.
+/// Compares the records in a key range and calls `visit` with each difference. One reader serves both trees, since a
+/// leaf of the earlier tree is often the base of its successor.
 pub fn diff_stretch<S: PartSource>(
     reader: &mut TreeReader<'_, S>,
     stretch: &Stretch<'_>,
     visit: &mut dyn FnMut(Change<'_>),
 ) -> Result<(), ReadError<S::Error>> {
-    let (mut a, mut b) = (Run::new(stretch.before), Run::new(stretch.after));
+    let (mut a, mut b) = (RecordCursor::new(stretch.before), RecordCursor::new(stretch.after));
     a.skip_below(stretch.from, reader)?;
     b.skip_below(stretch.from, reader)?;
     loop {
-        a.settle(reader)?;
-        b.settle(reader)?;
+        a.load_next_leaf_if_needed(reader)?;
+        b.load_next_leaf_if_needed(reader)?;
         let (old, new) = (a.key_below(stretch.until), b.key_below(stretch.until));
         let order = match (old, new) {
             (None, None) => return Ok(()),
@@ -156,32 +156,32 @@ pub fn diff_stretch<S: PartSource>(
     }
 }
 
-/// A walk over the records of consecutive leaves.
-struct Run<'a> {
+/// A cursor over the records of consecutive leaves.
+struct RecordCursor<'a> {
     leaves: &'a [Child],
     leaf: Arc<Leaf>,
     at: usize,
 }
 
-impl<'a> Run<'a> {
+impl<'a> RecordCursor<'a> {
     fn new(leaves: &'a [Child]) -> Self {
         Self { leaves, leaf: Arc::new(Leaf::default()), at: 0 }
     }
 
-    /// Passes over what lies before a stretch, which is at most a part of the first leaf.
+    /// Skips the records before `from`. Only the first leaf can have any.
     fn skip_below<S: PartSource>(
         &mut self,
         from: &[u8],
         reader: &mut TreeReader<'_, S>,
     ) -> Result<(), ReadError<S::Error>> {
         if self.leaves.first().is_some_and(|leaf| &*leaf.first_key < from) {
-            self.settle(reader)?;
+            self.load_next_leaf_if_needed(reader)?;
             self.at = self.leaf.find(from).unwrap_or_else(|at| at);
         }
         Ok(())
     }
 
-    fn settle<S: PartSource>(&mut self, reader: &mut TreeReader<'_, S>) -> Result<(), ReadError<S::Error>> {
+    fn load_next_leaf_if_needed<S: PartSource>(&mut self, reader: &mut TreeReader<'_, S>) -> Result<(), ReadError<S::Error>> {
         while self.at >= self.leaf.len() {
             let Some((next, rest)) = self.leaves.split_first() else { return Ok(()) };
             self.leaf = reader.leaf(LeafId(next.id.0))?;

@@ -1,7 +1,7 @@
-//! Leaves: the ordered records of one stretch of keys.
+//! Leaves: the ordered records of one key range.
 //!
-//! A [`Leaf`] is always complete and checked: its keys and digests were computed from its records, and its keys ascend.
-//! Its id is the keyed hash over the ordered (key, record digest) pairs.
+//! A [`Leaf`] is always complete and validated: its keys and digests were computed from its records, and its keys
+//! ascend. Its id is the keyed hash over the ordered (key, record digest) pairs.
 //!
 //! ```text
 //! full leaf = varint(generation = 0)  varint(first ordinal)  block
@@ -18,15 +18,15 @@ use crate::record::{ClassSchema, KeyError, KeyPlan, keyless_key};
 
 use super::block::{BlockWriter, block_records, read_block, value_ranges};
 
-/// Bytes of a key that is one number or uuid.
+/// The typical size of a key that is one number or UUID.
 const KEY_BYTES_USUAL: usize = 20;
 
-/// What a reader must know of a class to make keys and digests from records.
+/// The information about a class that is needed to compute keys and digests from records.
 #[derive(Clone)]
 pub struct LeafContext {
     /// The id functions of the source.
     pub ids: IdFunctions,
-    /// How keys are made; nothing for a keyless class.
+    /// How keys are computed; `None` for a keyless class.
     pub key_plan: Option<KeyPlan>,
 }
 
@@ -37,7 +37,7 @@ impl LeafContext {
     }
 }
 
-/// A byte arena of items laid end to end.
+/// An arena that stores byte strings contiguously.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Packed {
     bytes: Vec<u8>,
@@ -45,7 +45,7 @@ pub struct Packed {
 }
 
 impl Packed {
-    /// An arena with room for so many items of so many bytes together.
+    /// Creates an arena with capacity for `items` items of `bytes` bytes in total.
     pub fn with_capacity(items: usize, bytes: usize) -> Self {
         Self { bytes: Vec::with_capacity(bytes), ends: Vec::with_capacity(items) }
     }
@@ -79,12 +79,12 @@ impl Packed {
         self.ends.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no items.
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
 
-    /// The bytes of all items.
+    /// The total size of all items in bytes.
     pub fn total_bytes(&self) -> usize {
         self.bytes.len()
     }
@@ -101,7 +101,7 @@ impl Packed {
     }
 }
 
-/// A complete, checked leaf.
+/// A complete, validated leaf.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leaf {
     keys: Packed,
@@ -110,7 +110,7 @@ pub struct Leaf {
 }
 
 impl Leaf {
-    /// A leaf with room for so many records, their keys and bytes.
+    /// Creates an empty leaf with capacity for this many records, key bytes and record bytes.
     pub fn with_capacity(records: usize, key_bytes: usize, record_bytes: usize) -> Self {
         Self {
             keys: Packed::with_capacity(records, key_bytes),
@@ -134,7 +134,7 @@ impl Leaf {
         self.digests.extend_from_slice(other.digests.get(records).unwrap_or_default());
     }
 
-    /// Forgets all records and keeps the memory.
+    /// Removes all records and keeps the memory.
     pub fn clear(&mut self) {
         self.keys.clear();
         self.digests.clear();
@@ -146,7 +146,7 @@ impl Leaf {
         self.digests.len()
     }
 
-    /// Whether it has none.
+    /// Whether the leaf has no records.
     pub fn is_empty(&self) -> bool {
         self.digests.is_empty()
     }
@@ -169,18 +169,18 @@ impl Leaf {
         self.records.get(at)
     }
 
-    /// An empty leaf with room for as much as this one holds, and a little more.
-    pub(super) fn room_alike(&self) -> Self {
+    /// Creates an empty leaf with slightly more capacity than this leaf uses.
+    pub(super) fn empty_with_similar_capacity(&self) -> Self {
         let more = |bytes: usize| bytes + bytes / 16 + 64;
         Self::with_capacity(more(self.len()), more(self.keys.total_bytes()), more(self.record_bytes()))
     }
 
-    /// The bytes of all records.
+    /// The total size of all records in bytes.
     pub fn record_bytes(&self) -> usize {
         self.records.total_bytes()
     }
 
-    /// Refuses a leaf of more records, or more bytes, than any leaf that is written.
+    /// Rejects a leaf with more records or bytes than a writer can produce.
     pub(super) fn check_bounds(&self) -> Result<(), Malformed> {
         let fits = self.len() <= LEAF_RECORDS_MAX && self.record_bytes() <= LEAF_RECORD_BYTES_MAX;
         if fits { Ok(()) } else { Err(Malformed::new("leaf: more than a leaf can hold")) }
@@ -221,7 +221,7 @@ impl Leaf {
         Ok(())
     }
 
-    /// Reads a full form and computes keys and digests anew.
+    /// Reads a full form and recomputes its keys and digests.
     pub fn read_full(context: &LeafContext, body: &[u8]) -> Result<Self, KeyError> {
         let mut reader = Reader::new(body, "full leaf");
         if reader.varint()? != 0 {
@@ -229,22 +229,22 @@ impl Leaf {
         }
         let first_ordinal = reader.varint()?;
         let records = block_records(&reader)?;
-        // Rows have a head a cell, which columns share.
+        // Records need more space than the block, because each cell has its own header.
         let room = Leaf::with_capacity(records, records * KEY_BYTES_USUAL, body.len() + body.len() / 4);
-        let mut assembly = Assembly::new(context, first_ordinal, room);
+        let mut builder = LeafBuilder::new(context, first_ordinal, room);
         let mut failed = None;
         read_block(&mut reader, |record| {
-            assembly.push_new(record).map_err(|error| {
+            builder.push_new(record).map_err(|error| {
                 failed = Some(error);
                 Malformed::new("full leaf: record")
             })
         })
         .map_err(|malformed| failed.unwrap_or(KeyError::Malformed(malformed)))?;
         reader.finish()?;
-        Ok(assembly.finish()?)
+        Ok(builder.finish()?)
     }
 
-    /// The ordinal of the first record among equal ones; 0 where the class has keys.
+    /// The ordinal of the first record among equal records; 0 if the class has a key.
     pub(super) fn first_ordinal(&self, context: &LeafContext) -> u64 {
         if context.key_plan.is_some() {
             return 0;
@@ -253,7 +253,7 @@ impl Leaf {
     }
 }
 
-/// Passes on the position of each column's values in a full form that is stored at position `start`.
+/// Calls `take` with the byte range of each column's values in a full form that is stored at offset `start`.
 pub(crate) fn column_values(body: &[u8], start: usize, take: impl FnMut(Range<usize>)) -> Result<(), Malformed> {
     let mut reader = Reader::new(body, "full leaf");
     let (_generation, _first_ordinal) = (reader.varint()?, reader.varint()?);
@@ -270,27 +270,27 @@ pub fn leaf_id<'a>(ids: &IdFunctions, pairs: impl Iterator<Item = (&'a [u8], Rec
     LeafId(ids.leaf.digest(&message))
 }
 
-/// Puts a leaf together from records in key order, and checks that it is one.
-pub(super) struct Assembly<'a> {
+/// Builds a leaf from records in key order, and validates it.
+pub(super) struct LeafBuilder<'a> {
     context: &'a LeafContext,
     leaf: Leaf,
     key: Vec<u8>,
     next_ordinal: u64,
 }
 
-impl<'a> Assembly<'a> {
-    /// `room` is an empty leaf.
+impl<'a> LeafBuilder<'a> {
+    /// `room` is an empty, preallocated leaf.
     pub(super) fn new(context: &'a LeafContext, first_ordinal: u64, room: Leaf) -> Self {
         Self { context, leaf: room, key: Vec::new(), next_ordinal: first_ordinal }
     }
 
-    /// Appends a record of which nothing is known yet.
+    /// Appends a record and computes its digest.
     pub(super) fn push_new(&mut self, record: &[u8]) -> Result<(), KeyError> {
         let digest = self.context.ids.record(record);
         self.push_digested(record, digest)
     }
 
-    /// Appends a record whose digest is known to be right.
+    /// Appends a record whose digest is already computed.
     pub(super) fn push_digested(&mut self, record: &[u8], digest: RecordDigest) -> Result<(), KeyError> {
         self.key.clear();
         if let Some(plan) = &self.context.key_plan {

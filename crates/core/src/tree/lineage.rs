@@ -1,8 +1,8 @@
-//! Lineage: which earlier generation a part is stored against.
+//! Lineage: which earlier generation a part's delta is based on.
 //!
-//! Generation n of a part takes as base the generation n with its lowest non-zero base-4 digit reduced by one, so a
-//! chain has at most three forms a digit, and a form repeats the changes of few generations. A part that is stored in
-//! full starts anew at generation 0.
+//! The base of generation n is n with its lowest non-zero base-4 digit reduced by one. So a chain has at most three
+//! forms per digit, and a form repeats the changes of only a few generations. A part that is stored in full restarts at
+//! generation 0.
 
 use super::params::PartId;
 
@@ -18,7 +18,7 @@ pub const fn base_generation(n: u32) -> Option<u32> {
     Some(n - digit)
 }
 
-/// A part's generation and the earlier ones that later generations may name as base.
+/// A part's current generation, and the earlier generations that later ones may use as their base.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lineage {
     generations: Vec<(u32, PartId)>,
@@ -30,7 +30,7 @@ impl Lineage {
         Self { generations: vec![(0, id)] }
     }
 
-    /// A lineage from its generations, newest first. Nothing for an empty list.
+    /// Creates a lineage from its generations, newest first. Returns `None` if the list is empty or out of order.
     pub fn from_generations(generations: Vec<(u32, PartId)>) -> Option<Self> {
         (!generations.is_empty() && generations.windows(2).all(|pair| matches!(pair, [a, b] if a.0 > b.0)))
             .then_some(Self { generations })
@@ -51,20 +51,22 @@ impl Lineage {
         self.generations.first().map(|(_, id)| *id)
     }
 
-    /// The next generation and the base that it is stored against, unless that base is not remembered.
+    /// The next generation and the id of its base; `None` if the lineage does not include that base.
     pub fn next_base(&self) -> Option<(u32, PartId)> {
         let next = self.generation().checked_add(1)?;
         let base = base_generation(next)?;
         self.generations.iter().find(|(generation, _)| *generation == base).map(|(_, id)| (next, *id))
     }
 
-    /// The lineage of a part that came back to the content of a remembered generation: nothing need be stored.
+    /// The lineage of a part that has returned to the content of a listed generation, so that nothing needs to be
+    /// stored.
     pub fn back_to(&self, id: PartId) -> Option<Self> {
         let at = self.generations.iter().position(|(_, known)| *known == id)?;
         self.generations.get(at..).map(|kept| Self { generations: kept.to_vec() })
     }
 
-    /// The lineage after the next generation is stored as a delta: what no later one can name is forgotten.
+    /// The lineage after the next generation is stored as a delta. Generations that no later one can use as a base are
+    /// dropped.
     #[must_use]
     pub fn extend(&self, id: PartId) -> Self {
         let next = self.generation() + 1;

@@ -1,4 +1,4 @@
-//! Inner nodes: the children of one stretch of keys, and their delta forms.
+//! Inner nodes, which list the children of one key range, and their delta forms.
 //!
 //! ```text
 //! node id    = H(level, for each child: varint(key length) first key, child id, varint(records))
@@ -22,11 +22,11 @@ use super::params::PartId;
 /// One child of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Child {
-    /// The first key below it.
+    /// The first key in its subtree.
     pub first_key: Key,
     /// Its id.
     pub id: PartId,
-    /// Records below it.
+    /// The number of records in its subtree.
     pub records: u64,
 }
 
@@ -51,12 +51,12 @@ impl Node {
         NodeId(ids.node.digest(&message))
     }
 
-    /// Records below the node.
+    /// The number of records in the node's subtree.
     pub fn records(&self) -> u64 {
         self.children.iter().map(|child| child.records).sum()
     }
 
-    /// The child whose stretch holds a key, if any does.
+    /// The child whose key range contains a key, if any.
     pub fn child_of(&self, key: &[u8]) -> Option<&Child> {
         let after = self.children.partition_point(|child| &*child.first_key <= key);
         self.children.get(after.checked_sub(1)?)
@@ -108,7 +108,7 @@ impl Node {
         Self { level, children }.checked()
     }
 
-    /// Appends the delta that leads from `base` to `self`.
+    /// Appends the delta from `base` to `self`.
     pub fn put_delta(&self, head: DeltaHead, base: &Self, out: &mut Vec<u8>) {
         head.put(out);
         out.push(self.level);
@@ -152,7 +152,7 @@ impl Node {
         }
     }
 
-    /// Applies a delta to its base. Whether the result is the wanted node, its id tells.
+    /// Applies a delta to its base. The caller must check the id of the result.
     pub fn apply_delta(base: &Self, body: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(body, "delta node");
         DeltaHead::read(&mut reader)?;

@@ -7,17 +7,18 @@ use crate::digest::IdFunctions;
 use crate::id::{ClassRoot, LeafId, NodeId, SchemaDigest};
 use crate::limits::{LEAF_BYTES_TARGET, LEAF_RECORDS_TARGET_MAX, LEAF_RECORDS_TARGET_MIN, NODE_CHILDREN_TARGET};
 
-/// How wide the parts of a tree are. Fixed when a class is first seen; two trees compare only under equal parameters.
+/// The target sizes of a tree's parts, fixed at a class's first capture. Only trees with equal parameters can be
+/// compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeParams {
-    /// Records that a leaf aims at: it holds between half and one and a half times as many.
+    /// The target number of records per leaf. A leaf holds between half and one and a half times as many.
     pub leaf_records_target: u32,
-    /// Children that an inner node aims at, likewise.
+    /// The target number of children per inner node, with the same tolerance.
     pub node_children_target: u32,
 }
 
 impl TreeParams {
-    /// The parameters for a class of which this many records with this many bytes were seen: leaves of about 32 KiB.
+    /// Computes the parameters that give leaves of about 32 KiB, from a count of records and their total size.
     pub fn calc(records: u64, record_bytes: u64) -> Self {
         let mean = (record_bytes / records.max(1)).max(1);
         let target = u32::try_from(LEAF_BYTES_TARGET / mean).unwrap_or(u32::MAX);
@@ -27,7 +28,7 @@ impl TreeParams {
         }
     }
 
-    /// Whether a reader may rely on them.
+    /// Whether the parameters are within the limits that readers rely on.
     pub const fn is_valid(self) -> bool {
         self.leaf_records_target >= LEAF_RECORDS_TARGET_MIN
             && self.leaf_records_target <= LEAF_RECORDS_TARGET_MAX
@@ -35,7 +36,7 @@ impl TreeParams {
             && self.node_children_target <= 4096
     }
 
-    /// The target of parts at a level.
+    /// The target size of parts at a level.
     pub const fn target(self, level: u8) -> u32 {
         if level == 0 { self.leaf_records_target } else { self.node_children_target }
     }
@@ -64,11 +65,11 @@ pub struct Top {
     pub level: u8,
     /// Its id.
     pub id: PartId,
-    /// Records below it.
+    /// The number of records in the tree.
     pub records: u64,
 }
 
-/// The root of a class: what two captures have in common exactly if their records and schema are equal.
+/// The root of a class. Two captures have the same root if and only if their records and schemas are equal.
 pub fn class_root(ids: &IdFunctions, params: TreeParams, schema: &SchemaDigest, top: Option<Top>) -> ClassRoot {
     let mut message = Vec::with_capacity(128);
     put_varint(&mut message, u64::from(params.leaf_records_target));

@@ -1,12 +1,13 @@
-//! Reading trees: from ids to checked leaves and nodes.
+//! Reads trees: resolves ids to verified leaves and nodes.
 //!
-//! The reader asks a [`PartSource`] for stored forms by short names, follows delta chains, and accepts a part only if
-//! the id recomputed from its contents is the id that the parent names. The base of a delta is a full form or the delta
-//! of exactly the generation that the rule names, so chains end, and a part that came back to an earlier content, whose
-//! many forms share one name, is read along one chain.
+//! The reader requests stored forms from a [`PartSource`] by hint and follows delta chains. It accepts a part only if
+//! the id recomputed from its contents is the id in its parent. The base of a delta must be a full form, or the delta
+//! of exactly the generation that the lineage rule gives. So chains terminate, and a part that returned to an earlier
+//! content, and therefore has many forms under one hint, is read along a single chain.
 //!
-//! Anybody who can write into a depot can put forms under any short name. So forms are opened one at a time and given up
-//! before the next, and a search has bounds: memory is that of a part, its base and a frame or two, whatever lies there.
+//! Anyone who can write to a depot can add forms under any hint. So forms are loaded one at a time and each is released
+//! before the next, and every search is bounded. Memory use is limited to a part, its base and one or two frames,
+//! regardless of what the depot stores.
 
 mod search;
 
@@ -26,7 +27,7 @@ use super::params::{PartId, Top};
 use search::Search;
 
 impl PartId {
-    /// The short name under which packs index the part.
+    /// The hint by which packs index the part.
     pub fn hint(&self) -> Hint {
         Hint(self.0.first_chunk().copied().unwrap_or_default())
     }
@@ -35,7 +36,7 @@ impl PartId {
 /// A record's leaf, and its position there.
 pub type Found = (Arc<Leaf>, usize);
 
-/// The bytes of one object, within the frame that they came in.
+/// The bytes of one object, borrowed from its frame.
 #[derive(Clone, Debug)]
 pub struct Body {
     frame: Arc<Frame>,
@@ -66,18 +67,18 @@ pub struct Form {
     pub body: Body,
 }
 
-/// Where stored forms come from: a depot, or the agent's image.
+/// A source of stored forms: a depot, or the agent's local snapshot cache.
 pub trait PartSource {
-    /// Why forms can't be had.
+    /// The error for a form that can't be read.
     type Error;
-    /// Where a form lies.
+    /// The location of a form.
     type Place;
 
-    /// Where forms under a short name lie, those that are cheapest to try first: of inner nodes, or of leaves. Those of
-    /// other parts may be among them.
+    /// The locations of the node forms (if `inner`) or leaf forms with this hint, cheapest to try first. They may
+    /// include forms of other parts.
     fn places(&self, hint: Hint, inner: bool) -> Result<Vec<Self::Place>, Self::Error>;
 
-    /// The form at a place; nothing if it is of the other kind.
+    /// The form at a location; `None` if it is a leaf where a node was requested, or the reverse.
     fn form(&self, place: &Self::Place, inner: bool) -> Result<Option<Form>, Self::Error>;
 }
 
@@ -94,10 +95,10 @@ pub enum ReadError<E> {
         kind: &'static str,
         /// Its id.
         id: String,
-        /// The last form's fault, or that there is none.
+        /// Why the last form was rejected, or that no form exists.
         reason: String,
     },
-    /// A node's children contradict it.
+    /// A node is inconsistent with its children.
     #[error("the tree is not well-formed: {what}")]
     Shape {
         /// What is wrong.
@@ -105,7 +106,7 @@ pub enum ReadError<E> {
     },
 }
 
-/// Leaves kept at hand, since a leaf is often the base of the next one asked for.
+/// The number of cached leaves. A leaf is often the base of the next one that is requested.
 const RECENT_LEAVES: usize = 48;
 
 /// Reads the parts of one class's tree. One reader serves one thread.
@@ -122,7 +123,7 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
         Self { source, context, recent: VecDeque::new(), nodes_read: Cell::new(0) }
     }
 
-    /// Inner nodes that were read and are what their parents say.
+    /// The number of inner nodes that were read and verified against their parents.
     pub const fn nodes_read(&self) -> u64 {
         self.nodes_read.get()
     }
@@ -132,18 +133,18 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
         &self.context.ids
     }
 
-    /// A leaf, checked.
+    /// Reads and verifies a leaf.
     pub fn leaf(&mut self, id: LeafId) -> Result<Arc<Leaf>, ReadError<S::Error>> {
         if let Some((_, leaf)) = self.recent.iter().find(|(known, _)| *known == id) {
             return Ok(Arc::clone(leaf));
         }
         let leaf: Arc<Leaf> = Search::new(self.source, &self.context, &self.recent).part(id.into())?;
-        self.keep(id, &leaf);
+        self.cache_leaf(id, &leaf);
         Ok(leaf)
     }
 
-    /// Keeps a leaf at hand, in the place of those that were asked for longest ago.
-    fn keep(&mut self, id: LeafId, leaf: &Arc<Leaf>) {
+    /// Caches a leaf, evicting the oldest entries if necessary.
+    fn cache_leaf(&mut self, id: LeafId, leaf: &Arc<Leaf>) {
         let kept = |recent: &VecDeque<(LeafId, Arc<Leaf>)>| -> usize {
             recent.iter().map(|(_, leaf)| leaf.record_bytes()).sum()
         };
@@ -157,13 +158,13 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
         }
     }
 
-    /// A node, checked.
+    /// Reads and verifies a node.
     pub fn node(&self, id: NodeId) -> Result<Node, ReadError<S::Error>> {
         let node: Arc<Node> = Search::new(self.source, &self.context, &self.recent).part(id.into())?;
         Ok(Arc::unwrap_or_clone(node))
     }
 
-    /// The children of a part at a level above the leaves, checked against what the parent says of it.
+    /// Reads the children of an inner node, and checks its level and record count against the parent's values.
     pub fn children(&self, level: u8, id: PartId, records: u64) -> Result<Vec<Child>, ReadError<S::Error>> {
         let node = self.node(NodeId(id.0))?;
         if node.level != level {
@@ -176,7 +177,7 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
         Ok(node.children)
     }
 
-    /// One record by its key, with its leaf and the position there.
+    /// Finds a record by its key, and returns its leaf and its position in the leaf.
     pub fn find(&mut self, top: Option<Top>, key: &[u8]) -> Result<Option<Found>, ReadError<S::Error>> {
         let Some(top) = top else { return Ok(None) };
         let (mut level, mut id, mut records) = (top.level, top.id, top.records);
@@ -218,7 +219,7 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
             }
             return Ok(Ok(()));
         }
-        // A walk visits each leaf once. It keeps none, so the next reuses memory that is still in the CPU's cache.
+        // A walk visits each leaf once and caches none, so the next leaf reuses memory that is still in the CPU cache.
         let leaf: Arc<Leaf> = Search::new(self.source, &self.context, &self.recent).part(id)?;
         if leaf.len() as u64 != records {
             return Err(ReadError::Shape { what: "a leaf's record count does not match its parent" });

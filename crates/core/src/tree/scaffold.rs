@@ -1,6 +1,6 @@
-//! The scaffold: builds the inner levels of a tree from its leaves, as a stream.
+//! Builds the inner levels of a tree from a stream of leaves.
 //!
-//! Memory is one window of children per level, whatever the size of the class.
+//! Memory use is one window of children per level, regardless of the size of the class.
 
 use crate::digest::IdFunctions;
 
@@ -14,7 +14,7 @@ struct Level {
     only: Option<Child>,
 }
 
-/// Takes leaves in key order, gives nodes in the order in which they are complete.
+/// Takes leaves in key order, and emits each node as soon as it is complete.
 pub struct Scaffold<'a> {
     ids: &'a IdFunctions,
     params: TreeParams,
@@ -27,12 +27,12 @@ impl<'a> Scaffold<'a> {
         Self { ids, params, levels: Vec::new() }
     }
 
-    /// Takes the next leaf; `emit` gets each node that is now complete, with its id.
+    /// Adds the next leaf. Calls `emit` with each node that this completes, and its id.
     pub fn push_leaf<E>(&mut self, leaf: Child, emit: &mut impl FnMut(PartId, Node) -> Result<(), E>) -> Result<(), E> {
         self.push(0, leaf, emit)
     }
 
-    /// Completes the levels and gives the top, if there was any leaf.
+    /// Completes all levels and returns the top; `None` if there were no leaves.
     pub fn finish<E>(mut self, emit: &mut impl FnMut(PartId, Node) -> Result<(), E>) -> Result<Option<Top>, E> {
         let mut below = 0;
         while let Some(level) = self.levels.get_mut(below) {

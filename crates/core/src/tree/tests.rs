@@ -1,4 +1,4 @@
-//! Forms of leaves and nodes: what was stored is what is read, and nothing else ever is.
+//! Tests that the forms of leaves and nodes round-trip, and that a reader never returns anything but the stored part.
 
 mod memory;
 
@@ -46,7 +46,7 @@ fn schema(keyed: bool) -> ClassSchema {
 
 type Rows = BTreeMap<i64, (Option<String>, Option<String>)>;
 
-/// A leaf of these rows; a keyless one holds each row as often as its number modulo three, plus one.
+/// Builds a leaf of these rows. A keyless leaf holds `id % 3 + 1` copies of each row.
 fn leaf(context: &LeafContext, keyed: bool, rows: &Rows) -> Leaf {
     let mut encoder = RecordEncoder::new(context.ids.clone(), &schema(keyed));
     let mut records = Vec::new();
@@ -86,16 +86,16 @@ fn delta_bytes(context: &LeafContext, base: &Leaf, leaf: &Leaf, generation: u32,
     out
 }
 
-/// A delta that does operations to all records of its base, and brings new ones.
+/// Builds a delta that applies a sweep to all records of its base, and adds a block of new records.
 fn hostile_delta(sweep: &[u8], block: &[u8]) -> Vec<u8> {
     let head = [1, 0, 0, 0, 0, 0, 0, 0];
     let nothing_gone_or_changed = [0, 0];
     [&head, sweep, &nothing_gone_or_changed, block].concat()
 }
 
-/// Base forms and deltas are small; what they claim together is more than any leaf that is written.
+/// The base forms and deltas are small, but together they describe a leaf that exceeds the limits.
 #[test]
-fn small_forms_do_not_make_large_leaves() {
+fn small_forms_cannot_expand_to_oversized_leaves() {
     let keyed = LeafContext::new(ids(), &schema(true));
     let half = u32::try_from(LEAF_RECORDS_MAX / 2 + 1).unwrap();
     let rows = |from: u32| (from..from + half).map(|id| (i64::from(id), (None, None))).collect::<Rows>();
@@ -116,7 +116,7 @@ fn small_forms_do_not_make_large_leaves() {
     let too_many = hostile_delta(&[0], &block(half));
     assert!(apply_delta(&keyless, &base, &too_many).unwrap_err().to_string().contains("more than a leaf can hold"));
 
-    // One operation sets a megabyte in each of some hundred records.
+    // One operation sets a 1 MiB value in each of several hundred records.
     let base = leaf(&keyed, true, &rows(0));
     let mut sweep = vec![1, 2 << 2];
     put_varint(&mut sweep, 1 << 20 << 2);
@@ -133,14 +133,14 @@ fn full_bytes(context: &LeafContext, leaf: &Leaf) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn a_full_form_gives_back_its_leaf(keyed: bool, rows in rows()) {
+    fn a_full_leaf_round_trips(keyed: bool, rows in rows()) {
         let context = LeafContext::new(ids(), &schema(keyed));
         let leaf = leaf(&context, keyed, &rows);
         prop_assert_eq!(Leaf::read_full(&context, &full_bytes(&context, &leaf)).unwrap(), leaf);
     }
 
     #[test]
-    fn a_delta_leads_from_any_leaf_to_any_other(keyed: bool, before in rows(), edits in rows()) {
+    fn a_delta_between_any_two_leaves_round_trips(keyed: bool, before in rows(), edits in rows()) {
         let context = LeafContext::new(ids(), &schema(keyed));
         let mut after = before.clone();
         for (id, row) in edits {
@@ -152,7 +152,7 @@ proptest! {
     }
 
     #[test]
-    fn what_happens_to_all_records_is_said_once(before in rows(), value in prop::option::of("\\PC{0,40}"),
+    fn a_change_to_all_records_is_stored_once(before in rows(), value in prop::option::of("\\PC{0,40}"),
         odd in prop::collection::btree_map(-200_i64..200, (Just(None), Just(Some("odd".to_owned()))), 0..3)) {
         let context = LeafContext::new(ids(), &schema(true));
         let mut after = before.clone();
@@ -165,8 +165,8 @@ proptest! {
         prop_assert_eq!(apply_delta(&context, &base, &delta).unwrap(), new);
         let changed = after.iter().filter(|(id, row)| before.get(id).is_some_and(|old| old != *row)).count();
         if changed > 20 && changed * 10 > before.len() * 9 {
-            let said_once = 40 + value.map_or(0, |value| value.len()) + odd.len() * 32;
-            prop_assert!(delta.len() < said_once, "{} bytes", delta.len());
+            let size_limit = 40 + value.map_or(0, |value| value.len()) + odd.len() * 32;
+            prop_assert!(delta.len() < size_limit, "{} bytes", delta.len());
         }
     }
 
@@ -191,7 +191,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes: Vec<u8>, rows in rows()) {
+    fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>, rows in rows()) {
         let context = LeafContext::new(ids(), &schema(true));
         let _ = Leaf::read_full(&context, &bytes);
         let _ = apply_delta(&context, &leaf(&context, true, &rows), &bytes);
@@ -200,7 +200,7 @@ proptest! {
     }
 
     #[test]
-    fn node_forms_give_back_their_nodes(before in prop::collection::btree_set(any::<u16>(), 1..200),
+    fn full_and_delta_nodes_round_trip(before in prop::collection::btree_set(any::<u16>(), 1..200),
         after in prop::collection::btree_set(any::<u16>(), 1..200), salt: u8) {
         let base = node(&before.into_iter().collect::<Vec<_>>());
         let mut new = node(&after.into_iter().collect::<Vec<_>>());
@@ -259,9 +259,9 @@ impl PartSource for Stored {
 }
 
 #[test]
-fn a_chain_is_followed_to_the_wanted_leaf_even_where_short_names_collide() {
+fn a_delta_chain_is_resolved_even_if_hints_collide() {
     let context = LeafContext::new(ids(), &schema(true));
-    // Most days come back to the content of day 9, so that many forms share one name.
+    // Most days return to the content of day 9, so that many forms share one hint.
     let day = |n: i64| {
         let name = |id| format!("n{}", if id % 9 == n { n + 1 } else { 0 });
         leaf(&context, true, &(0..50).map(|id| (id, (Some(name(id)), None))).collect())
@@ -279,7 +279,7 @@ fn a_chain_is_followed_to_the_wanted_leaf_even_where_short_names_collide() {
         lineage = lineage.extend(PartId::from(id));
         leaves.insert(PartId::from(id), leaf);
     }
-    // Another leaf under every short name.
+    // Add an unrelated leaf under every hint.
     let hints: Vec<Hint> = stored.forms.keys().map(|(hint, _)| *hint).collect();
     for hint in hints {
         stored.put(
@@ -346,9 +346,9 @@ fn a_scaffold_has_one_top_whatever_the_number_of_leaves() {
     }
 }
 
-/// Vectors of `docs/spec/repository-format.md`: a reader in any language must come to the same bytes.
+/// The test vectors in `docs/spec/repository-format.md`. An implementation in any language must produce the same bytes.
 #[test]
-fn the_vectors_of_the_document_hold() {
+fn the_specifications_test_vectors_match() {
     let context = LeafContext::new(ids(), &schema(true));
     let rows = Rows::from([(1, (Some("ab".to_owned()), None)), (-2, (None, Some("xyz".to_owned())))]);
     let leaf = leaf(&context, true, &rows);

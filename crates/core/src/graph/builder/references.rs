@@ -1,4 +1,4 @@
-//! The references of each class: those that its source declares, and those that rules add.
+//! Adds each class's references: those declared by the source, and those defined by rules.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,37 +6,37 @@ use std::sync::Arc;
 use crate::record::ColumnId;
 
 use super::GraphBuilder;
-use crate::graph::document::Way;
-use crate::graph::names::{fits, star};
-use crate::graph::plan::{Condition, Course, PlannedReference};
+use crate::graph::document::DocumentPath;
+use crate::graph::names::{glob_matches, star};
+use crate::graph::plan::{Condition, Resolution, PlannedReference};
 use crate::graph::resolved::Kind;
 use crate::graph::rules::{ANY_CLASS, ConventionalRule, EmbeddedRule, GenericRule, Holds, RuleError};
 use crate::graph::said::{put_text, tuple_text};
-use crate::graph::types::{TypeLead, TypeMap};
+use crate::graph::types::{TypeTarget, TypeMap};
 
-/// A reference before it has slots.
+/// A reference whose slots are not assigned yet.
 struct NewReference<'r> {
     kind: Kind,
     name: String,
     columns: Vec<ColumnId>,
-    course: Course,
+    resolution: Resolution,
     none: Option<&'r str>,
     when: &'r BTreeMap<String, String>,
 }
 
 impl GraphBuilder<'_> {
     fn add(&mut self, class: usize, new: NewReference<'_>) {
-        let NewReference { kind, name, columns, course, none, when } = new;
-        if matches!(course, Course::Elsewhere) {
+        let NewReference { kind, name, columns, resolution, none, when } = new;
+        if matches!(resolution, Resolution::Elsewhere) {
             let of = self.graph.plans.get(class).map_or_else(String::new, |plan| plan.schema.name.clone());
             self.graph.unjudged.push((of, name));
             return;
         }
         let (Some(slots), Some(when)) = (self.slots(class, &columns), self.condition(class, when)) else { return };
         let none = none.map(|text| {
-            let mut said = Vec::new();
-            put_text(&mut said, text.as_bytes());
-            said
+            let mut key_value = Vec::new();
+            put_text(&mut key_value, text.as_bytes());
+            key_value
         });
         let Some(plan) = self.graph.plans.get_mut(class) else { return };
         let precedes =
@@ -50,7 +50,7 @@ impl GraphBuilder<'_> {
             owner,
             required,
             slots,
-            course,
+            resolution,
             none,
             when,
             unless,
@@ -77,63 +77,63 @@ impl GraphBuilder<'_> {
                 self.set(target, &columns)
             });
             let is_any = target.is_none() && reference.class == ANY_CLASS;
-            let course = if is_any { self.all_keys_set() } else { set }.map_or(Course::Elsewhere, Course::Set);
+            let resolution = if is_any { self.all_keys_set() } else { set }.map_or(Resolution::Elsewhere, Resolution::Set);
             let (name, columns, when) = (reference.name, reference.columns, &BTreeMap::new());
-            self.add(class, NewReference { kind: Kind::Declared, name, columns, course, none: None, when });
+            self.add(class, NewReference { kind: Kind::Declared, name, columns, resolution, none: None, when });
         }
     }
 
     pub(super) fn generic(&mut self, rule: &GenericRule, types: &Arc<TypeMap>) {
         let mut applied = false;
-        for class in self.classes_that_fit(&rule.class) {
+        for class in self.matching_classes(&rule.class) {
             let (Some(of), Some(id)) = (self.column(class, &rule.r#type), self.column(class, &rule.id)) else {
                 continue;
             };
             let name = rule.name.clone().unwrap_or_else(|| format!("{}, {}", rule.r#type, rule.id));
-            let course = Course::Generic(Arc::clone(types));
+            let resolution = Resolution::Generic(Arc::clone(types));
             let (none, when) = (rule.none.as_deref(), &rule.when);
-            self.add(class, NewReference { kind: Kind::Generic, name, columns: vec![of, id], course, none, when });
+            self.add(class, NewReference { kind: Kind::Generic, name, columns: vec![of, id], resolution, none, when });
             applied = true;
         }
         if !applied {
-            self.idle(format!("generic: {}, {}, {}", rule.class, rule.r#type, rule.id));
+            self.record_unused_rule(format!("generic: {}, {}, {}", rule.class, rule.r#type, rule.id));
         }
     }
 
     pub(super) fn embedded(&mut self, at: usize, rule: &EmbeddedRule, types: &Arc<TypeMap>) -> Result<(), RuleError> {
-        let way = Way::parse(&rule.path)?;
-        let course = match &rule.holds {
-            Holds::Typed => Course::Typed(way, Arc::clone(types)),
+        let document_path = DocumentPath::parse(&rule.path)?;
+        let resolution = match &rule.holds {
+            Holds::Typed => Resolution::Typed(document_path, Arc::clone(types)),
             Holds::Key(class) => match self.lead(class) {
-                TypeLead::Set(set) => Course::Keys(way, set),
-                _ => Course::Elsewhere,
+                TypeTarget::Set(set) => Resolution::Keys(document_path, set),
+                _ => Resolution::Elsewhere,
             },
             Holds::Value(target) => {
                 let column = self.class(&target.class).and_then(|it| Some((it, self.column(it, &target.column)?)));
                 let set = column.and_then(|(class, column)| self.set(class, &[column]));
-                set.map_or(Course::Elsewhere, |set| Course::Keys(way, set))
+                set.map_or(Resolution::Elsewhere, |set| Resolution::Keys(document_path, set))
             }
             Holds::Fields(_) => {
-                let described = self.described.get(at).and_then(Option::as_ref);
-                let fields = described.map(|described| described.fields.clone()).unwrap_or_default();
-                let unknown = |said: &[u8]| TypeLead::NoClass(format!("type {}", tuple_text(said)));
-                let lead = |said: &[u8]| types.get(said).cloned().unwrap_or_else(|| unknown(said));
-                Course::Fields(way, fields.into_iter().map(|(name, said)| (name, lead(&said))).collect())
+                let definitions = self.definitions.get(at).and_then(Option::as_ref);
+                let fields = definitions.map(|definitions| definitions.fields.clone()).unwrap_or_default();
+                let unknown = |key_value: &[u8]| TypeTarget::NoClass(format!("type {}", tuple_text(key_value)));
+                let lead = |key_value: &[u8]| types.get(key_value).cloned().unwrap_or_else(|| unknown(key_value));
+                Resolution::Fields(document_path, fields.into_iter().map(|(name, key_value)| (name, lead(&key_value))).collect())
             }
         };
         let mut applied = false;
-        for class in self.classes_that_fit(&rule.class) {
+        for class in self.matching_classes(&rule.class) {
             let Some(column) = self.column(class, &rule.column) else { continue };
             applied = true;
-            if matches!(&course, Course::Fields(_, fields) if fields.is_empty()) {
+            if matches!(&resolution, Resolution::Fields(_, fields) if fields.is_empty()) {
                 continue;
             }
             let name = rule.name.clone().unwrap_or_else(|| format!("{}{}", rule.column, rule.path));
-            let (columns, course) = (vec![column], course.clone());
-            self.add(class, NewReference { kind: Kind::Embedded, name, columns, course, none: None, when: &rule.when });
+            let (columns, resolution) = (vec![column], resolution.clone());
+            self.add(class, NewReference { kind: Kind::Embedded, name, columns, resolution, none: None, when: &rule.when });
         }
         if !applied {
-            self.idle(format!("embedded: {}, {}", rule.class, rule.column));
+            self.record_unused_rule(format!("embedded: {}, {}", rule.class, rule.column));
         }
         Ok(())
     }
@@ -144,7 +144,7 @@ impl GraphBuilder<'_> {
             return Err(RuleError::Stars { pattern: format!("{} -> {}", rule.column, rule.target) });
         }
         let mut applied = false;
-        for class in self.classes_that_fit(&rule.class) {
+        for class in self.matching_classes(&rule.class) {
             for (id, name) in self.undeclared_columns(class, &rule.column) {
                 let target = rule.target.replacen('*', star(&rule.column, &name).unwrap_or_default(), 1);
                 let Some(target) = self.class(&target) else { continue };
@@ -153,24 +153,24 @@ impl GraphBuilder<'_> {
                     None => self.key_set(target),
                 };
                 let Some(set) = set else { continue };
-                let (name, course) = (rule.name.clone().unwrap_or(name), Course::Set(set));
+                let (name, resolution) = (rule.name.clone().unwrap_or(name), Resolution::Set(set));
                 let (none, when) = (rule.none.as_deref(), &rule.when);
-                self.add(class, NewReference { kind: Kind::Conventional, name, columns: vec![id], course, none, when });
+                self.add(class, NewReference { kind: Kind::Conventional, name, columns: vec![id], resolution, none, when });
                 applied = true;
             }
         }
         if !applied {
-            self.idle(format!("conventional: {}, {} -> {}", rule.class, rule.column, rule.target));
+            self.record_unused_rule(format!("conventional: {}, {} -> {}", rule.class, rule.column, rule.target));
         }
         Ok(())
     }
 
-    /// Columns that fit a pattern and are not an unconditional reference by themselves.
+    /// Columns that match a pattern and do not already form an unconditional single-column reference.
     fn undeclared_columns(&self, class: usize, pattern: &str) -> Vec<(ColumnId, String)> {
         let Some(plan) = self.graph.plans.get(class) else { return Vec::new() };
         let is_declared =
             |id: ColumnId| plan.references.iter().any(|it| it.columns == [id] && it.when.slots.is_empty());
-        let is_named = |name: &str| fits(pattern, name) || pattern.eq_ignore_ascii_case(name);
+        let is_named = |name: &str| glob_matches(pattern, name) || pattern.eq_ignore_ascii_case(name);
         let columns = plan.schema.columns.iter().filter(|column| is_named(&column.name) && !is_declared(column.id));
         columns.map(|column| (column.id, column.name.clone())).collect()
     }

@@ -1,4 +1,4 @@
-//! What records are beside what they refer to: parts of an owner, edges, ends of something.
+//! Applies the structural rules: owners, edges and required ends.
 
 use crate::record::ColumnId;
 
@@ -11,7 +11,7 @@ impl GraphBuilder<'_> {
         let rules = self.rules;
         for rule in &rules.owners {
             let mut applied = false;
-            for class in self.classes_that_fit(&rule.class) {
+            for class in self.matching_classes(&rule.class) {
                 let Some(by) = self.column(class, &rule.by) else { continue };
                 let plan = self.graph.plans.get_mut(class);
                 let references = plan.into_iter().flat_map(|plan| &mut plan.references);
@@ -22,7 +22,7 @@ impl GraphBuilder<'_> {
                 }
             }
             if !applied {
-                self.idle(format!("owners: {}, {}", rule.class, rule.by));
+                self.record_unused_rule(format!("owners: {}, {}", rule.class, rule.by));
             }
         }
     }
@@ -31,7 +31,7 @@ impl GraphBuilder<'_> {
         let rules = self.rules;
         for rule in &rules.edges {
             let mut applied = false;
-            for class in self.classes_that_fit(&rule.class) {
+            for class in self.matching_classes(&rule.class) {
                 let found = |builder: &Self, names: &[String]| -> Option<Vec<ColumnId>> {
                     names.iter().map(|name| builder.column(class, name)).collect()
                 };
@@ -45,7 +45,7 @@ impl GraphBuilder<'_> {
                 }
             }
             if !applied {
-                self.idle(format!("edges: {}", rule.class));
+                self.record_unused_rule(format!("edges: {}", rule.class));
             }
         }
     }
@@ -54,7 +54,7 @@ impl GraphBuilder<'_> {
         let rules = self.rules;
         for (number, rule) in rules.ends.iter().enumerate() {
             if self.ends_of(number, rule).is_none() {
-                self.idle(format!("ends: {}, {}", rule.class, rule.of));
+                self.record_unused_rule(format!("ends: {}, {}", rule.class, rule.of));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Delta manifests stay small, need few others, and open only with the base that they name.
+//! Tests that delta manifests stay small, depend on few others, and can be read only with the base that they name.
 
 use super::*;
 use crate::manifest::delta::{BASES_MAX, compress, decompress};
@@ -71,7 +71,7 @@ impl History {
 }
 
 #[test]
-fn the_size_follows_the_change_however_long_the_history_is() {
+fn size_depends_on_the_change_and_not_on_the_length_of_the_history() {
     let mut history = History::new(Profile::Blake3);
     let (mut bytes, mut depth) = (0, 0);
     for round in 0..80 {

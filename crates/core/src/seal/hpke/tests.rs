@@ -1,5 +1,5 @@
-//! The vectors of RFC 9180, appendices A.1.1 and A.3.1. They use AES-128-GCM; key encapsulation and key schedule are
-//! the same code, and the AEAD enters as a parameter of the suite.
+//! The test vectors of RFC 9180, appendices A.1.1 and A.3.1. They use AES-128-GCM, but exercise the same key
+//! encapsulation and key schedule, because the AEAD is a parameter of the suite.
 
 use super::*;
 use crate::entropy::testing::Seeded;
@@ -76,7 +76,7 @@ fn agrees_with_rfc_9180() {
 }
 
 #[test]
-fn opens_only_what_it_was_sealed_for() {
+fn decrypts_only_with_the_same_key_info_and_aad() {
     for profile in [Profile::Blake3, Profile::Fips] {
         let entropy = Seeded::new(1);
         let pair = derive_key_pair(profile, &[1; 32]).unwrap();

@@ -1,7 +1,7 @@
-//! The keyring as a document: JSON with bytes in hexadecimal. Version 1 is unsigned, 2 is signed, and 3 is certified.
+//! The keyring's file format: JSON with bytes in hexadecimal. Version 1 is unsigned, 2 is signed, and 3 is certified.
 //!
-//! An unknown version and a broken document are different errors. Unknown fields are refused: a keyring is rewritten as
-//! a whole, and what a reader skips it would lose.
+//! An unknown version and a corrupt document give different errors. Unknown fields are rejected: a keyring is rewritten
+//! as a whole, so any field that a reader skipped would be lost.
 
 use serde::{Deserialize, Serialize};
 
@@ -85,7 +85,7 @@ struct SealedDocument {
 }
 
 impl Keyring {
-    /// The document to store.
+    /// Serialises the keyring.
     pub fn to_json(&self) -> Result<Vec<u8>, KeyringError> {
         let document = Document {
             format: FORMAT.into(),
@@ -111,7 +111,7 @@ impl Keyring {
         Ok(json)
     }
 
-    /// Reads a stored document.
+    /// Parses a stored keyring.
     pub fn from_json(json: &[u8]) -> Result<Self, KeyringError> {
         let envelope: Envelope = serde_json::from_slice(json).map_err(|_| KeyringError::NotAKeyring)?;
         if envelope.format != FORMAT {

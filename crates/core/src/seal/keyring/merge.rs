@@ -28,8 +28,8 @@ impl Keyring {
         (self.profile, self.domain) == (other.profile, other.domain)
     }
 
-    /// Whether the signed keys of another keyring may take the place of these. An unsigned keyring has no authority to
-    /// compare with, so the caller must know where `other` comes from, unless that is certified.
+    /// Whether the signed keys of `other` may replace this keyring's keys. An unsigned keyring has no authority to
+    /// compare with, so the caller must then trust the origin of `other`, unless `other` is certified.
     fn accepts_keys_of(&self, other: &Self) -> bool {
         self.is_of_domain(other)
             && self.first_epoch() == other.first_epoch()
@@ -39,17 +39,19 @@ impl Keyring {
             && other.has_valid_signature()
     }
 
-    /// These sources under the signed keys of another keyring; `None` if those are older, or belong to another authority.
+    /// This keyring's sources with the signed keys of `other`; `None` if those keys are older, or belong to another
+    /// authority.
     pub fn with_keys_of(&self, other: &Self) -> Option<Self> {
         self.accepts_keys_of(other).then(|| Self { sources: self.sources_under(other), ..other.without_sources() })
     }
 
-    /// A later epoch outranks every revision that a revoked key can sign.
+    /// Orders keyrings by authority count, then revision, so that a later epoch outranks every revision that a revoked
+    /// key can sign.
     fn generation(&self) -> (usize, u64) {
         (self.authorities().count(), self.revision())
     }
 
-    /// Whether its endorsements are void under the keys of another keyring.
+    /// Whether `other` has a different authority, under which this keyring's endorsements are invalid.
     fn is_succeeded_by(&self, other: &Self) -> bool {
         self.authority().is_some_and(|own| other.authority() != Some(own))
     }
@@ -62,10 +64,10 @@ impl Keyring {
         sources
     }
 
-    /// Whether another keyring may take this one's place: it has all of its sources, and all of its wraps or a later
-    /// revision of them.
+    /// Whether `next` may replace this keyring: it has all of its sources, and all of its wraps or a later revision of
+    /// them.
     pub fn grows_into(&self, next: &Self) -> bool {
-        // Either may come from a stolen agent, with tens of thousands of entries.
+        // Either keyring may come from a compromised agent and have tens of thousands of entries.
         let epochs: BTreeMap<_, _> = next.epochs.iter().map(|epoch| (epoch.public.epoch(), epoch)).collect();
         let sources: BTreeMap<_, _> = next.sources.iter().map(|source| (source.id, source)).collect();
         let has_epoch = |epoch: &Epoch| {
@@ -87,11 +89,12 @@ impl Keyring {
         has_keys && self.sources.iter().all(has_source)
     }
 
-    /// The keyring with the sources and signing keys of both. `None` if the two contradict each other: they differ in
-    /// domain or profile, in the public key of an epoch, or in the id key of a source.
+    /// Merges the sources and signing keys of both keyrings. Returns `None` if they conflict: they differ in domain or
+    /// cipher suite, in the public key of an epoch, or in the id key of a source.
     ///
-    /// Two unsigned keyrings pool their wraps. Otherwise this one's stay, unless the other has a later revision by the same
-    /// authority or a successor. Only a certified keyring makes an unsigned one signed.
+    /// The wraps of two unsigned keyrings are combined. Otherwise this keyring's wraps are kept, unless `other` has a
+    /// later revision by the same authority or a successor. Merging makes an unsigned keyring signed only if `other` is
+    /// certified.
     pub fn merged_with(&self, other: &Self) -> Option<Self> {
         let mut merged = if self.signature.is_none() && other.signature.is_none() {
             Self { epochs: self.pooled_epochs(other)?, ..self.without_sources() }

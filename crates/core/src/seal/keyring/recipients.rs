@@ -1,4 +1,4 @@
-//! Gives each recovery key a key pair, its *recipient*, so that a new epoch can be encrypted for a key that is in a safe.
+//! Gives each recovery key a key pair, its *recipient*, so that a new epoch can be encrypted for a key that is offline.
 
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -18,13 +18,13 @@ pub(super) struct RecipientKey {
     service: ServiceKind,
     service_id: String,
     pub(super) public_key: Hex,
-    /// Wrapped by the recovery key.
+    /// The private key, wrapped by the recovery key.
     private_key: Hex,
     /// The newest epoch's private key, encrypted to `public_key`.
     pub(super) newest_epoch: Hex,
 }
 
-/// The recipients of a new domain, whose keyring is unsigned and has no place for them.
+/// The recipients of a new domain, whose unsigned keyring has no field for them.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RecipientList {
@@ -37,7 +37,7 @@ impl RecipientKey {
         self.service == *kind && self.service_id == id
     }
 
-    /// Its part of a signed message.
+    /// The recipient's encoding in a signed message.
     pub(super) fn encoded(&self) -> Vec<u8> {
         let Self { service, service_id, public_key, private_key, newest_epoch } = self;
         let mut encoded = Vec::new();
@@ -53,12 +53,13 @@ fn list_message(recipients: &[RecipientKey]) -> Vec<u8> {
 }
 
 impl Keyring {
-    /// The keys that must be present for a new epoch.
+    /// The recovery keys without a recipient, which must be available before a new epoch can start.
     pub fn keys_without_recipient(&self) -> Vec<KeyInfo> {
         self.keys().into_iter().filter(|key| self.recipient_of(key).is_none()).collect()
     }
 
-    /// Creates a recipient for the key that has opened it, in place of any earlier one. The keyring must be signed afterwards.
+    /// Creates a recipient for the key that opened the keyring, replacing any earlier one. The keyring must be signed
+    /// afterwards.
     pub fn add_recipient(
         &mut self,
         opened: &OpenKeyring,
@@ -75,7 +76,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Creates recipients for these keys as a signed document, and leaves the keyring as it is.
+    /// Creates recipients for these keys and returns them as a signed document. The keyring is not changed.
     pub fn export_recipients(
         &self,
         services: &[&dyn KeyService],
@@ -92,7 +93,8 @@ impl Keyring {
             .map_err(|_| KeyringError::Damaged { what: "its recipients can't be written" })
     }
 
-    /// Takes the recipients that it lacks from such a document. The keyring must be signed afterwards.
+    /// Adds missing recipients from a document that [`Self::export_recipients`] wrote. The keyring must be signed
+    /// afterwards.
     pub fn import_recipients(
         &mut self,
         opened: &OpenKeyring,
@@ -127,7 +129,7 @@ impl Keyring {
             newest_epoch: Hex(self.encrypt_epoch(newest, &pair.public, entropy)?),
             public_key: Hex(pair.public),
         };
-        // The key may be absent when the wrap is first needed.
+        // Test the wrap now, because the key may be offline when the wrap is first needed.
         let is_proven =
             self.unwrap_recipient(service, &recipient)?.is_some_and(|it| it.as_slice() == pair.private.as_slice());
         is_proven.then_some(recipient).ok_or(KeyringError::Damaged { what: "a key does not decrypt its recipient" })

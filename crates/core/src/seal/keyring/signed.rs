@@ -1,8 +1,8 @@
 //! Signed keyrings: a key holder replaces the list of keys, and endorses the signing keys of sources.
 //!
 //! The *authority* is a signing key that is derived from an epoch's private key: the newest in a certified keyring, and
-//! otherwise the first. Every key holder can therefore sign, and can check a signature without trusting
-//! anything that the keyring states.
+//! otherwise the first. Every key holder can therefore sign, and can check a signature without trusting anything that
+//! the keyring states.
 
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -18,7 +18,7 @@ const AUTHORITY_INFO: &[u8] = b"strongroom v2 keyring authority";
 const KEYS_INFO: &[u8] = b"strongroom v2 keyring";
 const ENDORSEMENT_INFO: &[u8] = b"strongroom v2 signing key";
 
-/// Follows the private key in a wrap that was made for a signed keyring, so that removing the signature shows.
+/// Appended to the private key in a wrap made for a signed keyring, so that removal of the signature is detected.
 pub(super) const SIGNED_MARK: u8 = 2;
 
 /// The signature over a keyring's epochs and wraps.
@@ -29,18 +29,18 @@ pub(super) struct Signature {
     pub(super) bytes: Vec<u8>,
 }
 
-/// One of the keys that open a keyring.
+/// One of the recovery keys that unwrap a keyring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyInfo {
-    /// Its kind of provider.
+    /// The kind of key provider.
     pub kind: ServiceKind,
-    /// Its name within that kind.
+    /// The key's name within that kind of provider.
     pub id: String,
-    /// Where it is kept.
+    /// The jurisdiction in which the key is stored.
     pub jurisdiction: String,
-    /// The region whose loss would lose it, if that was declared.
+    /// The region that stores the key, if declared. The key is lost if the region is lost.
     pub region: Option<String>,
-    /// Whether a rotation has replaced it. It works until it is revoked.
+    /// Whether a rotation has replaced the key. A superseded key works until it is revoked.
     pub is_superseded: bool,
 }
 
@@ -68,14 +68,14 @@ pub struct Endorsement {
     pub signature: Hex,
 }
 
-/// What a key holder finds out about a keyring's list of keys.
+/// The result of a key holder's check of a keyring's list of keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authenticity {
-    /// It is not signed.
+    /// The list is not signed.
     Unsigned,
-    /// A key holder signed it as it is.
+    /// A key holder signed the list, and it is unmodified.
     Valid,
-    /// It was changed after it was signed, in this way.
+    /// The list was modified after it was signed; the text describes how.
     Modified(&'static str),
 }
 
@@ -87,22 +87,23 @@ impl Source {
 }
 
 impl Keyring {
-    /// The number of its signed list of keys; 0 if it is unsigned.
+    /// The revision of the signed list of keys; 0 if the keyring is unsigned.
     pub fn revision(&self) -> u64 {
         self.signature.as_ref().map_or(0, |signature| signature.revision)
     }
 
-    /// The authority that it names.
+    /// The authority that the keyring names.
     pub fn authority(&self) -> Option<&VerifyingKey> {
         self.signature.as_ref().map(|signature| &signature.authority)
     }
 
-    /// The keys that open it.
+    /// The recovery keys that unwrap the keyring.
     pub fn keys(&self) -> Vec<KeyInfo> {
         self.epochs.first().iter().flat_map(|epoch| &epoch.wraps).map(KeyInfo::from).collect()
     }
 
-    /// Whether the authority that it names has signed it. Only [`Self::authenticity`] shows that this is the true one.
+    /// Whether the authority that the keyring names has signed it. Only [`Self::authenticity`] proves that this
+    /// authority is genuine.
     pub fn has_valid_signature(&self) -> bool {
         self.signature.as_ref().is_some_and(|it| it.authority.verifies(&self.keys_message(it.revision), &it.bytes))
             && self.has_valid_certificates()
@@ -120,7 +121,7 @@ impl Keyring {
         }
     }
 
-    /// Wraps every epoch for a key, in place of its earlier wraps. The keyring must be signed afterwards.
+    /// Wraps every epoch for a key, replacing that key's earlier wraps. The keyring must be signed afterwards.
     pub fn put_key(
         &mut self,
         opened: &OpenKeyring,
@@ -191,7 +192,8 @@ impl Keyring {
         signers.iter().map(endorse).collect()
     }
 
-    /// Adds the endorsements that its authority has made, with their signing keys, if it has the source.
+    /// Adds the endorsements that the keyring's authority has signed, with their signing keys. Does nothing if the
+    /// source is not registered.
     pub fn add_endorsements(&mut self, source: SourceId, endorsements: &[Endorsement]) {
         let Ok(at) = self.sources.binary_search_by_key(&source, |entry| entry.id) else { return };
         for Endorsement { signing_key: Hex(key), signature: Hex(signature) } in endorsements {

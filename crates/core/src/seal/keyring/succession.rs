@@ -19,11 +19,11 @@ const KEYS_INFO: &[u8] = b"strongroom v3 keyring";
 const CERTIFICATE_INFO: &[u8] = b"strongroom v3 authority";
 const EPOCH_INFO: &[u8] = b"strongroom v3 epoch private key";
 
-/// What a certified keyring adds to a signed one.
+/// The fields that a certified keyring adds to a signed one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Succession {
-    /// One for each epoch.
+    /// One link for each epoch.
     pub(super) links: Vec<Link>,
     pub(super) recipients: Vec<RecipientKey>,
     /// Whether a key was removed after the newest epoch started.
@@ -41,7 +41,7 @@ pub(super) struct Link {
 }
 
 impl Succession {
-    /// What the authority signs, given the message of a keyring that is only signed.
+    /// The message that the authority signs. `keys` is the message for an uncertified signed keyring.
     pub(super) fn message(&self, keys: &[u8]) -> Vec<u8> {
         let mut message = KEYS_INFO.to_vec();
         put_bytes(&mut message, keys);
@@ -55,7 +55,7 @@ impl Succession {
 }
 
 impl Keyring {
-    /// Whether its authority can be verified with the first epoch's public key alone.
+    /// Whether the keyring's authority can be verified with the first epoch's public key alone.
     pub const fn is_certified(&self) -> bool {
         self.succession.is_some()
     }
@@ -85,7 +85,8 @@ impl Keyring {
         Ok(())
     }
 
-    /// Adds an epoch for its present keys, which must all have a recipient. The keyring must be signed afterwards.
+    /// Adds an epoch for the current recovery keys, which must all have a recipient. The keyring must be signed
+    /// afterwards.
     pub fn start_epoch(&mut self, opened: &mut OpenKeyring, entropy: &dyn Entropy) -> Result<(), KeyringError> {
         if !self.keys_without_recipient().is_empty() {
             return Err(KeyringError::NoRecovery);
@@ -116,17 +117,17 @@ impl Keyring {
         }
     }
 
-    /// The fingerprint of the authority that it names, in hexadecimal.
+    /// The fingerprint of the authority that the keyring names, in hexadecimal.
     pub fn fingerprint(&self) -> Option<String> {
         self.authority().map(|it| self.fingerprint_of(it.as_bytes()))
     }
 
-    /// Whether the authority with this fingerprint has signed it, or a successor of that authority.
+    /// Whether the keyring is signed by the authority with this fingerprint, or by a successor of that authority.
     pub fn is_signed_under(&self, fingerprint: &str) -> bool {
         self.authorities().any(|it| self.fingerprint_of(it) == fingerprint) && self.has_valid_signature()
     }
 
-    /// Whether this is its newest epoch, or the later ones are certified.
+    /// Whether `epoch` is the keyring's newest epoch, or all later epochs are certified.
     pub fn continues(&self, epoch: &EpochPublicKey) -> bool {
         self.newest_epoch() == Some(epoch)
             || (self.is_certified() && self.epochs.iter().any(|it| it.public == *epoch) && self.has_valid_signature())
@@ -140,13 +141,14 @@ impl Keyring {
         self.succession.as_ref().map_or(&[], |it| &it.links)
     }
 
-    /// The public keys of its past and present authorities.
+    /// The public keys of the keyring's past and present authorities.
     pub(super) fn authorities(&self) -> impl Iterator<Item = &[u8]> {
         let uncertified = self.authority().filter(|_| !self.is_certified()).map(VerifyingKey::as_bytes);
         self.links().iter().map(|it| it.authority.0.as_slice()).chain(uncertified)
     }
 
-    /// Whether its certificates, if it has any, lead from the first epoch to the authority that it names.
+    /// Whether the certificates, if any, form a valid chain from the first epoch to the authority that the keyring
+    /// names.
     pub(super) fn has_valid_certificates(&self) -> bool {
         let mut issuer: Option<VerifyingKey> = None;
         for (Epoch { public, .. }, Link { authority, certificate, .. }) in self.epochs.iter().zip(self.links()) {
@@ -163,7 +165,8 @@ impl Keyring {
         !self.is_certified() || issuer.as_ref() == self.authority()
     }
 
-    /// Decrypts the epochs that have no wraps, the newest first. What is corrupt is skipped, and fails the signature.
+    /// Decrypts the epochs that have no wraps, newest first. Corrupt entries are skipped here, and fail the signature
+    /// check.
     pub(super) fn open_later_epochs(
         &self,
         service: &dyn KeyService,

@@ -1,4 +1,4 @@
-//! A keyring opens for its recoveries alone, and each wrap stays where it was made.
+//! Tests that only a keyring's recovery keys unwrap it, and that each wrap is bound to its context.
 
 mod epochs;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::entropy::testing::Seeded;
 use crate::seal::{HostKey, SigningKey};
 
-/// A key service over a host key: enough for the keyring's rules.
+/// A key service backed by a host key, which is enough to test the keyring's rules.
 struct TestService(&'static str, HostKey);
 
 impl TestService {
@@ -44,7 +44,7 @@ fn keyring(profile: Profile, services: &[&TestService]) -> Keyring {
 }
 
 #[test]
-fn gives_back_the_id_key_to_every_recovery_and_to_nobody_else() {
+fn only_the_recovery_keys_decrypt_the_id_key() {
     for profile in [Profile::Blake3, Profile::Fips] {
         let (here, there, nobody) = (TestService::new("de", 1), TestService::new("fr", 2), TestService::new("us", 3));
         let mut ring = keyring(profile, &[&here, &there]);
@@ -64,7 +64,7 @@ fn gives_back_the_id_key_to_every_recovery_and_to_nobody_else() {
 }
 
 #[test]
-fn a_rotation_keeps_old_epochs_open() {
+fn a_rotation_keeps_old_epochs_readable() {
     let service = TestService::new("de", 1);
     let mut ring = keyring(Profile::Blake3, &[&service]);
     let old = ring.newest_epoch().unwrap().clone();
@@ -79,7 +79,7 @@ fn a_rotation_keeps_old_epochs_open() {
 }
 
 #[test]
-fn false_wraps_and_epochs_that_a_thief_adds_lock_nobody_out() {
+fn forged_wraps_and_epochs_do_not_lock_out_the_real_key() {
     let (service, thief) = (TestService::new("de", 1), TestService::new("de", 9));
     let honest = keyring(Profile::Blake3, &[&service]);
     let mut grown = honest.clone();
@@ -91,7 +91,7 @@ fn false_wraps_and_epochs_that_a_thief_adds_lock_nobody_out() {
 }
 
 #[test]
-fn a_wrap_stays_with_its_jurisdiction_and_epoch() {
+fn a_wrap_is_bound_to_its_jurisdiction_and_epoch() {
     let service = TestService::new("de", 1);
     let ring = keyring(Profile::Blake3, &[&service]);
     let moved = String::from_utf8(ring.to_json().unwrap()).unwrap().replace("\"DE\"", "\"US\"");
@@ -101,7 +101,7 @@ fn a_wrap_stays_with_its_jurisdiction_and_epoch() {
 }
 
 #[test]
-fn tells_foreign_unknown_and_damaged_documents_apart() {
+fn distinguishes_other_documents_unknown_versions_and_corruption() {
     let ring = keyring(Profile::Blake3, &[&TestService::new("de", 1)]);
     let json = String::from_utf8(ring.to_json().unwrap()).unwrap();
     assert!(matches!(Keyring::from_json(b"PK\x03\x04"), Err(KeyringError::NotAKeyring)));
@@ -157,7 +157,7 @@ fn signer(byte: u8) -> VerifyingKey {
     SigningKey::from_seed(Profile::Blake3, &[byte; 32]).unwrap().verifying_key().clone()
 }
 
-/// An unsigned keyring of `old` with one source, and its signed successor, which only `new` opens.
+/// An unsigned keyring of `old` with one source, and its signed successor, which only `new` unwraps.
 fn replaced(old: &TestService, new: &TestService) -> (Keyring, Keyring) {
     let mut unsigned = keyring(Profile::Blake3, &[old]);
     unsigned.register_source(SOURCE, &IdKey::from_bytes([6; 32]), &signer(5), &Seeded::new(2)).unwrap();

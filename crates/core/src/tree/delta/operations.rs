@@ -1,13 +1,13 @@
-//! What a delta does to the columns of one record.
+//! The operations that a delta applies to the columns of one record.
 //!
-//! Owns the grammar of operations, which [`super::sweep`] shares: found between two records, written, read, applied.
-//! Never knows keys or positions.
+//! This module computes, encodes, decodes and applies operations, also for [`super::sweep`]. It does not deal with keys
+//! or positions.
 
 use crate::codec::{Malformed, Reader, put_bytes, put_varint};
 use crate::limits::RECORD_COLUMNS_MAX;
 use crate::record::{Cell, CellKind, Cells, ColumnId, put_cell};
 
-/// A splice pays only where this many bytes stay.
+/// A splice saves space only if at least this many bytes are unchanged.
 const SPLICE_BYTES_MIN: usize = 4;
 
 /// One operation on one column.
@@ -17,18 +17,18 @@ pub(super) struct Operation<'a> {
     pub(super) change: Change<'a>,
 }
 
-/// What happens to the column.
+/// The change to a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change<'a> {
-    /// It has this value, whatever it had.
+    /// Sets the column to this value.
     Set(CellKind, &'a [u8]),
-    /// It has none.
+    /// Removes the column's value.
     Unset,
-    /// It keeps its kind and so many bytes at both ends, with others between.
+    /// Keeps the cell's kind and its first `prefix` and last `suffix` bytes, and replaces the bytes between them.
     Splice { prefix: usize, suffix: usize, middle: &'a [u8] },
 }
 
-/// Finds the operations that lead from one record to another, ascending by column.
+/// Computes the operations that turn `old` into `new`, ascending by column.
 pub(super) fn between<'a>(old: &'a [u8], new: &'a [u8], out: &mut Vec<Operation<'a>>) -> Result<(), Malformed> {
     out.clear();
     let (mut old_cells, mut new_cells) = (Cells::new(old), Cells::new(new));
@@ -67,7 +67,7 @@ fn change<'a>(was: Cell<'_>, is: Cell<'a>) -> Change<'a> {
     }
 }
 
-/// Appends operations, which ascend by column.
+/// Appends operations, which must be sorted by column.
 pub(super) fn put(operations: &[Operation<'_>], out: &mut Vec<u8>) {
     put_varint(out, operations.len() as u64);
     let mut previous = 0;
@@ -91,7 +91,7 @@ pub(super) fn put(operations: &[Operation<'_>], out: &mut Vec<u8>) {
     }
 }
 
-/// Reads operations in place of those in `out`.
+/// Reads operations into `out`, replacing its contents.
 pub(super) fn read<'a>(reader: &mut Reader<'a>, out: &mut Vec<Operation<'a>>) -> Result<(), Malformed> {
     out.clear();
     let mut column = ColumnId(0);
@@ -121,9 +121,9 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, out: &mut Vec<Operation<'a>>) ->
     Ok(())
 }
 
-/// Makes the new record of an old one.
+/// Applies operations to a record and returns the new record.
 ///
-/// To unset what the record lacks is nothing; to splice it is an error.
+/// Unsetting a missing column has no effect; splicing one is an error.
 pub(super) fn apply(operations: &[Operation<'_>], old: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut out = Vec::with_capacity(old.len() + 16);
     let mut cells = Cells::new(old);

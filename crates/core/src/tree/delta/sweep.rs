@@ -1,8 +1,8 @@
-//! Sweeps: what happens to the same columns of nearly every record of a leaf.
+//! Sweeps: changes to the same columns of nearly every record of a leaf.
 //!
-//! A column that was dropped, one that was added with a constant default, a date that an application sets in all rows:
-//! each is one operation on the whole base, and what is left to say of single records is how they differ from that.
-//! Only classes with keys have sweeps; in a keyless class a changed record is another record.
+//! Examples are a dropped column, a column added with a constant default, and a date that an application sets in all
+//! rows. Each is stored as one operation on the whole base, and individual records then store only how they differ from
+//! the result. Only classes with keys have sweeps, because in a keyless class a changed record is a different record.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -12,13 +12,13 @@ use crate::record::{Cell, Cells, ColumnId, KeyError};
 
 use super::Pair;
 use super::operations::{self, Change, Operation};
-use crate::tree::leaf::{Assembly, Leaf, LeafContext};
+use crate::tree::leaf::{LeafBuilder, Leaf, LeafContext};
 
-/// Records that are looked at for columns which may have changed everywhere.
+/// The number of changed records that are sampled to find candidate operations.
 const SAMPLES: usize = 3;
 
-/// Finds the operations that, done to all of the base, leave less to say of single records. `both` are the records that
-/// the base and the leaf have.
+/// Finds the operations that reduce the per-record changes when they are applied to the whole base. `both` lists the
+/// records whose keys are in both the base and the leaf.
 pub(super) fn find<'a>(
     context: &LeafContext,
     base: &Leaf,
@@ -31,21 +31,21 @@ pub(super) fn find<'a>(
     if changed.len() <= alike.max(1) || context.key_plan.is_none() {
         return Ok(Vec::new());
     }
-    let mut votes = candidates(base, leaf, &changed)?;
+    let mut scored = candidates(base, leaf, &changed)?;
     for (old, new) in &changed {
-        let (mut was, mut is) = (Walk::new(base.record(*old))?, Walk::new(leaf.record(*new))?);
-        for vote in &mut votes {
-            let column = vote.operation.column;
-            vote.count(was.at(column)?, is.at(column)?);
+        let (mut was, mut is) = (CellCursor::new(base.record(*old))?, CellCursor::new(leaf.record(*new))?);
+        for candidate in &mut scored {
+            let column = candidate.operation.column;
+            candidate.count(was.at(column)?, is.at(column)?);
         }
     }
-    votes.retain(|vote| vote.helped > 1 && vote.helped > 2 * (vote.hurt + alike));
-    votes.sort_by_key(|vote| (vote.operation.column, Reverse(vote.helped)));
-    votes.dedup_by_key(|vote| vote.operation.column);
-    Ok(votes.into_iter().map(|vote| vote.operation).collect())
+    scored.retain(|candidate| candidate.helped > 1 && candidate.helped > 2 * (candidate.hurt + alike));
+    scored.sort_by_key(|candidate| (candidate.operation.column, Reverse(candidate.helped)));
+    scored.dedup_by_key(|candidate| candidate.operation.column);
+    Ok(scored.into_iter().map(|candidate| candidate.operation).collect())
 }
 
-/// Does the operations to every record of the base.
+/// Applies the operations to every record of the base.
 pub(super) fn apply<'a>(
     context: &LeafContext,
     operations: &[Operation<'_>],
@@ -57,40 +57,42 @@ pub(super) fn apply<'a>(
     if context.key_plan.is_none() {
         return Err(Malformed::new("delta leaf: a sweep without keys").into());
     }
-    let mut swept = Assembly::new(context, 0, base.room_alike());
+    let mut swept = LeafBuilder::new(context, 0, base.empty_with_similar_capacity());
     for at in 0..base.len() {
         swept.push_new(&operations::apply(operations, base.record(at))?)?;
     }
     Ok(Cow::Owned(swept.finish()?))
 }
 
-/// What became of the columns in which some of the changed records differ, ascending by column.
-fn candidates<'a>(base: &Leaf, leaf: &'a Leaf, changed: &[Pair]) -> Result<Vec<Vote<'a>>, Malformed> {
-    let mut votes: Vec<Vote<'a>> = Vec::new();
+/// Candidate operations: the new values of the columns that differ in a sample of the changed records, ascending by
+/// column.
+fn candidates<'a>(base: &Leaf, leaf: &'a Leaf, changed: &[Pair]) -> Result<Vec<Candidate<'a>>, Malformed> {
+    let mut scored: Vec<Candidate<'a>> = Vec::new();
     let mut found = Vec::new();
     for (old, new) in changed.iter().step_by(changed.len().div_ceil(SAMPLES)) {
         operations::between(base.record(*old), leaf.record(*new), &mut found)?;
-        let mut is = Walk::new(leaf.record(*new))?;
+        let mut is = CellCursor::new(leaf.record(*new))?;
         for Operation { column, .. } in &found {
             let change = is.at(*column)?.map_or(Change::Unset, |cell| Change::Set(cell.kind, cell.bytes));
             let operation = Operation { column: *column, change };
-            if votes.iter().all(|vote| vote.operation != operation) {
-                votes.push(Vote { operation, helped: 0, hurt: 0 });
+            if scored.iter().all(|candidate| candidate.operation != operation) {
+                scored.push(Candidate { operation, helped: 0, hurt: 0 });
             }
         }
     }
-    votes.sort_by_key(|vote| vote.operation.column);
-    Ok(votes)
+    scored.sort_by_key(|candidate| candidate.operation.column);
+    Ok(scored)
 }
 
-/// How many records an operation would make right, and how many it would make wrong.
-struct Vote<'a> {
+/// A candidate operation, with the number of records whose change it covers and the number that it would wrongly
+/// change.
+struct Candidate<'a> {
     operation: Operation<'a>,
     helped: usize,
     hurt: usize,
 }
 
-impl Vote<'_> {
+impl Candidate<'_> {
     fn count(&mut self, was: Option<Cell<'_>>, is: Option<Cell<'_>>) {
         let right = match self.operation.change {
             Change::Set(kind, bytes) => is.is_some_and(|cell| cell.kind == kind && cell.bytes == bytes),
@@ -101,13 +103,13 @@ impl Vote<'_> {
     }
 }
 
-/// The cells of a record, asked for in ascending order of their columns.
-struct Walk<'a> {
+/// A cursor that looks up a record's cells in ascending column order.
+struct CellCursor<'a> {
     cells: Cells<'a>,
     waiting: Option<Cell<'a>>,
 }
 
-impl<'a> Walk<'a> {
+impl<'a> CellCursor<'a> {
     fn new(record: &'a [u8]) -> Result<Self, Malformed> {
         let mut cells = Cells::new(record);
         let waiting = cells.next_cell()?;

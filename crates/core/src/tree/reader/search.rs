@@ -1,7 +1,7 @@
-//! The search for one part among the forms that lie under its short name.
+//! Searches for one part among the forms that are stored under its hint.
 //!
-//! Owns the bounds of a search. It walks depth first: a form is opened, then the base that it names is searched in the
-//! same way, and whatever comes of it is handed up and given up before the next form is opened.
+//! This module enforces the limits of a search. The search is depth-first: it loads a form, searches for the form's
+//! base in the same way, passes the result up, and releases it before it loads the next form.
 //!
 //! ```text
 //!   id ──► places ──► form ── full ─────────────────────────────► part ──► its id? ──► found
@@ -28,19 +28,19 @@ use crate::tree::params::PartId;
 pub(super) trait Part: Sized {
     /// Whether it is a node above the leaves.
     const INNER: bool;
-    /// The word for it.
-    const WORD: &'static str;
+    /// The kind's name in messages.
+    const KIND_NAME: &'static str;
 
     fn of_full(context: &LeafContext, body: &[u8]) -> Result<Self, KeyError>;
     fn of_delta(context: &LeafContext, base: &Self, body: &[u8]) -> Result<Self, KeyError>;
     fn part_id(&self, ids: &IdFunctions) -> PartId;
-    /// One that is at hand and has this short name.
-    fn at_hand(recent: &VecDeque<(LeafId, Arc<Leaf>)>, hint: Hint) -> Option<Arc<Self>>;
+    /// A cached part with this hint.
+    fn cached(recent: &VecDeque<(LeafId, Arc<Leaf>)>, hint: Hint) -> Option<Arc<Self>>;
 }
 
 impl Part for Leaf {
     const INNER: bool = false;
-    const WORD: &'static str = "leaf";
+    const KIND_NAME: &'static str = "leaf";
 
     fn of_full(context: &LeafContext, body: &[u8]) -> Result<Self, KeyError> {
         Self::read_full(context, body)
@@ -54,7 +54,7 @@ impl Part for Leaf {
         self.id(ids).into()
     }
 
-    fn at_hand(recent: &VecDeque<(LeafId, Arc<Self>)>, hint: Hint) -> Option<Arc<Self>> {
+    fn cached(recent: &VecDeque<(LeafId, Arc<Self>)>, hint: Hint) -> Option<Arc<Self>> {
         let found = recent.iter().find(|(id, _)| PartId::from(*id).hint() == hint);
         found.map(|(_, leaf)| Arc::clone(leaf))
     }
@@ -62,7 +62,7 @@ impl Part for Leaf {
 
 impl Part for Node {
     const INNER: bool = true;
-    const WORD: &'static str = "node";
+    const KIND_NAME: &'static str = "node";
 
     fn of_full(_: &LeafContext, body: &[u8]) -> Result<Self, KeyError> {
         Ok(Self::read_full(body)?)
@@ -76,13 +76,14 @@ impl Part for Node {
         self.id(ids).into()
     }
 
-    fn at_hand(_: &VecDeque<(LeafId, Arc<Leaf>)>, _: Hint) -> Option<Arc<Self>> {
+    fn cached(_: &VecDeque<(LeafId, Arc<Leaf>)>, _: Hint) -> Option<Arc<Self>> {
         None
     }
 }
 
-/// Takes a part that a form yields. True ends the search; otherwise the part is given up, and the next form is tried.
-type Visit<'v, E, P> = &'v mut dyn FnMut(&mut Bounds<E>, Arc<P>) -> bool;
+/// Receives the part that a form yields. Returning true ends the search; otherwise the part is dropped and the next
+/// form is tried.
+type Visit<'v, E, P> = &'v mut dyn FnMut(&mut SearchState<E>, Arc<P>) -> bool;
 
 /// The search for one part.
 pub(super) struct Search<'s, S: PartSource> {
@@ -91,8 +92,8 @@ pub(super) struct Search<'s, S: PartSource> {
     recent: &'s VecDeque<(LeafId, Arc<Leaf>)>,
 }
 
-/// What a search has used up, and why nothing was found so far.
-struct Bounds<E> {
+/// The resources that a search has used, and why it has found nothing so far.
+struct SearchState<E> {
     reason: String,
     failed: Option<E>,
     applied: usize,
@@ -108,108 +109,110 @@ impl<'s, S: PartSource> Search<'s, S> {
         Self { source, context, recent }
     }
 
-    /// The part with an id. A form that can't be had does not keep the next one from being tried; its error is given
-    /// if none yields the part.
+    /// Finds the part with this id. If a form can't be read, the next one is tried, and the error is returned only if
+    /// no form yields the part.
     pub(super) fn part<P: Part>(&self, id: PartId) -> Result<Arc<P>, ReadError<S::Error>> {
-        let mut bounds = Bounds { reason: "there is none".to_owned(), failed: None, applied: 0, opened_bytes: 0 };
+        let mut state = SearchState { reason: "there is none".to_owned(), failed: None, applied: 0, opened_bytes: 0 };
         let mut found = None;
-        let mut check = |bounds: &mut Bounds<S::Error>, part: Arc<P>| {
+        let mut check = |state: &mut SearchState<S::Error>, part: Arc<P>| {
             if part.part_id(&self.context.ids) == id {
                 found = Some(part);
                 return true;
             }
-            format!("another {} has the same short name", P::WORD).clone_into(&mut bounds.reason);
+            format!("another {} has the same short name", P::KIND_NAME).clone_into(&mut state.reason);
             false
         };
-        self.under(id.hint(), None, 0, &mut bounds, &mut check);
-        match (found, bounds.failed) {
+        self.visit_hint(id.hint(), None, 0, &mut state, &mut check);
+        match (found, state.failed) {
             (Some(part), _) => Ok(part),
             (None, Some(error)) => Err(ReadError::Source(error)),
             (None, None) => {
                 let id = LeafId(id.0).to_string();
-                Err(ReadError::Missing { kind: P::WORD, id, reason: bounds.reason })
+                Err(ReadError::Missing { kind: P::KIND_NAME, id, reason: state.reason })
             }
         }
     }
 
-    /// Visits what the forms under a short name yield: all of them, or as a base those of one generation and full ones.
-    fn under<P: Part>(
+    /// Visits the parts that the forms under a hint yield. With a `generation`, only full forms and deltas of that
+    /// generation are used.
+    fn visit_hint<P: Part>(
         &self,
         hint: Hint,
         generation: Option<u32>,
         depth: usize,
-        bounds: &mut Bounds<S::Error>,
+        state: &mut SearchState<S::Error>,
         visit: Visit<'_, S::Error, P>,
     ) -> bool {
         match self.source.places(hint, P::INNER) {
-            Ok(places) => places.iter().any(|place| self.at(place, generation, depth, bounds, visit)),
+            Ok(places) => places.iter().any(|place| self.at(place, generation, depth, state, visit)),
             Err(error) => {
-                bounds.failed.get_or_insert(error);
+                state.failed.get_or_insert(error);
                 false
             }
         }
     }
 
-    /// Visits what the form at a place yields.
+    /// Visits the part that the form at a location yields.
     fn at<P: Part>(
         &self,
         place: &S::Place,
         generation: Option<u32>,
         depth: usize,
-        bounds: &mut Bounds<S::Error>,
+        state: &mut SearchState<S::Error>,
         visit: Visit<'_, S::Error, P>,
     ) -> bool {
-        let Some(form) = self.open::<P>(place, bounds) else { return false };
+        let Some(form) = self.open::<P>(place, state) else { return false };
         if !form.delta {
-            let Some(part) = bounds.keep(P::of_full(self.context, &form.body)) else { return false };
+            let Some(part) = state.record_attempt(P::of_full(self.context, &form.body)) else { return false };
             drop(form);
-            return visit(bounds, part);
+            return visit(state, part);
         }
-        let Some(head) = bounds.head_of(&form, depth) else { return false };
+        let Some(head) = state.head_of(&form, depth) else { return false };
         let Some(below) = base_generation(head.generation) else { return false };
         if generation.is_some_and(|wanted| wanted != head.generation) {
             return false;
         }
-        // A form of the usual size waits for its base; a large one is opened again, since a chain may have many.
+        // A form of normal size stays in memory while its base is read. A large one is reloaded, since a chain may have
+        // many.
         let mut waiting = Some(form).filter(|form| form.body.len() <= FRAME_BYTES_TARGET);
-        let mut apply = |bounds: &mut Bounds<S::Error>, base: Arc<P>| {
-            let Some(form) = waiting.take().or_else(|| self.open::<P>(place, bounds)) else { return false };
-            let part = bounds.keep(P::of_delta(self.context, &base, &form.body));
+        let mut apply = |state: &mut SearchState<S::Error>, base: Arc<P>| {
+            let Some(form) = waiting.take().or_else(|| self.open::<P>(place, state)) else { return false };
+            let part = state.record_attempt(P::of_delta(self.context, &base, &form.body));
             drop(base);
             waiting = Some(form).filter(|form| form.body.len() <= FRAME_BYTES_TARGET);
-            part.is_some_and(|part| visit(bounds, part))
+            part.is_some_and(|part| visit(state, part))
         };
-        if let Some(base) = P::at_hand(self.recent, head.base)
-            && apply(bounds, base)
+        if let Some(base) = P::cached(self.recent, head.base)
+            && apply(state, base)
         {
             return true;
         }
-        self.under(head.base, Some(below), depth + 1, bounds, &mut apply)
+        self.visit_hint(head.base, Some(below), depth + 1, state, &mut apply)
     }
 
-    /// Opens the form at a place, within what one search may open.
-    fn open<P: Part>(&self, place: &S::Place, bounds: &mut Bounds<S::Error>) -> Option<Form> {
-        if bounds.opened_bytes >= PART_OPENED_BYTES_MAX || bounds.applied >= PART_FORMS_MAX {
-            "too many stored forms share its short name".clone_into(&mut bounds.reason);
+    /// Loads the form at a location, unless the search has reached its limits.
+    fn open<P: Part>(&self, place: &S::Place, state: &mut SearchState<S::Error>) -> Option<Form> {
+        if state.opened_bytes >= PART_OPENED_BYTES_MAX || state.applied >= PART_FORMS_MAX {
+            "too many stored forms share its short name".clone_into(&mut state.reason);
             return None;
         }
         match self.source.form(place, P::INNER) {
             Ok(form) => {
                 let opened = form.as_ref().map_or(0, |form| form.body.len()).max(FRAME_BYTES_TARGET);
-                bounds.opened_bytes += opened as u64;
+                state.opened_bytes += opened as u64;
                 form
             }
             Err(error) => {
-                bounds.opened_bytes += FRAME_BYTES_TARGET as u64;
-                bounds.failed.get_or_insert(error);
+                state.opened_bytes += FRAME_BYTES_TARGET as u64;
+                state.failed.get_or_insert(error);
                 None
             }
         }
     }
 }
 
-impl<E> Bounds<E> {
-    fn keep<P>(&mut self, part: Result<P, KeyError>) -> Option<Arc<P>> {
+impl<E> SearchState<E> {
+    fn record_attempt<P>(&mut self, part: Result<P, KeyError>) -> Option<Arc<P>> {
         self.applied += 1;
         part.map(Arc::new).map_err(|error| self.reason = error.to_string()).ok()
     }

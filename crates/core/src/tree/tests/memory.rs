@@ -1,24 +1,24 @@
-//! What a reader holds is bounded, whatever lies under a short name.
+//! Tests that a reader's memory is bounded, regardless of what is stored under a hint.
 
 use std::sync::Weak;
 
 use super::*;
 use crate::limits::LEAVES_KEPT_BYTES_MAX;
 
-/// A thousand forms under each short name that somebody else put there, and how many were open at a time.
-struct Crowd {
+/// A source with a thousand unrelated forms under one hint. It records how many forms were in memory at once.
+struct FloodedSource {
     full: Vec<u8>,
     delta: Vec<u8>,
-    crowded: Hint,
+    flooded_hint: Hint,
     opened: Mutex<(Vec<Weak<Frame>>, usize)>,
 }
 
-impl PartSource for Crowd {
+impl PartSource for FloodedSource {
     type Error = std::convert::Infallible;
     type Place = bool;
 
     fn places(&self, hint: Hint, _: bool) -> Result<Vec<bool>, Self::Error> {
-        Ok(if hint == self.crowded { vec![false; 1000] } else { vec![true] })
+        Ok(if hint == self.flooded_hint { vec![false; 1000] } else { vec![true] })
     }
 
     fn form(&self, delta: &bool, _: bool) -> Result<Option<Form>, Self::Error> {
@@ -36,26 +36,26 @@ impl PartSource for Crowd {
 }
 
 #[test]
-fn forms_that_others_put_under_a_name_are_open_one_at_a_time() {
+fn colliding_forms_are_loaded_one_at_a_time() {
     let context = LeafContext::new(ids(), &schema(true));
     let of = |id, name: &str| leaf(&context, true, &Rows::from([(id, (Some(name.to_owned()), None))]));
     let (base, next) = (of(1, "base"), of(1, "next"));
     let (base_id, next_id) = (base.id(&context.ids), next.id(&context.ids));
-    for (crowded, wanted) in [(base_id, base_id), (base_id, next_id)] {
-        let crowd = Crowd {
+    for (flooded_hint, wanted) in [(base_id, base_id), (base_id, next_id)] {
+        let source = FloodedSource {
             full: full_bytes(&context, &of(2, "another")),
             delta: delta_bytes(&context, &base, &next, 1, base_id),
-            crowded: PartId::from(crowded).hint(),
+            flooded_hint: PartId::from(flooded_hint).hint(),
             opened: Mutex::default(),
         };
-        let read = TreeReader::new(&crowd, context.clone()).leaf(wanted);
+        let read = TreeReader::new(&source, context.clone()).leaf(wanted);
         assert!(matches!(read, Err(ReadError::Missing { .. })));
-        assert!(crowd.opened.lock().unwrap().1 <= 2, "a delta and one form of its base");
+        assert!(source.opened.lock().unwrap().1 <= 2, "a delta and one form of its base");
     }
 }
 
 #[test]
-fn large_leaves_are_not_kept_at_hand() {
+fn the_leaf_cache_stays_within_its_byte_limit() {
     let context = LeafContext::new(ids(), &schema(true));
     let mut stored = Stored::default();
     let large: Vec<LeafId> = (0..6)

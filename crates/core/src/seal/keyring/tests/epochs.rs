@@ -29,7 +29,7 @@ fn revoke(ring: &Keyring, holder: &TestService, id: &str, seed: u8) -> Keyring {
 }
 
 #[test]
-fn a_key_in_a_safe_reads_all_epochs_and_a_revoked_key_no_later_one() {
+fn an_offline_key_reads_all_epochs_and_a_revoked_key_reads_no_later_epoch() {
     for profile in [Profile::Blake3, Profile::Fips] {
         let all = services();
         let ([own, safe, first, second], (unsigned, one)) = (&all, certified(profile, &all));
@@ -83,7 +83,7 @@ fn an_epoch_that_no_key_holder_has_certified_is_refused_even_by_an_unsigned_keyr
             Keyring::create(profile, unsigned.domain, &[Recovery { jurisdiction: "DE", service: &all[0] }], &entropy)
                 .unwrap();
         let mut opened = other.open(&all[0]).unwrap();
-        // It names the true first epoch, but has another private key for it.
+        // The forged keyring names the genuine first epoch, but has a different private key for it.
         let private = opened.epochs.values().next().unwrap().clone();
         opened.epochs.insert(unsigned.epochs[0].public.id(), private);
         other.epochs[0].public = unsigned.epochs[0].public.clone();
