@@ -1,7 +1,8 @@
-//! Record bytes per second that one core takes from source text to sealed pack: encode, digest, leaf, compress, seal.
+//! Measures the record bytes per second that one core turns from source text into an encrypted pack: encode, digest,
+//! build leaves, compress, encrypt.
 //!
-//! Prints one JSON line. The rows are made beforehand and look like items of a CMDB, so that compression has work of
-//! the usual kind to do.
+//! Prints one JSON line. The rows are generated in advance and resemble CMDB items, so that compression has a realistic
+//! workload.
 #![expect(clippy::print_stdout, reason = "the figure is the output")]
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![expect(clippy::unwrap_used, reason = "a benchmark that fails says so by failing")]
@@ -65,7 +66,7 @@ const COLUMNS: [(&str, Codec); 9] = [
     ("version", Codec::Integer),
 ];
 
-/// Rows end to end, as they come from a source.
+/// Concatenated row values, as they come from a source.
 struct Rows {
     text: String,
     /// Where each value ends.
@@ -83,7 +84,7 @@ impl Rows {
     }
 }
 
-/// A record that waits for its leaf: where key and record lie in the arena.
+/// A record that is not in a leaf yet, with the position of its key and record in the arena.
 struct Pending {
     digest: RecordDigest,
     start: usize,
@@ -173,7 +174,7 @@ impl Sealer {
     }
 }
 
-/// Takes all rows through the pipeline; gives record bytes and sealed bytes.
+/// Runs all rows through the pipeline, and returns the number of record bytes and of encrypted bytes.
 fn round(ids: &IdFunctions, rows: &Rows, recipient: &EpochPrivateKey) -> (usize, usize) {
     let schema = schema();
     let context = LeafContext::new(ids.clone(), &schema);

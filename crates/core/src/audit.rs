@@ -1,10 +1,9 @@
-//! The audit log: what was asked for, by whom, how it was decided and what became of it, so that nobody can change it
-//! unseen.
+//! The tamper-evident audit log: each request, its actor, the decision and the result.
 //!
-//! Owns the bytes of an event, the Merkle tree over them, its proofs, the signed checkpoints, and the two documents that
-//! are checked with nothing else at hand: the export of a whole log and the proof of one event. It stores nothing, signs
-//! only what it is handed, and never looks at a clock. The same events in the same order give the same root on every
-//! replica, so a root that differs is itself a finding. `docs/spec/audit-log.md` has the formats to the byte.
+//! This module defines the event encoding, the Merkle tree over the events, its proofs, signed checkpoints, and two
+//! self-contained documents: the export of a whole log and the proof of one event. It stores nothing, signs only what
+//! it is given, and reads no clock. The same events in the same order give the same root on every replica, so a
+//! differing root itself indicates a fault. `docs/spec/audit-log.md` specifies the formats byte for byte.
 //!
 //! ```text
 //!   event ──bytes──► leaf hash ──append──► frontier ──root──► checkpoint ──sign──► signed note ◄── cosignatures
@@ -13,14 +12,14 @@
 //!                   rows of hashes, kept by the store ──► paths ──► proof of one event, export of all
 //! ```
 //!
-//! Hashing is that of RFC 6962 and RFC 9162 over SHA-256. Notes, checkpoints, cosignatures and the width of tiles are
-//! those of C2SP (`signed-note`, `tlog-checkpoint`, `tlog-cosignature`, `tlog-tiles`), so that foreign witnesses can sign
-//! and foreign tools can read them.
+//! Hashing follows RFC 6962 and RFC 9162, with SHA-256. Notes, checkpoints, cosignatures and the tile width follow C2SP
+//! (`signed-note`, `tlog-checkpoint`, `tlog-cosignature`, `tlog-tiles`), so that third-party witnesses can cosign them
+//! and third-party tools can read them.
 //!
-//! A log that its operator signs alone proves that it was not changed since; that it shows everybody the same history is
-//! known only to those who keep an earlier checkpoint, or trust a cosigner who does.
+//! A log that only its operator signs proves that it has not changed since it was signed. To know that all readers see
+//! the same history, a reader must keep an earlier checkpoint, or trust a cosigner that does.
 //!
-//! What survives a crash is what the store kept: a [`Frontier`] is as good as the events it was appended from.
+//! Durability is the store's responsibility: a [`Frontier`] is only as reliable as the events that were appended to it.
 
 mod base64;
 mod merkle;

@@ -1,15 +1,16 @@
-//! Blobs: bytes kept as they are, whole or cut into chunks where their content says so.
+//! Blobs: opaque bytes, stored whole or split into content-defined chunks.
 //!
-//! A blob's id is the keyed hash of its content, whatever its chunks; a chunk's id that of the chunk. Up to
-//! [`BLOB_WHOLE_BYTES_MAX`] a blob is one object; longer ones are a list of chunks, so that a small change stores little.
+//! A blob's id is the keyed hash of its content, independent of chunking. A chunk's id is the keyed hash of the chunk.
+//! A blob of up to [`BLOB_WHOLE_BYTES_MAX`] is one object. A longer one is a list of chunks, so that a small change
+//! stores little new data.
 //!
 //! ```text
 //!   whole blob  = content
 //!   chunk list  = varint(content length)  varint(chunks)  ( varint(length)  chunk id (32) )*
 //! ```
 //!
-//! Equal content gives an equal list, since borders depend on the content and the source's key alone. A reader
-//! recomputes every id, and holds one chunk at a time.
+//! Equal content gives an equal list, because chunk boundaries depend only on the content and the source's key. A
+//! reader recomputes every id, and holds one chunk in memory at a time.
 
 mod encoder;
 mod splitter;
@@ -26,37 +27,37 @@ use crate::frame::{Object, ObjectKind};
 use crate::id::{BlobId, ChunkId};
 use crate::limits::{BLOB_VALUE_BYTES_MAX, BLOB_WHOLE_BYTES_MAX, CHUNK_BYTES_MAX};
 
-/// A blob can't be stored or given back.
+/// A blob can't be stored or read back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BlobError {
-    /// The object breaks its format.
+    /// The object is malformed.
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// The content is not that of the id.
+    /// The content does not match the id.
     #[error("the content of blob {blob} does not match its id")]
     WrongContent {
-        /// The blob asked for.
+        /// The requested blob.
         blob: BlobId,
     },
-    /// A chunk is not the one that the list names.
+    /// A chunk does not match its entry in the list.
     #[error("chunk {number} of blob {blob} does not match the chunk list")]
     WrongChunk {
-        /// The blob asked for.
+        /// The requested blob.
         blob: BlobId,
-        /// The chunk's place in the list, from zero.
+        /// The chunk's index in the list, from zero.
         number: usize,
     },
-    /// The content is not as long as whatever names the blob says.
+    /// The content's length differs from the one that the reference to the blob states.
     #[error("blob {blob} has {bytes} bytes, expected {expected}")]
     WrongLength {
-        /// The blob asked for.
+        /// The requested blob.
         blob: BlobId,
-        /// The length that its form states.
+        /// The length of the stored blob.
         bytes: u64,
         /// The length that is expected.
         expected: BlobLength,
     },
-    /// The list of chunks would be longer than an object may be.
+    /// The chunk list would exceed the maximum size of an object.
     #[error("a blob of {bytes} bytes is longer than the format allows")]
     TooLong {
         /// The length so far.
@@ -64,17 +65,17 @@ pub enum BlobError {
     },
 }
 
-/// How long a blob may be, by what names it: a cell, a manifest, or a bound of the format.
+/// The expected length of a blob, from the cell or manifest that refers to it, or from a limit of the format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlobLength {
-    /// So many bytes.
+    /// Exactly this many bytes.
     Exactly(u64),
-    /// No more bytes.
+    /// At most this many bytes.
     AtMost(u64),
 }
 
 impl BlobLength {
-    /// Whether a blob of so many bytes may be given out in one piece.
+    /// Whether a blob of this length is as expected, and small enough to be returned in one piece.
     pub const fn admits(self, bytes: u64) -> bool {
         match self {
             Self::Exactly(expected) => bytes == expected && bytes <= BLOB_VALUE_BYTES_MAX,
@@ -135,18 +136,17 @@ impl ChunkList {
     }
 }
 
-/// A blob as a pack holds it.
+/// The stored form of a blob in a pack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BlobForm<'a> {
     /// All of the content.
     Whole(Cow<'a, [u8]>),
-    /// Where the content is.
+    /// The list of the content's chunks.
     List(ChunkList),
 }
 
 impl<'a> BlobForm<'a> {
-    /// Reads the object that stands under a blob's id, if it is as long as expected. A whole blob is checked against
-    /// the id.
+    /// Decodes the object stored under a blob's id, and checks its length. A whole blob is also checked against the id.
     pub fn decode(
         ids: &IdFunctions,
         blob: BlobId,
@@ -174,9 +174,9 @@ impl<'a> BlobForm<'a> {
     }
 }
 
-/// Checks a chunked blob while it is read: each chunk by its id, and all of it by the blob's.
+/// Verifies a chunked blob while it is read: each chunk against its id, and the whole content against the blob's id.
 ///
-/// What was given out before [`Self::finish`] agreed is only as good as the list; write it where it does not count yet.
+/// Until [`Self::finish`] succeeds, chunks are verified only against the list, so write them to a temporary location.
 pub struct BlobVerifier<'a> {
     ids: &'a IdFunctions,
     blob: BlobId,
@@ -203,7 +203,7 @@ impl<'a> BlobVerifier<'a> {
         Ok(())
     }
 
-    /// Checks the whole.
+    /// Checks the whole content against the blob's id.
     pub fn finish(self) -> Result<(), BlobError> {
         let complete = self.next == self.list.chunks.len() && BlobId(self.hasher.finish()) == self.blob;
         if complete { Ok(()) } else { Err(BlobError::WrongContent { blob: self.blob }) }

@@ -1,19 +1,19 @@
-//! What time it truly is, as far as the members of the group tell: an interval, never an instant.
+//! Estimates the true time from the clocks of the cluster's members. The result is always an interval.
 //!
 //! ```text
-//!   four readings of one question ─► Bound ─► the last of each member ─► where a majority agrees ─► Estimate
-//!                                                     ▲                                                │ at any moment
-//!   the machine slept, a clock leapt, an answer ──────┘ what was heard before is forgotten             ▼
-//!   contradicts an earlier one                                                                      Interval
+//!   four timestamps of one probe ─► Bound ─► latest per member ─► majority intersection ─► Estimate ─► Interval
+//!                                                  ▲
+//!   a suspend, a clock jump or a response that ────┘ discards the earlier bounds
+//!   contradicts an earlier one
 //! ```
 //!
-//! Owns the rules; who is asked, and how, is the caller's. True time is told by the machine's monotonic clock, so that
-//! setting its wall clock changes nothing but what is said of that clock.
+//! This module holds only the rules; the caller decides which members to query, and how. The estimate is tied to the
+//! machine's monotonic clock, so setting the wall clock changes only the reported skew.
 //!
-//! The interval holds the true time if more than half of those that are asked are truthful: their clocks are right within
-//! the error that they state, or [`MEMBER_ERROR`] if they state none. Which of them lie need not be known, and is not found
-//! out: a majority that lies is believed. The machine's monotonic clock may go wrong by [`DRIFT_PPM`]. No safety rests on
-//! any of it. Nothing is kept across a start.
+//! The interval contains the true time if more than half of the queried members are correct: their clocks are within
+//! the error that they report, or [`MEMBER_ERROR`] if they report none. Faulty members need not be known and are not
+//! identified, so a faulty majority is trusted. The machine's monotonic clock may drift by [`DRIFT_PPM`]. No safety
+//! property depends on any of this, and nothing is kept across a restart.
 
 mod bound;
 mod estimate;
@@ -33,30 +33,30 @@ pub use timekeeper::{Break, Timekeeper};
 
 use crate::time::{MonotonicTime, WallTime};
 
-/// Millionths by which a machine's monotonic clock may go too fast or too slow. Quartz stays below it, and so does a clock
-/// that a time daemon steers once it is near.
+/// The assumed maximum drift of a monotonic clock, in parts per million. Quartz oscillators stay below it, and so does
+/// a clock that a time daemon has brought close to the true time.
 pub const DRIFT_PPM: u64 = 50;
-/// By how much the clock of a member is taken to be wrong that knows of no error: machines under a time daemon are nearer.
+/// The assumed clock error of a member that reports none. Machines with a time daemon are more accurate than this.
 pub const MEMBER_ERROR: Duration = Duration::from_millis(5);
-/// A wall clock that goes apart from the monotonic one by more between two looks was set. A time daemon that lets it catch
-/// up does so to both.
+/// If the wall and monotonic clocks diverge by more than this between two readings, the wall clock was stepped. A time
+/// daemon's slewing affects both clocks equally.
 pub const LEAP_MIN: Duration = Duration::from_millis(100);
-/// A machine that slept for longer may have lost count.
+/// After a suspend longer than this, the monotonic clock may be inaccurate.
 pub const SLEEP_MIN: Duration = Duration::from_millis(10);
 
-/// What the clocks of one machine said at one moment.
+/// The values of one machine's clocks at one instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reading {
-    /// The monotonic clock, which counts while the machine sleeps.
+    /// The monotonic clock, which includes time spent suspended.
     pub monotonic: MonotonicTime,
-    /// How much of that the machine has slept.
+    /// The total time spent suspended.
     pub asleep: Duration,
-    /// The wall clock, right or wrong.
+    /// The wall clock, which may be wrong.
     pub wall: WallTime,
 }
 
 impl Reading {
-    /// What has happened to the machine's clocks since an earlier reading, if it makes what was known then worthless.
+    /// The suspend or clock jump since an earlier reading that invalidates estimates made then, if any.
     pub fn broken_since(&self, earlier: &Self) -> Option<Break> {
         let slept = self.asleep.saturating_sub(earlier.asleep);
         if slept > SLEEP_MIN {

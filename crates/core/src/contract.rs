@@ -1,14 +1,15 @@
-//! The contract of a source: what was promised for it, and when its runs may start.
+//! The backup policy of a source: its objectives, and when its runs may start.
 //!
 //! ```text
 //!   Contract ──validate(zones)──► Terms ──► crate::schedule
-//!   as written, hostile           checked, zones resolved
+//!   as written, untrusted         checked, zones resolved
 //! ```
 //!
-//! Owns the shape of a contract as configuration and the replicated state carry it, and the check that makes [`Terms`]
-//! of it. The planner takes nothing but terms, so it never meets an unchecked number, an empty week or an unknown zone.
-//! A contract holds no clock and no zone data: the data are passed in, and without them UTC and fixed offsets work.
-//! Nothing here survives a crash by itself; the catalogue stores contracts, and terms are made anew from them.
+//! This module defines the policy as it appears in configuration and in the replicated state, and the validation that
+//! turns it into [`Terms`]. The planner accepts only [`Terms`], so it never sees an unchecked number, an empty set of
+//! weekdays or an unknown time zone. A policy contains no clock and no time zone data. The caller supplies the zone
+//! data; UTC and fixed offsets work without it. Nothing is persisted here: the catalogue stores policies, and [`Terms`]
+//! are rebuilt from them.
 
 mod bounds;
 mod labels;
@@ -42,7 +43,7 @@ pub use error::ContractError;
 pub use groups::{GROUPS_AS_OF, built_in_group};
 pub use jurisdiction::{Jurisdiction, NotAJurisdiction};
 pub use labels::{BadLabel, BadOwner, Label, Owner, SetMembership};
-pub(crate) use openings::Opening;
+pub(crate) use openings::WindowState;
 pub use rhythm::Period;
 pub(crate) use rhythm::wall_seconds;
 pub use tag_rules::TagRules;
@@ -179,7 +180,7 @@ pub struct Retries {
 }
 
 impl Default for Retries {
-    /// Three attempts, a minute and then two apart.
+    /// Three attempts, with a backoff of one minute and then two.
     fn default() -> Self {
         Self { attempts_max: 3, backoff_base_s: 60, backoff_max_s: 3600 }
     }

@@ -1,24 +1,24 @@
-//! The schedule: which source runs now, which waits and for what, and what is owed.
+//! The scheduler: which sources run now, which wait and why, and which are overdue.
 //!
 //! ```text
 //!   catalogue ──views──┐
 //!   clock ─────now─────┼──► plan ──► Plan { start, queue, refused, missed, debts, overruns, next_wake_ms }
 //!   operator ──caps────┘      │
-//!                             └ judge, one source at a time: ready │ waits, for what and until when │ refused
+//!                             └ each source is evaluated: ready │ waiting, with a reason and a time │ refused
 //! ```
 //!
-//! Owns the rules and no state: what has been is in the views, and the leader writes what the plan says into the log
-//! before anything starts. A plan that was lost with its leader is made again.
+//! This module is stateless. The history is in the views, and the leader writes the plan's decisions to the log before
+//! any run starts. If a leader fails, its plan is computed again.
 //!
-//! Two measures of time that never mix. *Durations* (debt, back-off, running time) count in accrued cluster time.
-//! *Calendars* (slots, windows, blackouts) read the wall clock, by nature. A wall clock that jumps makes a run early or
-//! late, and no more:
+//! Two measures of time are kept separate. *Durations* (overdue time, backoff, run time) use cluster time. *Calendars*
+//! (slots, windows, blackouts) necessarily use the wall clock. A jump of the wall clock can only make a run early or
+//! late:
 //!
-//! - a period is started at most `attempts_max` times, and never again after a success;
-//! - periods of one source only grow, so a clock that goes back brings none of them again;
-//! - a clock that jumps ahead leads to one run, and to a count of what was missed;
-//! - a clock that was ahead and is put right does not stop a source: slots then count from its last start, which
-//!   accrued time places on the clock that is right.
+//! - A period is started at most `attempts_max` times, and never again after a success.
+//! - A source's periods only increase, so a clock that goes back repeats none of them.
+//! - A clock that jumps ahead causes one run, and a count of the missed periods.
+//! - A clock that was ahead and is corrected does not stall a source. Slots then count from its last start, which is
+//!   mapped to the corrected clock through cluster time.
 
 mod caps;
 mod due;

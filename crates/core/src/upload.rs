@@ -1,4 +1,4 @@
-//! Uploads: how packs and manifests get from an agent to a depot, whatever network lies between.
+//! The upload protocol, which transfers packs and manifests from an agent to a depot over any network.
 //!
 //! ```text
 //!   spool ─► Sender ══ lanes: ordered streams of frames ══► Receiver ─► PackCheck ─► the depot's disk
@@ -6,13 +6,13 @@
 //!              └────────── kept, receipt, refused ◄────────────┘
 //! ```
 //!
-//! A lane is anything that carries bytes both ways in order: a stream of QUIC, a TLS connection, a pipe in memory. An
-//! upload may have several, and outlives each of them. Whatever a lane carried when it broke is unknown, so the sender
-//! asks, and goes on from where the depot stands.
+//! A lane is one connection of an upload. It can be any ordered, bidirectional byte stream: a QUIC stream, a TLS
+//! connection or an in-memory pipe. An upload may have several connections, and survives the loss of any of them. When
+//! one breaks, the sender does not know which data arrived, so it queries the depot and resumes from there.
 //!
-//! Owns the bytes on the wire and the rules of both ends, as state machines without a clock, a socket or a file. Who is
-//! at the other end is known before the first frame, and whether an agent may bring packs for a source is judged outside.
-//! The depot answers for the source of the upload alone. `docs/spec/wire-protocol.md` describes the frames to the byte.
+//! This module defines the wire format and both ends' state machines, which use no clock, socket or file. The peer is
+//! authenticated before the first frame, and the caller decides whether an agent may upload packs for a source. The
+//! depot responds only about the upload's own source. `docs/spec/wire-protocol.md` specifies the frames byte for byte.
 
 mod check;
 mod frame;
@@ -27,6 +27,6 @@ pub use frame::{DATA_BYTES_MAX, FrameHead, Holding, Object, Opening, PACKS_NAMED
 pub use receiver::{Effect, Event, Found, Intake, KEYRING_FILE_BYTES_MAX, LANES_MAX, Receiver};
 pub use sender::{Broken, Course, Load, News, Next, Sender, UNKEPT_BYTES_MAX};
 
-/// Tells the lanes of one upload apart, at one end. A lane that was opened later has a higher number.
+/// Identifies a connection of an upload, at one end. A connection that was opened later has a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LaneId(pub u64);

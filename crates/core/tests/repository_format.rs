@@ -1,4 +1,4 @@
-//! What `docs/spec/repository-format.md` says, against what the core writes and reads.
+//! Checks `docs/spec/repository-format.md` against what the core writes and reads.
 
 #[cfg(test)]
 #[path = "repository_format/vectors.rs"]

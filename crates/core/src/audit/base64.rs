@@ -1,7 +1,7 @@
-//! Base64 as signed notes carry it: the standard alphabet with padding (RFC 4648 §4), one text for each run of bytes.
+//! Canonical base64 for signed notes: the standard alphabet with padding (RFC 4648 §4).
 //!
-//! Texts with unused bits set, without padding or with anything else in them are refused, so that no byte of a note can
-//! be changed without changing what it says.
+//! Text with unused bits set, without padding or with other characters is rejected, so that no byte of a note can
+//! change without changing its meaning.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -24,7 +24,7 @@ mod tests {
 
     /// RFC 4648 §10.
     #[test]
-    fn texts_are_those_of_the_rfc() {
+    fn encoding_matches_the_rfc_vectors() {
         let vectors = [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg==")];
         for (bytes, text) in vectors.into_iter().chain([("fooba", "Zm9vYmE="), ("foobar", "Zm9vYmFy")]) {
             assert_eq!(encode(bytes.as_bytes()), text);
@@ -33,7 +33,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn non_canonical_text_is_refused() {
         let wrong = ["Zg", "Zg=", "Zh==", "Zm9=", "Zg==Zg==", "=g==", "Z===", "====", "Zm-v", "Zm 9", "Zm9v\n", "Zmé"];
         for text in wrong {
             assert_eq!(decode(text), None, "{text}");
@@ -42,12 +42,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_come_back(bytes: Vec<u8>) {
+        fn bytes_round_trip(bytes: Vec<u8>) {
             prop_assert_eq!(decode(&encode(&bytes)), Some(bytes));
         }
 
         #[test]
-        fn a_text_that_is_read_is_the_only_one(text in "[A-Za-z0-9+/=]{0,12}") {
+        fn accepted_text_is_canonical(text in "[A-Za-z0-9+/=]{0,12}") {
             if let Some(bytes) = decode(&text) {
                 prop_assert_eq!(encode(&bytes), text);
             }

@@ -1,15 +1,15 @@
-//! Checkpoints (C2SP `tlog-checkpoint`): the text that promises a log's size and root, and its signed form.
+//! Checkpoints (C2SP `tlog-checkpoint`): a statement of a log's size and root, and its signed form.
 //!
 //! ```text
 //!   ORIGIN                      the log's name, and that of its key
 //!   SIZE                        decimal, without leading zeros
 //!   BASE64(root)
-//!   EXTENSION                   lines that mean nothing here, if any
+//!   EXTENSION                   optional lines, which are not interpreted
 //! ```
 //!
-//! What is parsed is [`SignedCheckpoint`] and proves nothing. [`SignedCheckpoint::verify`] makes it a
-//! [`VerifiedCheckpoint`]: the log's own key, which bears the log's name, signed it, and no signature that a trusted key
-//! should have made is false.
+//! Parsing yields a [`SignedCheckpoint`], which proves nothing. [`SignedCheckpoint::verify`] turns it into a
+//! [`VerifiedCheckpoint`] if the log's own key, which has the log's name, signed it, and every signature attributed to
+//! a trusted key is valid.
 
 use std::fmt;
 
@@ -24,10 +24,10 @@ use super::signers::LogSigner;
 use crate::id::TreeHash;
 use crate::seal::SealError;
 
-/// Most extension lines. Strongroom writes none and carries those of others.
+/// The maximum number of extension lines. Strongroom writes none, but preserves those of other logs.
 pub const EXTENSIONS_MAX: usize = 16;
 
-/// A checkpoint that can't be read, made or believed.
+/// Why a checkpoint can't be parsed, signed or verified.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
     /// Not a signed note.
@@ -36,16 +36,16 @@ pub enum CheckpointError {
     /// A line that does not follow the format.
     #[error("line {line} of the checkpoint is malformed")]
     Line {
-        /// Which, from 1.
+        /// The line number, from 1.
         line: usize,
     },
-    /// The signature of a trusted key is false.
+    /// A signature attributed to a trusted key is invalid.
     #[error("the signature of {name} does not match its key")]
     Forged {
         /// The key's name.
         name: KeyName,
     },
-    /// No trusted key of the log signed.
+    /// No trusted key of the log signed the checkpoint.
     #[error("no trusted key of {origin} signed the checkpoint")]
     NotSigned {
         /// The log.
@@ -54,26 +54,26 @@ pub enum CheckpointError {
     /// A checkpoint of another log.
     #[error("the checkpoint is for {found}, expected {expected}")]
     AnotherLog {
-        /// The log that was asked for.
+        /// The expected log.
         expected: KeyName,
         /// The log of the checkpoint.
         found: KeyName,
     },
-    /// No extension of an earlier checkpoint.
+    /// The checkpoint does not extend the earlier one.
     #[error("the checkpoint does not follow an earlier one")]
     NotConsistent {
-        /// What the path showed.
+        /// Why the consistency proof failed.
         source: ProofRefuted,
     },
-    /// The log's key did not sign.
+    /// Signing with the log's key failed.
     #[error("the checkpoint can't be signed")]
     Signing {
-        /// Why.
+        /// The cause.
         source: SealError,
     },
 }
 
-/// What a log promises.
+/// A statement of a log's size and root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Checkpoint {
     origin: KeyName,
@@ -84,12 +84,12 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// The promise of a log.
+    /// Creates a checkpoint for the log `origin`.
     pub const fn new(origin: KeyName, head: TreeHead) -> Self {
         Self { origin, head, extensions: Vec::new() }
     }
 
-    /// Whose promise it is.
+    /// The log's name.
     pub const fn origin(&self) -> &KeyName {
         &self.origin
     }
@@ -99,7 +99,7 @@ impl Checkpoint {
         &self.head
     }
 
-    /// Lines behind the root.
+    /// The extension lines after the root.
     pub fn extensions(&self) -> &[String] {
         &self.extensions
     }
@@ -139,7 +139,7 @@ impl Checkpoint {
         checked.map_err(|source| CheckpointError::NotConsistent { source })
     }
 
-    /// The promise, signed by the log's key. The caller makes sure that it follows all that was signed before.
+    /// Signs the checkpoint with the log's key. The caller must ensure that it extends every checkpoint signed before.
     pub fn sign(self, signer: &LogSigner) -> Result<SignedCheckpoint, CheckpointError> {
         let expected = signer.verifier_key().name();
         if *expected != self.origin {
@@ -153,7 +153,7 @@ impl Checkpoint {
 
 fn parse_size(line: &str) -> Option<TreeSize> {
     let size: u64 = line.parse().ok()?;
-    // Only the shortest form: no sign, no leading zeros.
+    // Accept only the canonical form: no sign, no leading zeros.
     (size <= TREE_SIZE_MAX && size.to_string() == line).then_some(TreeSize(size))
 }
 
@@ -171,7 +171,7 @@ impl SignedCheckpoint {
         Ok(Self { checkpoint: Checkpoint::parse_body(note.text())?, note })
     }
 
-    /// What it claims.
+    /// The checkpoint, without any verification.
     pub const fn unverified(&self) -> &Checkpoint {
         &self.checkpoint
     }
@@ -218,7 +218,7 @@ impl<'de> Deserialize<'de> for SignedCheckpoint {
     }
 }
 
-/// A checkpoint that its log signed.
+/// A checkpoint with a valid signature of its log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedCheckpoint {
     checkpoint: Checkpoint,
@@ -226,12 +226,12 @@ pub struct VerifiedCheckpoint {
 }
 
 impl VerifiedCheckpoint {
-    /// What the log promises.
+    /// The verified checkpoint.
     pub const fn checkpoint(&self) -> &Checkpoint {
         &self.checkpoint
     }
 
-    /// The trusted keys beside the log's that signed it.
+    /// The trusted keys other than the log's that signed the checkpoint.
     pub fn cosigners(&self) -> &[KeyName] {
         &self.cosigners
     }

@@ -1,4 +1,4 @@
-//! One event of the audit log, and its bytes.
+//! An audit event and its binary encoding.
 //!
 //! ```text
 //!   version         1   1
@@ -11,11 +11,11 @@
 //!   request        32   digest of the request
 //!   decision        1   0 allowed · 1 denied · 2 system
 //!   policy         32   hash of the policy that decided
-//!   result              varint length ≤ 16, text; empty is done
+//!   result              varint length ≤ 16, text; empty means success
 //! ```
 //!
-//! One event has one encoding, and only what is such an encoding is read. Events hold identities and digests and never
-//! content of records; order follows from the place in the log, not from the wall clock, which is there for people.
+//! Each event has exactly one encoding, and decoding accepts nothing else. Events contain identities and digests, never
+//! record contents. Their order is given by their position in the log; the wall clock time is only informational.
 
 mod text;
 
@@ -32,34 +32,34 @@ use crate::time::WallTime;
 const VERSION: u8 = 1;
 const WHAT: &str = "audit event";
 
-/// Longest encoding of an event: the texts at their longest, with two bytes of length each, three varints of ten bytes,
-/// two hashes, version and decision.
+/// The maximum length of an encoded event: four texts at their longest with two length bytes each, three varints of ten
+/// bytes, two hashes, the version and the decision.
 pub const EVENT_BYTES_MAX: usize =
     ACTOR_BYTES_MAX + ACTION_BYTES_MAX + OBJECT_BYTES_MAX + RESULT_BYTES_MAX + 4 * 2 + 3 * 10 + 2 * 32 + 2;
 
-/// Bytes that are no event.
+/// Why bytes are not a valid event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EventError {
-    /// Written by a release that knows more.
+    /// The event was written by a newer release.
     #[error("an audit event of unknown version {found}")]
     UnknownVersion {
-        /// Its version.
+        /// The version found.
         found: u8,
     },
-    /// Not of the format.
+    /// The encoding is malformed.
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// A text that no event has.
+    /// A text field is invalid.
     #[error(transparent)]
     Text(#[from] TextRefused),
 }
 
-/// The place of an entry in the replicated log.
+/// The index of an entry in the replicated log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EntryIndex(pub u64);
 
-/// How it was decided.
+/// The authorisation decision for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Decision {
@@ -67,7 +67,7 @@ pub enum Decision {
     Allowed,
     /// Policy forbade it, or did not allow it.
     Denied,
-    /// Nobody asked: the system acted by itself.
+    /// There was no request: the system acted on its own.
     System,
 }
 
@@ -93,30 +93,30 @@ impl Decision {
 /// One event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditEvent {
-    /// The entry of the replicated log that led to it.
+    /// The entry of the replicated log that caused the event.
     pub index: EntryIndex,
-    /// Cluster time that had accrued, in milliseconds.
+    /// The cluster time, in milliseconds.
     pub accrued_ms: u64,
     /// The leader's wall clock.
     pub wall: WallTime,
-    /// Who asked.
+    /// The requester.
     pub actor: Actor,
-    /// For what.
+    /// The requested action.
     pub action: ActionName,
-    /// Of what.
+    /// The object of the action.
     pub object: ObjectName,
-    /// The request, by its digest.
+    /// The digest of the request.
     pub request: RequestDigest,
-    /// How it was decided.
+    /// The authorisation decision.
     pub decision: Decision,
-    /// By which policy.
+    /// The hash of the policy that decided.
     pub policy: PolicyHash,
-    /// What became of it.
+    /// The outcome of the request.
     pub result: ResultCode,
 }
 
 impl AuditEvent {
-    /// The bytes of the event: what the log's leaf is the hash of.
+    /// Encodes the event. The log's leaf is the hash of these bytes.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(EVENT_BYTES_MAX);
         out.push(VERSION);
@@ -156,19 +156,19 @@ impl AuditEvent {
         Ok(event)
     }
 
-    /// The hash by which the log knows the event.
+    /// The event's leaf hash in the log.
     pub fn leaf_hash(&self) -> TreeHash {
         leaf_hash(&self.encode())
     }
 }
 
-/// A text behind its length.
+/// Reads a length-prefixed text.
 fn text<'a>(reader: &mut Reader<'a>, bytes_max: usize) -> Result<&'a str, Malformed> {
     let len = reader.bounded(bytes_max as u64)?;
     str::from_utf8(reader.take(len)?).map_err(|_| reader.malformed())
 }
 
-/// For people and programs that read; the order of the fields is part of the export's format.
+/// The readable form. The order of the fields is part of the export format.
 impl Serialize for AuditEvent {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut fields = serializer.serialize_struct("AuditEvent", 10)?;

@@ -1,7 +1,9 @@
-//! The proof of one event: a document that shows, with nothing else than keys, that an event is in a log.
+//! The proof of one event: a document that shows that an event is in a log, and can be verified with only the public
+//! keys.
 //!
-//! It holds the event, its place, the path to a root, and a checkpoint with that root. Like a line of an export it has
-//! one form and is one line of text. It says nothing of other events, nor that the log did not fork since.
+//! It contains the event, its index, an inclusion path, and a checkpoint with the path's root. Like an export line, it
+//! is a single line of text with one canonical form. It proves nothing about other events, nor that the log has not
+//! forked since.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,28 +16,28 @@ use super::proof::{HashSource, PATH_LEN_MAX, ProofError, ProofRefuted, prove_inc
 use crate::codec::Hex;
 use crate::id::TreeHash;
 
-/// Longest document: a note whose every other byte is written as two, a path, and an event twice.
+/// The maximum size of a proof: a note that JSON escaping has doubled, a path, and an event in two forms.
 pub const PROOF_BYTES_MAX: usize = 2 * NOTE_BYTES_MAX + 16 * 1024;
 
 const SCHEMA: &str = "strongroom.audit-proof";
 const SCHEMA_VERSION: u32 = 1;
 
-/// A document that is no proof, or proves nothing.
+/// Why a proof can't be parsed or verified.
 #[derive(Debug, thiserror::Error)]
 pub enum EventProofError {
-    /// Longer than any.
+    /// The document exceeds [`PROOF_BYTES_MAX`].
     #[error("the proof is {bytes} bytes; the limit is {PROOF_BYTES_MAX}")]
     TooLong {
         /// Its length.
         bytes: usize,
     },
-    /// Not of the format.
+    /// The document is not JSON of the expected shape.
     #[error("not a proof of an audit event")]
     Json {
-        /// Where it departs from it.
+        /// The parser's error.
         source: serde_json::Error,
     },
-    /// Of another schema, or of a version of it that this release does not know.
+    /// The schema or its version is unknown to this release.
     #[error("unsupported proof: schema {schema}, version {version}")]
     UnknownSchema {
         /// The schema.
@@ -43,30 +45,30 @@ pub enum EventProofError {
         /// Its version.
         version: u32,
     },
-    /// The bytes of the event are none.
+    /// The event's bytes can't be decoded.
     #[error("the event can't be read")]
     Event {
-        /// Why.
+        /// The cause.
         source: EventError,
     },
-    /// Not what such a proof is written as; its readable fields may differ from the event's bytes.
+    /// The document is not in canonical form. Its readable fields may differ from the event's bytes.
     #[error("the proof is not in canonical form: a readable field or the formatting was changed")]
     Form,
-    /// The checkpoint can't be believed.
+    /// The checkpoint fails verification.
     #[error("the checkpoint of the proof does not verify")]
     Checkpoint {
-        /// Why.
+        /// The cause.
         source: CheckpointError,
     },
     /// The path does not lead from the event to the checkpoint.
     #[error("the proof does not show that the event is in the log")]
     Path {
-        /// Why.
+        /// The cause.
         source: ProofRefuted,
     },
 }
 
-/// A proof as it came: nothing of it is checked but its form.
+/// An unverified proof. Only its form has been checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventProof {
     leaf: LeafIndex,
@@ -75,14 +77,14 @@ pub struct EventProof {
     checkpoint: SignedCheckpoint,
 }
 
-/// An event that is in a log.
+/// An event whose inclusion in a log has been verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProvenEvent {
     /// The event.
     pub event: AuditEvent,
-    /// Its place.
+    /// The event's index in the log.
     pub leaf: LeafIndex,
-    /// The checkpoint that promises it.
+    /// The checkpoint that covers the event.
     pub checkpoint: VerifiedCheckpoint,
 }
 
@@ -92,7 +94,7 @@ struct Document {
     schema_version: u32,
     leaf: LeafIndex,
     bytes: Hex,
-    /// What the bytes say: written from them, and never read.
+    /// The readable form of `bytes`. It is derived from them, and never parsed.
     #[serde(skip_deserializing)]
     event: Option<AuditEvent>,
     path: Vec<TreeHash>,
@@ -100,7 +102,7 @@ struct Document {
 }
 
 impl EventProof {
-    /// A proof from the hashes that a store keeps. The event is the one at `leaf`; [`Self::verify`] would tell.
+    /// Builds a proof from a store's hashes. `event` must be the event at `leaf`, or [`Self::verify`] fails.
     pub fn prove<S: HashSource>(
         source: &S,
         leaf: LeafIndex,
@@ -111,7 +113,7 @@ impl EventProof {
         Ok(Self { leaf, event, path, checkpoint })
     }
 
-    /// A proof whose path was found otherwise.
+    /// Builds a proof from an existing path.
     pub(super) const fn of(
         leaf: LeafIndex,
         event: AuditEvent,

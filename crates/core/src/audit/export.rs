@@ -1,23 +1,22 @@
-//! The export of a whole log: lines of text that are checked with nothing but keys.
+//! The export of a whole log: lines of text that can be verified with only the public keys.
 //!
 //! ```text
 //!   {"line":"header", …}          schema, origin, public keys
 //!   {"line":"event", …}           one for each event, in order, from the first
-//!   {"line":"checkpoint", …}      a signed note, behind as many events as it promises
+//!   {"line":"checkpoint", …}      a signed note, directly after the events that it covers
 //!   …
-//!   {"line":"checkpoint", …}      the last event has a checkpoint behind it
+//!   {"line":"checkpoint", …}      a checkpoint follows the last event
 //!   {"line":"end", …}             counts, and the SHA-256 of all lines before
 //! ```
 //!
-//! A checkpoint stands where it was true, so that one pass in the memory of a [`super::Frontier`] checks any number of
-//! them, and so that what was changed is known to lie between two checkpoints. Each line has one form: what is read is
-//! written again and must be the same bytes, line feed included. Readable fields are thereby those of the event's bytes,
-//! or the line is refused.
+//! Each checkpoint directly follows the events that it covers. A single pass with the memory of a [`super::Frontier`]
+//! can therefore verify any number of them, and a modification can be located between two checkpoints. Each line has
+//! one canonical form: a parsed line is serialised again and must give the same bytes, including the line feed. This
+//! also ensures that the readable fields match the event's bytes.
 //!
-//! What follows from what: an event is the log's if the checkpoint behind it is; a checkpoint is the log's if a trusted
-//! key signed it. The end line is signed by nobody. It tells a copy that broke off or lost a byte that no signature
-//! covers; whoever makes an export can still leave out the newest events with their checkpoints, and only who holds a
-//! later checkpoint sees that.
+//! An event is authentic if the checkpoint after it is, and a checkpoint is authentic if a trusted key signed it. The
+//! end line is unsigned. It detects truncation, and damage to bytes that no signature covers. The exporter can still
+//! omit the newest events along with their checkpoints, and only a reader with a later checkpoint can detect that.
 
 mod line;
 mod lines;

@@ -1,8 +1,8 @@
-//! Who signs checkpoints: names, keys and signatures of C2SP signed notes, and the set of keys that somebody trusts.
+//! Names, keys and signatures of C2SP signed notes, and the set of keys that a reader trusts.
 //!
-//! A key is known by its name and by four bytes over name, kind and public key; these bytes find a key and prove nothing.
-//! A log's key is named after the log's origin, and only such a key makes a checkpoint: all other trusted keys are
-//! cosigners, whose word counts beside the log's and never in its place.
+//! A key is identified by its name and a four-byte hash of its name, kind and public key. That id is only for lookup
+//! and proves nothing. A log's key is named after the log's origin, and only that key can sign a checkpoint. All other
+//! trusted keys are cosigners, whose signatures supplement the log's but never replace it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,34 +16,34 @@ use crate::digest::Profile;
 use crate::merkle::sha256;
 use crate::seal::VerifyingKey;
 
-/// Most bytes of a name: what cosigners can put before a single byte of length.
+/// The maximum length of a name, so that cosigners can encode its length in one byte.
 const NAME_BYTES_MAX: usize = 255;
 const PUBLIC_KEY_LEN: usize = 32;
 
-/// Text that is no name or key of a signed note, or keys that can't be told apart.
+/// Why a key name, a verifier key or a set of keys is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyFault {
-    /// Not a name.
+    /// The name is invalid.
     #[error("a key's name has 1 to {NAME_BYTES_MAX} bytes, without spaces, plus signs and control characters")]
     Name,
-    /// Not of the form of a verifier key.
+    /// The verifier key is malformed.
     #[error("a verifier key must be NAME+ID+BASE64, with an Ed25519 key after the key type")]
     Form,
-    /// The id is not that of the name and key.
+    /// The id does not match the name and key.
     #[error("the id of the verifier key does not match its name and key")]
     Id,
-    /// Two trusted keys have one name and one id.
+    /// Two different trusted keys have the same name and id.
     #[error("two trusted keys have the same name and the same id")]
     Ambiguous,
 }
 
-/// The name of a key, and the origin of a log: a URL without its scheme is usual.
+/// The name of a key, or the origin of a log. It is usually a URL without its scheme.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct KeyName(String);
 
 impl KeyName {
-    /// A name of these characters.
+    /// Validates a name.
     pub fn new(name: &str) -> Result<Self, KeyFault> {
         let is_allowed = |c: char| !c.is_whitespace() && !c.is_control() && c != '+';
         let is_name = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_allowed);
@@ -68,11 +68,11 @@ impl<'de> Deserialize<'de> for KeyName {
     }
 }
 
-/// The first bytes of a hash over a key: finds the key that made a signature.
+/// The first bytes of a key's hash, used to look up the key that made a signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NoteKeyId(pub [u8; 4]);
 
-/// What a key signs; the byte before it in its text.
+/// The kind of signature that a key makes. It is the first byte of the encoded key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SignatureKind {
     /// The text of the note: `signed-note`, 01.
@@ -90,7 +90,7 @@ impl SignatureKind {
     }
 }
 
-/// The public half of a key, with its name.
+/// A public key with its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifierKey {
     name: KeyName,
@@ -108,18 +108,18 @@ impl VerifierKey {
         &self.name
     }
 
-    /// What it signs.
+    /// The kind of signature that the key makes.
     pub const fn kind(&self) -> SignatureKind {
         self.kind
     }
 
-    /// Its short name: the start of `SHA-256(name ‖ 0A ‖ kind ‖ public key)`.
+    /// The key's id: the first four bytes of `SHA-256(name ‖ 0A ‖ kind ‖ public key)`.
     pub fn id(&self) -> NoteKeyId {
         let [a, b, c, d, ..] = sha256(&[self.name.0.as_bytes(), b"\n", &[self.kind.byte()], self.key.as_bytes()]);
         NoteKeyId([a, b, c, d])
     }
 
-    /// Whether this key made the signature over the text of a note. The signature's name and id are not looked at.
+    /// Whether this key made the signature over a note's text. The signature's name and id are ignored.
     pub fn verifies(&self, text: &str, signature: &NoteSignature) -> bool {
         match self.kind {
             SignatureKind::Note => self.key.verifies(text.as_bytes(), &signature.bytes),
@@ -175,23 +175,23 @@ impl<'de> Deserialize<'de> for VerifierKey {
     }
 }
 
-/// What a cosigner signs.
+/// The message that a cosigner signs.
 pub(super) fn cosigned(seconds: u64, text: &str) -> String {
     format!("cosignature/v1\ntime {seconds}\n{text}")
 }
 
-/// A signature that claims to be of a trusted key and is not.
+/// An invalid signature that is attributed to a trusted key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Forged(pub(super) KeyName);
 
-/// The keys that somebody trusts: those of logs, and those of cosigners.
+/// The keys that a reader trusts, of both logs and cosigners.
 #[derive(Clone, Debug, Default)]
 pub struct TrustedKeys {
     keys: BTreeMap<(KeyName, NoteKeyId), VerifierKey>,
 }
 
 impl TrustedKeys {
-    /// A set of keys. One that is there twice counts once.
+    /// Creates a set of keys, ignoring duplicates.
     pub fn new(keys: impl IntoIterator<Item = VerifierKey>) -> Result<Self, KeyFault> {
         let mut trusted = Self::default();
         for key in keys {
@@ -203,8 +203,8 @@ impl TrustedKeys {
         Ok(trusted)
     }
 
-    /// The trusted keys that signed a note, in the note's order. Signatures of unknown keys are passed over, and one that
-    /// a trusted key should have made and did not spoils the note.
+    /// The trusted keys that signed a note, in the note's order. Signatures of unknown keys are ignored. An invalid
+    /// signature attributed to a trusted key fails the whole note.
     pub(super) fn signers(&self, note: &SignedNote) -> Result<Vec<&VerifierKey>, Forged> {
         let mut signers = Vec::new();
         for signature in note.signatures() {

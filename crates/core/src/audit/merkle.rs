@@ -1,12 +1,13 @@
-//! The tree over the events: its hashes, and the frontier from which it grows.
+//! The Merkle tree over the events: its hash functions, and the frontier for appending to it.
 //!
-//! RFC 9162 §2.1.1: a leaf is `SHA-256(00 ‖ event)`, a node `SHA-256(01 ‖ left ‖ right)`, the left subtree is the largest
-//! power of two that leaves something for the right one, and nothing at all hashes to `SHA-256("")`.
+//! As in RFC 9162 §2.1.1, a leaf is `SHA-256(00 ‖ event)`, a node is `SHA-256(01 ‖ left ‖ right)`, the left subtree's
+//! size is the largest power of two below the tree's size, and the empty tree hashes to `SHA-256("")`.
 //!
-//! A frontier keeps the full subtrees that a size decomposes into, largest first, and so as many hashes as its size has
-//! bits set. That is enough to append and to know the root; it proves nothing by itself. For proofs the store keeps rows
-//! of hashes, which C2SP `tlog-tiles` cuts into tiles of 256: row 0 has the leaf hashes, row L the hashes of full
-//! subtrees of 256^L leaves. What an append completes in the rows above 0 is told once, by that append.
+//! A frontier holds the roots of the full subtrees into which the tree decomposes, largest first: one hash for each bit
+//! set in the size. That is enough to append and to compute the root, but proves nothing by itself. For proofs, the
+//! store keeps rows of hashes, which C2SP `tlog-tiles` divides into tiles of 256. Row 0 has the leaf hashes, and row L
+//! the hashes of full subtrees of 256^L leaves. Each hash above row 0 is returned once, by the append that completes
+//! it.
 //!
 //! ```text
 //!   version   1   1
@@ -22,8 +23,8 @@ use crate::codec::{Malformed, Reader};
 use crate::id::TreeHash;
 use crate::merkle::sha256;
 
-/// Most leaves of a log. Twice as many still fit 64 bits, so no position that is derived from a size overflows, and
-/// readers that count with a sign read every size.
+/// The maximum number of leaves. Twice as many still fit in 64 bits, so no position derived from a size overflows, and
+/// readers that use signed integers can represent every size.
 pub const TREE_SIZE_MAX: u64 = i64::MAX.cast_unsigned();
 
 /// How many levels of the tree lie between two rows of hashes: tiles are 2^8 = 256 hashes wide.
@@ -32,12 +33,12 @@ pub(super) const TILE_HEIGHT: u32 = 8;
 const FRONTIER_VERSION: u8 = 1;
 const WHAT: &str = "frontier of an audit log";
 
-/// The place of an event in the audit log, from 0.
+/// The index of an event in the audit log, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct LeafIndex(pub u64);
 
-/// How many events a log had.
+/// The number of events in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TreeSize(pub u64);
@@ -54,51 +55,51 @@ impl fmt::Display for TreeSize {
     }
 }
 
-/// A log at one time: all that a checkpoint promises.
+/// The size and root of a log at one point in time, which is what a checkpoint states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct TreeHead {
-    /// Its events.
+    /// The number of events.
     pub size: TreeSize,
-    /// The root over them.
+    /// The Merkle root of the events.
     pub root: TreeHash,
 }
 
-/// The place of one hash in the rows that a store keeps.
+/// The position of one hash in the rows that a store keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TileCoordinate {
-    /// The row: its hashes stand for 256^level leaves each. At most 7.
+    /// The row, at most 7. Each of its hashes covers 256^level leaves.
     pub level: u8,
-    /// The place in the row: the hash is over the leaves from `index` · 256^level on.
+    /// The index in the row. The hash covers the leaves starting at `index` · 256^level.
     pub index: u64,
 }
 
 impl TileCoordinate {
-    /// The place of a leaf's own hash.
+    /// The position of a leaf's own hash.
     pub const fn leaf(leaf: LeafIndex) -> Self {
         Self { level: 0, index: leaf.0 }
     }
 
-    /// The tile of the row that the hash lies in, as C2SP `tlog-tiles` counts them.
+    /// The number of the tile that contains the hash, as C2SP `tlog-tiles` counts them.
     pub const fn tile(self) -> u64 {
         self.index >> TILE_HEIGHT
     }
 
-    /// The place of the hash within its tile.
+    /// The index of the hash within its tile.
     pub const fn place_in_tile(self) -> u8 {
         self.index.to_le_bytes()[0]
     }
 }
 
-/// What an append did.
+/// The result of an append.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Appended {
-    /// Where the leaf is.
+    /// The index of the new leaf.
     pub leaf: LeafIndex,
-    /// The hashes that now stand for good in the rows above the leaves, from the lowest row up. Mostly none, at most 7.
+    /// The hashes above the leaves that this append made final, lowest row first. Usually none, and at most 7.
     pub complete: Vec<(TileCoordinate, TreeHash)>,
 }
 
-/// A log has [`TREE_SIZE_MAX`] leaves and takes no more.
+/// The log already has [`TREE_SIZE_MAX`] leaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the audit log is full")]
 pub struct LogFull;
@@ -108,7 +109,7 @@ pub fn leaf_hash(bytes: &[u8]) -> TreeHash {
     TreeHash(sha256(&[&[0], bytes]))
 }
 
-/// The hash of two subtrees that lie side by side.
+/// The hash of a node, from those of its two subtrees.
 pub fn node_hash(left: &TreeHash, right: &TreeHash) -> TreeHash {
     TreeHash(sha256(&[&[1], &left.0, &right.0]))
 }
@@ -118,7 +119,7 @@ pub fn empty_root() -> TreeHash {
     TreeHash(sha256(&[]))
 }
 
-/// The growing edge of a log.
+/// The right edge of a log's tree, which is enough to append to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Frontier {
     size: u64,
@@ -136,7 +137,7 @@ impl Frontier {
         TreeSize(self.size)
     }
 
-    /// Appends a leaf: two hashes on the average, 63 at the most.
+    /// Appends a leaf. This costs two hashes on average, and at most 63.
     pub fn append(&mut self, leaf: TreeHash) -> Result<Appended, LogFull> {
         if self.size >= TREE_SIZE_MAX {
             return Err(LogFull);
@@ -168,7 +169,7 @@ impl Frontier {
         TreeHead { size: self.size(), root: self.root() }
     }
 
-    /// The bytes to keep.
+    /// Encodes the frontier for storage.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(9 + self.subtrees.len() * TreeHash::LEN);
         out.push(FRONTIER_VERSION);
@@ -177,7 +178,7 @@ impl Frontier {
         out
     }
 
-    /// Reads what [`Frontier::encode`] wrote. Whether the hashes are true can't be seen from them.
+    /// Decodes the output of [`Frontier::encode`]. The hashes themselves can't be validated.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(bytes, WHAT);
         let (version, size) = (reader.u8()?, reader.u64()?);

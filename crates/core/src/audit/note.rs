@@ -6,43 +6,42 @@
 //!   — NAME BASE64(key id 4 ‖ signature)          one line or more
 //! ```
 //!
-//! A note that was read is written to the same bytes. Whether its signatures are good is not known here: see
-//! [`super::keys::TrustedKeys`]. Signatures of unknown keys are carried along, so that a cosigner who is known elsewhere
-//! is not lost.
+//! A parsed note serialises to the same bytes. Signatures are not verified here: see [`super::keys::TrustedKeys`].
+//! Signatures of unknown keys are preserved, because another reader may know the cosigner.
 
 use std::fmt;
 
 use super::base64;
 use super::keys::{KeyName, NoteKeyId};
 
-/// Longest note: sixteen signatures of the longest kind that C2SP foresees (5 kB each in base64 and some), which
-/// verifiers must take, do not fit much less.
+/// The maximum size of a note. Verifiers must accept sixteen signatures of the longest kind that C2SP anticipates
+/// (about 5 kB each, plus base64 overhead), so it can't be much lower.
 pub const NOTE_BYTES_MAX: usize = 128 * 1024;
 
-/// Most signatures: twice what C2SP wants verifiers to take.
+/// The maximum number of signatures: twice the number that C2SP requires verifiers to accept.
 pub const SIGNATURES_MAX: usize = 32;
 
 const SIGNATURE_START: &str = "\u{2014} ";
 
-/// Text that is no signed note.
+/// Why text is not a valid signed note.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoteError {
-    /// Too long to be one.
+    /// The note exceeds [`NOTE_BYTES_MAX`].
     #[error("the signed note is {bytes} bytes; the limit is {NOTE_BYTES_MAX}")]
     TooLong {
         /// Its length.
         bytes: usize,
     },
-    /// No text, no empty line behind it, no signature, or control characters.
+    /// The text, the empty line after it or the signatures are missing, or there are control characters.
     #[error("not a signed note")]
     Form,
     /// A signature that can't be read.
     #[error("signature {number} of the note is malformed")]
     Signature {
-        /// Which, from 1.
+        /// The signature's number, from 1.
         number: usize,
     },
-    /// More signatures than are taken.
+    /// There are more than [`SIGNATURES_MAX`] signatures.
     #[error("more than {SIGNATURES_MAX} signatures on a note")]
     TooMany,
     /// One key signed twice.
@@ -50,14 +49,14 @@ pub enum NoteError {
     SignedTwice,
 }
 
-/// One line of signature.
+/// One signature line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoteSignature {
     /// The name of the key.
     pub name: KeyName,
-    /// Its id.
+    /// The id of the key.
     pub id: NoteKeyId,
-    /// The signature; what it consists of depends on the kind of the key.
+    /// The signature. Its format depends on the kind of key.
     pub bytes: Vec<u8>,
 }
 
@@ -108,12 +107,12 @@ impl SignedNote {
         Ok(())
     }
 
-    /// Reads a note, and nothing else.
+    /// Parses a note. No other text may surround it.
     pub fn parse(note: &str) -> Result<Self, NoteError> {
         if note.len() > NOTE_BYTES_MAX {
             return Err(NoteError::TooLong { bytes: note.len() });
         }
-        // The line feed of the text's last line belongs to the text, that of the empty line to nothing.
+        // The first line feed ends the text's last line and is part of the text. The second is the separator.
         let at = note.rfind("\n\n").ok_or(NoteError::Form)?;
         let (text, rest) = note.split_at_checked(at + 1).ok_or(NoteError::Form)?;
         let lines = rest.strip_prefix('\n').and_then(|rest| rest.strip_suffix('\n')).ok_or(NoteError::Form)?;
@@ -127,7 +126,7 @@ impl SignedNote {
         Ok(note)
     }
 
-    /// What is signed: all lines before the empty one, each with its line feed.
+    /// The signed text: all lines before the separator, each with its line feed.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -149,7 +148,7 @@ impl fmt::Display for SignedNote {
     }
 }
 
-/// Whether this can be the text of a note: whole lines, and no control characters between them.
+/// Whether `text` is valid in a note: it ends with a line feed, and has no other control characters.
 fn is_text(text: &str) -> bool {
     text.ends_with('\n') && text.bytes().all(|byte| byte >= b' ' || byte == b'\n')
 }

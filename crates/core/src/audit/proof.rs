@@ -1,30 +1,30 @@
-//! Proofs over the tree: that an event is in a log, and that a log only grew.
+//! Inclusion proofs (an event is in a log) and consistency proofs (a log was only appended to).
 //!
-//! The paths are those of RFC 9162 §2.1.3 and §2.1.4. They are made from the rows of hashes that a store keeps, and
-//! checked with nothing but the path and the heads. A proof reads from at most two tiles of each row, and no hash twice.
-//! Whoever checks a path believes none of it: any path is refused or true, and none takes more steps than it is long.
+//! The paths follow RFC 9162 §2.1.3 and §2.1.4. They are built from the rows of hashes that a store keeps, and verified
+//! with only the path and the tree heads. A proof reads at most two tiles of each row, and no hash twice. Verification
+//! treats a path as untrusted input: it accepts only a correct path, and takes no more steps than the path has hashes.
 
 use super::merkle::{
     LeafIndex, LogFull, TILE_HEIGHT, TREE_SIZE_MAX, TileCoordinate, TreeHead, TreeSize, empty_root, node_hash,
 };
 use crate::id::TreeHash;
 
-/// Most hashes in a path: a tree of 2^63 leaves has 63 levels, and the path from one head to another one hash more.
+/// The maximum length of a path. A tree of 2^63 leaves has 63 levels, and a consistency path has one more hash.
 pub const PATH_LEN_MAX: usize = 64;
 
-/// Where hashes are kept.
+/// A store of tree hashes.
 pub trait HashSource {
-    /// Why a hash can't be had.
+    /// Why a hash can't be read.
     type Error: std::error::Error + 'static;
 
-    /// The hash at a place in the rows: a leaf's hash, or one that an append told to be complete.
+    /// The hash at a position in the rows: a leaf hash, or one that an append returned as complete.
     fn node(&self, at: TileCoordinate) -> Result<TreeHash, Self::Error>;
 }
 
-/// A proof could not be made.
+/// A proof could not be built.
 #[derive(Debug, thiserror::Error)]
 pub enum ProofError<E: std::error::Error + 'static> {
-    /// The log does not have what is to be proven, or is not as large.
+    /// The requested leaf or older size is beyond the log, or the log's size is too large.
     #[error("no proof for {asked} in an audit log of {size} events")]
     OutOfRange {
         /// The leaf, or the older size.
@@ -35,12 +35,12 @@ pub enum ProofError<E: std::error::Error + 'static> {
     /// A hash could not be read.
     #[error("a hash of the audit log can't be read")]
     Unreadable {
-        /// Why.
+        /// The cause.
         source: E,
     },
 }
 
-/// A path that proves nothing.
+/// Why a path fails verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProofRefuted {
     /// The leaf lies beyond the log, or the older log is larger than the newer one.
@@ -54,14 +54,14 @@ pub enum ProofRefuted {
     /// The path has too many or too few hashes.
     #[error("a path of {found} hashes does not fit the size of the audit log")]
     PathLength {
-        /// Its hashes.
+        /// The number of hashes in the path.
         found: usize,
     },
-    /// The path does not lead to the root. Where the older log is one full subtree, whose root the path begins with,
+    /// The path does not lead to the root. If the older log is one full subtree, the path starts from its root, so
     /// either root may be the wrong one.
     #[error("the path does not lead to the root of the audit log")]
     RootDiffers,
-    /// The path does not begin at the older root: the newer log is no extension of it.
+    /// The path does not yield the older root, so the newer log does not extend the older one.
     #[error("the newer audit log does not extend the older one")]
     OldRootDiffers,
 }
@@ -91,11 +91,11 @@ pub fn prove_inclusion<S: HashSource>(
     Ok(path)
 }
 
-/// Finds the path of one leaf while a log is read from its first event: no row of hashes has to be kept.
+/// Computes the inclusion path of one leaf while the log is read sequentially, without stored rows of hashes.
 pub(super) struct PathFinder {
     leaf: LeafIndex,
     size: u64,
-    /// The full subtrees, largest first, and which of them has the leaf below it.
+    /// The full subtrees, largest first, each with a flag for whether it contains the leaf.
     subtrees: Vec<(TreeHash, bool)>,
     path: Vec<TreeHash>,
 }
@@ -121,7 +121,7 @@ impl PathFinder {
         Ok(())
     }
 
-    /// The path from the leaf up to the root of all that was read; nothing if the leaf was not among it.
+    /// The path from the leaf to the root of all appended leaves; `None` if the leaf was not among them.
     pub(super) fn finish(mut self) -> Option<Vec<TreeHash>> {
         let mut right = self.subtrees.pop()?;
         while let Some(left) = self.subtrees.pop() {
@@ -164,7 +164,7 @@ pub fn prove_consistency<S: HashSource>(
             begin = middle;
         }
     }
-    // With nothing to the left, the last subtree is the older log, whose root the other side has.
+    // If the last subtree starts at 0, it is the older log itself, and the verifier already has its root.
     if begin > 0 {
         path.push(range(source, begin, end)?);
     }
@@ -186,7 +186,7 @@ const fn left_len(len: u64) -> u64 {
     1 << (len - 1).ilog2()
 }
 
-/// The hash over a run of leaves that is a subtree: it is not empty, and begins where a tree of its size may.
+/// The hash of the subtree with the leaves `begin..end`. The range must be non-empty and aligned for its size.
 fn range<S: HashSource>(source: &S, begin: u64, end: u64) -> Result<TreeHash, ProofError<S::Error>> {
     let len = end - begin;
     if len.is_power_of_two() {
@@ -197,7 +197,7 @@ fn range<S: HashSource>(source: &S, begin: u64, end: u64) -> Result<TreeHash, Pr
     Ok(node_hash(&range(source, begin, middle)?, &range(source, middle, end)?))
 }
 
-/// The hash of the full subtree of 2^height leaves at a place among those of its height.
+/// The hash of the full subtree of 2^height leaves that has this `index` among the subtrees of its height.
 fn full<S: HashSource>(source: &S, height: u32, index: u64) -> Result<TreeHash, S::Error> {
     match u8::try_from(height / TILE_HEIGHT) {
         Ok(level) if height.is_multiple_of(TILE_HEIGHT) => source.node(TileCoordinate { level, index }),
@@ -248,7 +248,8 @@ pub fn verify_consistency(old: &TreeHead, new: &TreeHead, path: &[TreeHash]) -> 
     }
     let mut steps = Steps { at: old.size.0 - 1, last: new.size.0 - 1 };
     steps.skip(steps.at.trailing_ones());
-    // An older log that is one full subtree is where the path begins; else the path names the subtree.
+    // If the older log is one full subtree, start from its root. Otherwise the path's first hash is the starting
+    // subtree.
     let (mut old_hash, rest) = match (old.size.0.is_power_of_two(), path.split_first()) {
         (true, _) => (old.root, path),
         (false, Some((first, rest))) => (*first, rest),
@@ -272,13 +273,13 @@ pub fn verify_consistency(old: &TreeHead, new: &TreeHead, path: &[TreeHash]) -> 
     }
 }
 
-/// On which side of the path its next hash lies.
+/// The side on which the path's next sibling lies.
 enum Side {
     Left,
     Right,
 }
 
-/// The way from a subtree to the root: its place at the present level, and the last place there.
+/// The walk from a subtree to the root: the subtree's index at the current level, and the last index at that level.
 struct Steps {
     at: u64,
     last: u64,
@@ -290,7 +291,8 @@ impl Steps {
         self.last >>= levels;
     }
 
-    /// One step up, if there is one; a subtree at the edge without a sibling is passed up until it has one on its left.
+    /// Moves up one step; `None` at the root. A subtree at the right edge without a sibling rises until it has a left
+    /// one.
     const fn up(&mut self) -> Option<Side> {
         if self.last == 0 {
             return None;

@@ -1,8 +1,8 @@
-//! Signing checkpoints: as the log, and as one who watches it.
+//! Signs checkpoints, as the log or as a witness.
 //!
-//! Both sign what they are handed. That a checkpoint follows all that was signed before is checked by whoever hands it
-//! over, and what was signed is kept durably before it is shown to anybody: two checkpoints that contradict each other
-//! can't be taken back. Seeds come from the caller, and a key signs nothing else than notes.
+//! Both signers sign whatever they are given. The caller must check that a checkpoint extends all those signed before,
+//! and must store it durably before publishing it, because two contradictory checkpoints can't be withdrawn. Seeds come
+//! from the caller, and a key signs only notes.
 
 use super::keys::{KeyName, SignatureKind, VerifierKey, cosigned};
 use super::note::NoteSignature;
@@ -16,14 +16,14 @@ pub struct LogSigner {
 }
 
 impl LogSigner {
-    /// The Ed25519 key that belongs to 32 random bytes, for the log of this origin.
+    /// Derives the Ed25519 key of the log `origin` from 32 random bytes.
     pub fn from_seed(origin: KeyName, seed: &[u8; 32]) -> Result<Self, SealError> {
         let pair = SigningKey::from_seed(Profile::Blake3, seed)?;
         let key = VerifierKey::new(origin, SignatureKind::Note, pair.verifying_key().clone());
         Ok(Self { pair, key })
     }
 
-    /// The public half.
+    /// The public key.
     pub const fn verifier_key(&self) -> &VerifierKey {
         &self.key
     }
@@ -35,22 +35,22 @@ impl LogSigner {
     }
 }
 
-/// Says that it saw a checkpoint, and that it extends all that it saw of the log before. Checking that is the caller's
-/// part, and so is keeping the checkpoint durably before the signature is given away.
+/// A witness, whose signature states that it saw a checkpoint that extends all it saw of the log before. The caller
+/// must check that, and must store the checkpoint durably before releasing the signature.
 pub struct Cosigner {
     pair: SigningKey,
     key: VerifierKey,
 }
 
 impl Cosigner {
-    /// The Ed25519 key that belongs to 32 random bytes. It may sign nothing else.
+    /// Derives an Ed25519 key from 32 random bytes. The key must not be used for anything else.
     pub fn from_seed(name: KeyName, seed: &[u8; 32]) -> Result<Self, SealError> {
         let pair = SigningKey::from_seed(Profile::Blake3, seed)?;
         let key = VerifierKey::new(name, SignatureKind::Cosignature, pair.verifying_key().clone());
         Ok(Self { pair, key })
     }
 
-    /// The public half.
+    /// The public key.
     pub const fn verifier_key(&self) -> &VerifierKey {
         &self.key
     }

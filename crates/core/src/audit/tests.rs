@@ -1,4 +1,4 @@
-//! `docs/spec/audit-log.md` against the code: its examples are what the code writes, and a verifier takes them.
+//! Checks that the examples in `docs/spec/audit-log.md` match the code's output and pass verification.
 
 use super::checkpoint::tests::signed;
 use super::event::tests::event;
@@ -10,7 +10,7 @@ use super::merkle::tests::Rows;
 
 const PAGE: &str = include_str!("../../../../docs/spec/audit-log.md");
 
-/// The examples of the page: a log of three events, with checkpoints behind the second and the third.
+/// The specification's examples: a log of three events, with checkpoints after the second and the third.
 struct Examples {
     event: String,
     leaf: String,
@@ -43,14 +43,14 @@ fn examples() -> Examples {
     }
 }
 
-/// The block of the page with this name.
+/// The specification's code block with this name.
 fn block(name: &str) -> &'static str {
     let (_, rest) = PAGE.split_once(&format!("```vector {name}\n")).unwrap();
     rest.split_once("```\n").unwrap().0
 }
 
 #[test]
-fn the_examples_of_the_page_are_what_the_code_writes() {
+fn the_specification_examples_match_the_output() {
     let examples = examples();
     assert_eq!(block("audit-event").split_whitespace().collect::<String>(), examples.event);
     assert!(PAGE.contains(&format!("`{}`", examples.leaf)));
@@ -63,7 +63,7 @@ fn the_examples_of_the_page_are_what_the_code_writes() {
 }
 
 #[test]
-fn the_examples_of_the_page_verify() {
+fn the_specification_examples_verify() {
     let report = verify_export(ExportLines::new(block("audit-export").as_bytes()), &trusted(), None).unwrap();
     assert_eq!((report.head.size.0, report.checkpoints), (3, 2));
     let proven = EventProof::parse(block("audit-proof")).unwrap().verify(&trusted()).unwrap();

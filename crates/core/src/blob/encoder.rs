@@ -1,4 +1,4 @@
-//! Turns content into the objects of a blob, whole or piece by piece.
+//! Encodes content as the objects of a blob, in one call or as a stream.
 
 use std::borrow::Cow;
 use std::mem;
@@ -16,13 +16,13 @@ use crate::limits::{BLOB_WHOLE_BYTES_MAX, CHUNK_BYTES_MAX, OBJECT_BYTES_MAX};
 pub struct BlobObject<'a> {
     /// Its id.
     pub id: ObjectId,
-    /// Its form.
+    /// The kind of object.
     pub kind: ObjectKind,
     /// Its encoded body.
     pub body: Cow<'a, [u8]>,
 }
 
-/// The id and the objects of a content that lies in memory. The last object stands under the blob's id.
+/// Encodes in-memory content, and returns the blob's id and objects. The last object has the blob's id.
 pub fn encode_blob<'a>(
     ids: &IdFunctions,
     splitter: &Splitter,
@@ -41,7 +41,7 @@ pub fn encode_blob<'a>(
     Ok((blob, objects))
 }
 
-/// Encodes a content of any length that comes piece by piece; holds at most a few chunks.
+/// Encodes streamed content of any length, buffering at most a few chunks.
 pub struct BlobEncoder<'a> {
     ids: &'a IdFunctions,
     splitter: &'a Splitter,
@@ -52,12 +52,12 @@ pub struct BlobEncoder<'a> {
 }
 
 impl<'a> BlobEncoder<'a> {
-    /// Starts with nothing.
+    /// Creates an encoder for a new blob.
     pub fn new(ids: &'a IdFunctions, splitter: &'a Splitter) -> Self {
         Self { ids, splitter, hasher: ids.blob_start(), pending: Vec::new(), bytes: 0, chunks: Vec::new() }
     }
 
-    /// Takes more content, and gives the chunks that it completes to `sink`.
+    /// Appends content, and passes each completed chunk to `sink`.
     pub fn write<E>(
         &mut self,
         content: &[u8],
@@ -77,7 +77,7 @@ impl<'a> BlobEncoder<'a> {
         Ok(())
     }
 
-    /// Ends the content: gives the remaining objects to `sink`, that of the blob's id last.
+    /// Finishes the blob and passes the remaining objects to `sink`. The last object has the blob's id.
     pub fn finish<E: From<BlobError>>(
         mut self,
         sink: &mut impl FnMut(BlobObject<'_>) -> Result<(), E>,

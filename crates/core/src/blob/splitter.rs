@@ -1,14 +1,14 @@
-//! Content-defined chunking under a key.
+//! Keyed content-defined chunking.
 //!
-//! `FastCDC` (Xia et al., USENIX ATC 2016 and IEEE TPDS 2020): a gear hash rolls over the bytes, a chunk is no shorter
-//! than the minimum, borders are rarer before the aimed-at length and more frequent after it, and a chunk ends at the
-//! maximum at the latest. What differs is the key: all 256 words of the gear table, and the mix under which the hash is
-//! tested, come from 256 secret bits of the source. The lengths of chunks are sealed as well; both are needed, since
-//! secret tables alone have been recovered from visible lengths.
-//! `docs/design/decisions/encryption.md#keyed-chunking` says why this is our own.
+//! This is `FastCDC` (Xia et al., USENIX ATC 2016 and IEEE TPDS 2020): a gear hash rolls over the bytes, chunks have a
+//! minimum and a maximum length, and boundaries are less likely before the target length than after it. The difference
+//! is the key: all 256 words of the gear table, and the mixing applied before the hash is tested, are derived from a
+//! 256-bit secret of the source. Chunk lengths are also encrypted. Both are needed, because secret tables have been
+//! recovered from visible lengths. `docs/design/decisions/encryption.md#keyed-chunking` explains why this is a custom
+//! implementation.
 //!
 //! ```text
-//!   ├── minimum: not looked at ──┼── 2^-18 a byte ──┼ aimed-at length ┼── 2^-14 a byte ──┤ maximum
+//!   ├── minimum: skipped ──┼── 2^-18 a byte ──┼ target length ┼── 2^-14 a byte ──┤ maximum
 //! ```
 
 use zeroize::Zeroize;
@@ -16,9 +16,9 @@ use zeroize::Zeroize;
 use crate::digest::{IdFunctions, KeyedHash};
 use crate::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_BYTES_TARGET};
 
-/// Leading zero bits that end a chunk before the aimed-at length: two more than its logarithm.
+/// Leading zero bits that end a chunk before the target length: two more than the target's logarithm.
 const BITS_BEFORE: u32 = CHUNK_BYTES_TARGET.ilog2() + 2;
-/// The same after it: two fewer.
+/// Leading zero bits that end a chunk after the target length: two fewer than the target's logarithm.
 const BITS_AFTER: u32 = CHUNK_BYTES_TARGET.ilog2() - 2;
 
 /// Finds where chunks end, under one source's key.
@@ -30,10 +30,10 @@ pub struct Splitter {
 }
 
 impl Splitter {
-    /// The splitter of a source.
+    /// Derives the splitter of a source.
     ///
-    /// Word i of the table is the first eight bytes, big-endian, of the keyed hash of "gear" and the byte i; the mix is
-    /// the first sixteen of that of "mix", its second word made odd.
+    /// Word i of the table is the first eight bytes, big-endian, of the keyed hash of "gear" and the byte i. The two
+    /// mixing words are the first sixteen bytes of the keyed hash of "mix", with the second word made odd.
     pub fn new(ids: &IdFunctions) -> Self {
         let hash = KeyedHash::new(ids.profile(), ids.splitter_key());
         let mut gear = Box::new([0; 256]);
@@ -45,7 +45,8 @@ impl Splitter {
         Self { gear, whiten: first_word(first), multiply: first_word(second) | 1 }
     }
 
-    /// The length of the first chunk of `bytes`, which hold at least [`CHUNK_BYTES_MAX`] bytes or end the content.
+    /// The length of the first chunk of `bytes`, which must have at least [`CHUNK_BYTES_MAX`] bytes or be the end of
+    /// the content.
     pub fn first_chunk(&self, bytes: &[u8]) -> usize {
         let (min, target, max) = (CHUNK_BYTES_MIN as usize, CHUNK_BYTES_TARGET as usize, CHUNK_BYTES_MAX as usize);
         let end = bytes.len().min(max);
@@ -55,7 +56,7 @@ impl Splitter {
             .unwrap_or(end)
     }
 
-    /// The chunks of a content that lies in memory.
+    /// Splits in-memory content into chunks.
     pub fn chunks<'c>(&self, mut content: &'c [u8]) -> impl Iterator<Item = &'c [u8]> {
         std::iter::from_fn(move || {
             let (chunk, rest) = content.split_at_checked(self.first_chunk(content))?;

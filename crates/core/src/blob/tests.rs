@@ -1,4 +1,4 @@
-//! Blobs come back whole, under their ids, and are cut where the key says.
+//! Tests that blobs round-trip under their ids, and that chunk boundaries depend on the key.
 
 use std::collections::HashSet;
 
@@ -43,7 +43,7 @@ fn decode(ids: &IdFunctions, blob: BlobId, objects: &[BlobObject<'_>]) -> Result
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
-    fn comes_back_whole_and_streamed(seed: u64, len in 0..900_000_usize, piece in 1..300_000_usize) {
+    fn blobs_round_trip_in_memory_and_streamed(seed: u64, len in 0..900_000_usize, piece in 1..300_000_usize) {
         let (ids, content) = (ids(1), random(seed, len));
         let splitter = Splitter::new(&ids);
         let (blob, objects) = encode_blob(&ids, &splitter, &content).unwrap();

@@ -1,11 +1,12 @@
-//! Between which true times one moment of a monotonic clock lies, and any other moment after that.
+//! Bounds on the true time at one instant of a monotonic clock, and their extrapolation to other instants.
 
 use super::DRIFT_PPM;
 use crate::time::{Interval, MonotonicTime, WallTime};
 
 const MILLION: u64 = 1_000_000;
 
-/// True time, tied to a machine's monotonic clock. It grows wider with the distance from the moment that it was made for.
+/// An interval of true time, tied to a machine's monotonic clock. It widens with the distance from its reference
+/// instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bound {
     at: MonotonicTime,
@@ -13,12 +14,12 @@ pub struct Bound {
 }
 
 impl Bound {
-    /// `then` holds the true time at the moment `at`.
+    /// Creates a bound from an interval `then` that contains the true time at the instant `at`.
     pub const fn new(at: MonotonicTime, then: Interval) -> Self {
         Self { at, then }
     }
 
-    /// Between which true times another moment lies, later or earlier.
+    /// The interval that contains the true time at another instant, earlier or later.
     pub fn at(&self, moment: MonotonicTime) -> Interval {
         let passed_us = moment.micros_after(self.at);
         let drift_us = drift_us(passed_us.unsigned_abs());
@@ -30,7 +31,7 @@ impl Bound {
     }
 }
 
-/// By how much a monotonic clock may go wrong in so many microseconds, and one more for what was rounded.
+/// The maximum drift of a monotonic clock over `passed_us`, with an allowance for rounding.
 pub(super) fn drift_us(passed_us: u64) -> i64 {
     let drift_us = passed_us.saturating_mul(DRIFT_PPM) / MILLION + 2;
     i64::try_from(drift_us).unwrap_or(i64::MAX)

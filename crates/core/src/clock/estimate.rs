@@ -1,11 +1,11 @@
-//! What is known of the true time, or why nothing is.
+//! An estimate of the true time, or the reason why there is none.
 
 use std::time::Duration;
 
 use super::{Bound, Break, Reading};
 use crate::time::{Interval, WallTime};
 
-/// What was known at one moment. It serves until the machine's clocks break, and grows wider meanwhile.
+/// An estimate made at one instant. It widens over time, and is valid until the machine suspends or its clock jumps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Estimate {
     pub(super) made: Reading,
@@ -15,37 +15,37 @@ pub struct Estimate {
 /// Why there is no corrected time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unknown {
-    /// Too few members have answered since the start, or since the machine's clocks broke.
+    /// Too few members have responded since startup, or since the last suspend or clock jump.
     #[error("only {answered} of {asked} members reported the time, which is not a majority")]
     TooFew {
-        /// Those that have.
+        /// The number of members that responded.
         answered: usize,
-        /// All that are asked.
+        /// The number of members queried.
         asked: usize,
     },
-    /// No time is within what a majority says.
+    /// The intervals of a majority have no time in common.
     #[error("the clocks of {asked} members do not agree")]
     NoMajority {
-        /// All that are asked.
+        /// The number of members queried.
         asked: usize,
     },
-    /// What was known is worthless, and nobody was asked since.
+    /// A suspend or clock jump invalidated the estimate, and no member has been queried since.
     #[error("{0}, and no member was asked since")]
     Broken(Break),
 }
 
 impl Estimate {
-    /// Nothing is known yet of the time, which so many members will be asked for.
+    /// The initial estimate, before any of the `asked` members has responded.
     pub const fn unknown(made: Reading, asked: usize) -> Self {
         Self { made, known: Err(Unknown::TooFew { answered: 0, asked }) }
     }
 
-    /// When it was made.
+    /// The clock reading at which the estimate was made.
     pub const fn made(&self) -> &Reading {
         &self.made
     }
 
-    /// Between which true times the moment of a reading lies.
+    /// The interval that contains the true time at the reading `now`.
     pub fn at(&self, now: &Reading) -> Result<Interval, Unknown> {
         let bound = self.known?;
         match now.broken_since(&self.made) {
@@ -55,24 +55,24 @@ impl Estimate {
     }
 }
 
-/// How far a wall clock is surely from the true time, at the least.
+/// A lower bound on a wall clock's distance from the true time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Skew {
-    /// By less than half a second, if at all.
+    /// Less than half a second, possibly zero.
     Near,
-    /// By half a second or more: times in logs and in the source mislead.
+    /// Half a second or more: timestamps in logs and in the source are misleading.
     Off(Duration),
-    /// By five seconds or more: certificates, tokens and schedules may suffer.
+    /// Five seconds or more: certificates, tokens and schedules may be affected.
     FarOff(Duration),
 }
 
 impl Skew {
-    /// From when on it is worth a word.
+    /// The skew at which a warning is appropriate.
     pub const OFF: Duration = Duration::from_millis(500);
-    /// From when on somebody must act.
+    /// The skew at which an operator must act.
     pub const FAR_OFF: Duration = Duration::from_secs(5);
 
-    /// That of a wall clock which says `wall` while the true time is within `interval`.
+    /// The skew of a wall clock that reads `wall` while the true time is within `interval`.
     pub fn of(wall: WallTime, interval: Interval) -> Self {
         let before = interval.lo.0.saturating_sub(wall.0);
         let after = wall.0.saturating_sub(interval.hi.0);
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_is_off_only_if_it_surely_is() {
+    fn skew_is_the_distance_from_the_interval() {
         let interval = Interval { lo: WallTime(10_000_000), hi: WallTime(12_000_000) };
         let of = |wall| Skew::of(WallTime(wall), interval);
         assert_eq!(of(9_500_001), Skew::Near);

@@ -1,18 +1,18 @@
-//! Where a majority of intervals agrees.
+//! Finds where a majority of intervals overlap.
 //!
-//! This is the intersection of RFC 5905, section 11.2.1, after Marzullo, with one difference. The RFC begins with the hope
-//! that nobody lies, and ends with the first region that enough intervals share. Where some lie, more of them may meet
-//! beside the truth than on it. So every time counts here that a bare majority allows: the answer is wider, and holds the
-//! truth whichever majority it is that tells it.
+//! This is Marzullo's intersection algorithm from RFC 5905, section 11.2.1, with one difference. The RFC first assumes
+//! that all clocks are correct, and stops at the first region that enough intervals share. With faulty clocks, more
+//! intervals may overlap at a wrong time than at the true one. So this version includes every time that a bare majority
+//! allows. The result is wider, but contains the true time whichever majority is correct.
 
 use crate::time::{Interval, WallTime};
 
-/// Where enough intervals agree.
+/// The range in which enough intervals overlap, if there is one.
 pub type Span = Option<Interval>;
 
-/// The shortest interval that holds every time which at least `enough` of these hold.
+/// The shortest interval that contains every time that lies in at least `enough` of `intervals`.
 pub fn agreed(intervals: &[Interval], enough: usize) -> Span {
-    // An interval begins before another one ends at the same time: both hold it.
+    // At equal times, starts sort before ends, because both intervals contain that time.
     let begins = intervals.iter().map(|interval| (interval.lo, false));
     let ends = intervals.iter().map(|interval| (interval.hi, true));
     let mut edges: Vec<(WallTime, bool)> = begins.chain(ends).collect();
@@ -43,8 +43,8 @@ mod tests {
         Interval { lo: WallTime(lo), hi: WallTime(hi) }
     }
 
-    /// Too simple to be wrong: tries every time.
-    fn tried(intervals: &[Interval], enough: usize) -> Span {
+    /// A brute-force reference that tests every time.
+    fn brute_force(intervals: &[Interval], enough: usize) -> Span {
         let holds = |time: i64| intervals.iter().filter(|it| (it.lo.0..=it.hi.0).contains(&time)).count() >= enough;
         let mut times = (-5..50).filter(|time| holds(*time));
         let lo = times.next()?;
@@ -52,8 +52,8 @@ mod tests {
     }
 
     #[test]
-    fn more_that_meet_beside_the_truth_do_not_hide_it() {
-        // Three tell the truth, which is 30; two of them are unsure, and two liars meet them at 10.
+    fn a_larger_overlap_at_a_wrong_time_does_not_exclude_the_true_time() {
+        // Three intervals contain the true time, 30. Two of them are wide, and overlap two faulty ones at 10.
         let intervals = [interval(0, 31), interval(5, 32), interval(29, 30), interval(8, 12), interval(9, 11)];
         assert_eq!(agreed(&intervals, 3), Some(interval(8, 30)));
         assert_eq!(agreed(&intervals, 4), Some(interval(9, 11)));
@@ -62,12 +62,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_what_trying_every_time_finds(
+        fn the_result_matches_brute_force(
             raw in proptest::collection::vec((0_i64..40, 0_i64..10), 1..8),
             enough in 1_usize..6,
         ) {
             let intervals: Vec<_> = raw.into_iter().map(|(lo, width)| interval(lo, lo + width)).collect();
-            prop_assert_eq!(agreed(&intervals, enough), tried(&intervals, enough));
+            prop_assert_eq!(agreed(&intervals, enough), brute_force(&intervals, enough));
         }
     }
 }

@@ -1,36 +1,37 @@
-//! One question for the time and its answer.
+//! One time request and its response.
 //!
 //! ```text
-//!   member     received ──► replied          true time at `heard`: not before what the member said last,
-//!               ▲              │             and after what it said first by no more than the whole question took
+//!   member     received ──► replied
+//!               ▲              │
 //!   machine   asked            └──► heard
 //! ```
 //!
-//! These are the four timestamps of NTP (RFC 5905, section 8), kept as an interval in place of offset and delay: however
-//! unequal the two ways are, the true time lies within.
+//! The true time at `heard` is no earlier than `replied`, and no later than `received` plus the round-trip time. These
+//! are the four timestamps of NTP (RFC 5905, section 8), kept as an interval instead of an offset and a delay. The
+//! interval contains the true time however asymmetric the two network paths are.
 
 use std::time::Duration;
 
 use super::bound::{Bound, drift_us};
 use crate::time::{Interval, MonotonicTime, WallTime};
 
-/// The four readings of one question, two of each end.
+/// The four timestamps of one request, two from each end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Probe {
-    /// When the question left, by the monotonic clock of who asks.
+    /// When the request was sent, by the requester's monotonic clock.
     pub asked: MonotonicTime,
-    /// When the member took it, by the time that it goes by.
+    /// When the member received the request, by its own time.
     pub received: WallTime,
-    /// When the member answered.
+    /// When the member responded.
     pub replied: WallTime,
-    /// When the answer was there.
+    /// When the response arrived.
     pub heard: MonotonicTime,
-    /// By how much the member's time may be wrong.
+    /// The maximum error of the member's time.
     pub error: Duration,
 }
 
 impl Probe {
-    /// What it says of the true time; nothing if its readings can't be those of one question.
+    /// The resulting bound on the true time; `None` if the timestamps are inconsistent.
     pub fn bound(&self) -> Option<Bound> {
         let took_us = self.heard.micros_after(self.asked);
         let worked_us = self.replied.0.checked_sub(self.received.0)?;

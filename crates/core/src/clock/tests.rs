@@ -1,4 +1,4 @@
-//! Machines and members whose clocks are wrong in every way that is allowed for, from one seed each.
+//! Seeded simulations of machines and members whose clocks are wrong in every way that the design tolerates.
 
 use blake3::OutputReader;
 
@@ -9,18 +9,18 @@ const MICRO: i64 = 1_000;
 const MILLI: i64 = 1_000 * MICRO;
 const SECOND: i64 = 1_000 * MILLI;
 const ROUND: i64 = 64 * SECOND;
-/// How often each member is asked in one round.
-const QUESTIONS: usize = 4;
+/// Number of probes per member in one round.
+const PROBES_PER_ROUND: usize = 4;
 
-/// Chances that follow from a seed.
-struct Dice(OutputReader);
+/// A seeded random generator.
+struct SeededRng(OutputReader);
 
-impl Dice {
+impl SeededRng {
     fn of(seed: u64) -> Self {
         Self(blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof())
     }
 
-    /// From `lo` to `hi`, both included.
+    /// A random number from `lo` to `hi`, inclusive.
     fn roll(&mut self, lo: i64, hi: i64) -> i64 {
         let mut bytes = [0; 8];
         self.0.fill(&mut bytes);
@@ -31,54 +31,54 @@ impl Dice {
         self.roll(1, many) == 1
     }
 
-    /// One way through a network of one site: mostly quick, sometimes held up.
+    /// A one-way network delay within one site: usually short, occasionally long.
     fn delay(&mut self) -> i64 {
         if self.one_in(20) { self.roll(MILLI, 80 * MILLI) } else { self.roll(40 * MICRO, 400 * MICRO) }
     }
 }
 
-/// How a member tells the time.
+/// The behaviour of a member's clock.
 #[derive(Clone, Copy, Debug)]
-enum Manner {
-    /// Its clock is wrong by this at most, in nanoseconds, and it knows so if it is more than usual.
-    Truthful { off: i64, error: Duration },
-    /// Always wrong by the same.
+enum ClockBehaviour {
+    /// The clock is off by `off` nanoseconds, which is within the `error` that it reports.
+    Correct { off: i64, error: Duration },
+    /// The clock has a constant offset.
     Wrong { off: i64 },
-    /// Wrong in another way each time, near the truth or far away, and sure of itself or not at all.
-    Wild,
+    /// Each response has a random offset, small or large, and a random reported error.
+    Erratic,
 }
 
-/// A machine, the members that it asks, and the true time, all in nanoseconds.
+/// A machine, the members that it queries, and the true time. All times are in nanoseconds.
 struct World {
-    dice: Dice,
+    rng: SeededRng,
     now: i64,
     monotonic: i64,
     asleep: i64,
     wall: i64,
-    /// Thousandths of a millionth by which the machine's clocks are too fast.
+    /// The drift of the machine's clocks, in parts per billion.
     drift: i64,
-    members: Vec<Manner>,
+    members: Vec<ClockBehaviour>,
 }
 
 impl World {
-    /// With so many members, of whom some lie.
+    /// Creates a world with `members` members, of which `liars` have faulty clocks.
     fn new(seed: u64, members: usize, liars: usize) -> Self {
-        let mut dice = Dice::of(seed);
+        let mut rng = SeededRng::of(seed);
         let drift_max = i64::try_from(DRIFT_PPM).unwrap() * 1_000;
-        let drift = dice.roll(-drift_max, drift_max);
-        let truthful = (liars..members).map(|_| dice.roll(-5 * MILLI, 5 * MILLI)).collect::<Vec<_>>();
-        let truthful = truthful.into_iter().map(|off| Manner::Truthful { off, error: MEMBER_ERROR });
-        let mut members: Vec<Manner> = truthful.collect();
+        let drift = rng.roll(-drift_max, drift_max);
+        let truthful = (liars..members).map(|_| rng.roll(-5 * MILLI, 5 * MILLI)).collect::<Vec<_>>();
+        let truthful = truthful.into_iter().map(|off| ClockBehaviour::Correct { off, error: MEMBER_ERROR });
+        let mut members: Vec<ClockBehaviour> = truthful.collect();
         for _ in 0..liars {
-            let manner = match dice.roll(0, 2) {
-                0 => Manner::Wild,
-                1 => Manner::Wrong { off: dice.roll(-40 * MILLI, 40 * MILLI) },
-                _ => Manner::Wrong { off: dice.roll(-SECOND << 20, SECOND << 20) },
+            let behaviour = match rng.roll(0, 2) {
+                0 => ClockBehaviour::Erratic,
+                1 => ClockBehaviour::Wrong { off: rng.roll(-40 * MILLI, 40 * MILLI) },
+                _ => ClockBehaviour::Wrong { off: rng.roll(-SECOND << 20, SECOND << 20) },
             };
-            members.push(manner);
+            members.push(behaviour);
         }
         let now = 1_790_000_000 * SECOND;
-        Self { wall: now + dice.roll(-SECOND, SECOND), dice, now, monotonic: 5 * SECOND, asleep: 0, drift, members }
+        Self { wall: now + rng.roll(-SECOND, SECOND), rng, now, monotonic: 5 * SECOND, asleep: 0, drift, members }
     }
 
     fn pass(&mut self, length: i64) {
@@ -88,9 +88,9 @@ impl World {
         self.wall += counted;
     }
 
-    /// Sleeps, and is told by a worse clock how long it was.
+    /// Suspends the machine. A less accurate clock measures the length of the suspend.
     fn suspend(&mut self, length: i64) {
-        let counted = length + self.dice.roll(-SECOND, SECOND);
+        let counted = length + self.rng.roll(-SECOND, SECOND);
         self.now += length;
         self.monotonic += counted;
         self.asleep += counted;
@@ -109,33 +109,33 @@ impl World {
         }
     }
 
-    /// What a member takes for the time, and by how much it says that this may be wrong.
-    fn told(&mut self, member: usize) -> (WallTime, Duration) {
+    /// The time and the maximum error that a member reports.
+    fn reported_time(&mut self, member: usize) -> (WallTime, Duration) {
         let (off, error) = match self.members[member] {
-            Manner::Truthful { off, error } => (off, error),
-            Manner::Wrong { off } => (off, MEMBER_ERROR),
-            Manner::Wild => {
-                let reach = [MILLI, 50 * MILLI, SECOND << 20][usize::try_from(self.dice.roll(0, 2)).unwrap()];
-                let error = Duration::from_nanos(self.dice.roll(0, reach).unsigned_abs());
-                (self.dice.roll(-reach, reach), error)
+            ClockBehaviour::Correct { off, error } => (off, error),
+            ClockBehaviour::Wrong { off } => (off, MEMBER_ERROR),
+            ClockBehaviour::Erratic => {
+                let reach = [MILLI, 50 * MILLI, SECOND << 20][usize::try_from(self.rng.roll(0, 2)).unwrap()];
+                let error = Duration::from_nanos(self.rng.roll(0, reach).unsigned_abs());
+                (self.rng.roll(-reach, reach), error)
             }
         };
         (WallTime((self.now + off) / MICRO), error)
     }
 
-    /// Asks every member some times; some answers are lost.
+    /// Probes every member several times. Some responses are lost.
     fn round(&mut self) -> Vec<(usize, Probe)> {
         let mut answers = Vec::new();
         for member in 0..self.members.len() {
-            for _ in 0..QUESTIONS {
+            for _ in 0..PROBES_PER_ROUND {
                 let asked = self.monotonic();
-                let (way, work, back) = (self.dice.delay(), self.dice.roll(0, 50 * MICRO), self.dice.delay());
+                let (way, work, back) = (self.rng.delay(), self.rng.roll(0, 50 * MICRO), self.rng.delay());
                 self.pass(way);
-                let (received, error) = self.told(member);
+                let (received, error) = self.reported_time(member);
                 self.pass(work);
                 let replied = WallTime(received.0 + work / MICRO);
                 self.pass(back);
-                if !self.dice.one_in(10) {
+                if !self.rng.one_in(10) {
                     answers.push((member, Probe { asked, received, replied, heard: self.monotonic(), error }));
                 }
             }
@@ -143,13 +143,13 @@ impl World {
         answers
     }
 
-    fn is_held_by(&self, interval: Interval) -> bool {
+    fn true_time_is_in(&self, interval: Interval) -> bool {
         (interval.lo.0 * MICRO..=(interval.hi.0 + 1) * MICRO).contains(&self.now)
     }
 }
 
-/// Runs a world for some rounds, and gives what was known at many moments. Whatever is claimed must hold the true time.
-fn lives(seed: u64, world: &mut World, breaks: bool) -> Vec<Result<Interval, Unknown>> {
+/// Runs several rounds and returns the estimates at many instants. Asserts that every interval contains the true time.
+fn simulate(seed: u64, world: &mut World, breaks: bool) -> Vec<Result<Interval, Unknown>> {
     let mut keeper = Timekeeper::new(world.members.len(), world.reading());
     let mut claims = Vec::new();
     for _ in 0..12 {
@@ -158,17 +158,17 @@ fn lives(seed: u64, world: &mut World, breaks: bool) -> Vec<Result<Interval, Unk
         keeper.hear(&answers);
         let estimate = keeper.estimate();
         for _ in 0..8 {
-            if breaks && world.dice.one_in(20) {
-                let length = world.dice.roll(SECOND, 3_600 * SECOND);
+            if breaks && world.rng.one_in(20) {
+                let length = world.rng.roll(SECOND, 3_600 * SECOND);
                 world.suspend(length);
             }
-            if breaks && world.dice.one_in(20) {
-                world.wall += world.dice.roll(-SECOND << 20, SECOND << 20);
+            if breaks && world.rng.one_in(20) {
+                world.wall += world.rng.roll(-SECOND << 20, SECOND << 20);
             }
             world.pass(ROUND / 8);
             let claim = estimate.at(&world.reading());
             if let Ok(interval) = claim {
-                assert!(world.is_held_by(interval), "seed {seed}: {interval:?} at {} ns", world.now);
+                assert!(world.true_time_is_in(interval), "seed {seed}: {interval:?} at {} ns", world.now);
             }
             claims.push(claim);
         }
@@ -176,22 +176,22 @@ fn lives(seed: u64, world: &mut World, breaks: bool) -> Vec<Result<Interval, Unk
     claims
 }
 
-/// The width that 99 of 100 claims stay below, and the part of all moments, in percent, at which there was a claim.
-fn judged(claims: &[Result<Interval, Unknown>]) -> (Duration, usize) {
+/// The 99th percentile of the interval width, and the percentage of instants at which there was an interval.
+fn summarise(claims: &[Result<Interval, Unknown>]) -> (Duration, usize) {
     let mut widths: Vec<Duration> = claims.iter().flatten().map(|interval| interval.width()).collect();
     widths.sort_unstable();
     (widths[widths.len() * 99 / 100], widths.len() * 100 / claims.len())
 }
 
 #[test]
-fn the_interval_holds_the_true_time_whatever_a_minority_says_and_the_machine_does() {
+fn the_interval_contains_the_true_time_despite_a_faulty_minority_and_clock_jumps() {
     let mut claims = Vec::new();
     for seed in 0..3_000 {
         let members: usize = [1, 2, 3, 5, 7][usize::try_from(seed % 5).unwrap()];
         let liars = usize::try_from(seed / 5).unwrap() % members.div_ceil(2);
-        claims.extend(lives(seed, &mut World::new(seed, members, liars), true));
+        claims.extend(simulate(seed, &mut World::new(seed, members, liars), true));
     }
-    let (_, known) = judged(&claims);
+    let (_, known) = summarise(&claims);
     assert!(known >= 60, "there was a claim at {known} % of all moments only");
 }
 
@@ -199,16 +199,16 @@ fn the_interval_holds_the_true_time_whatever_a_minority_says_and_the_machine_doe
 fn on_one_site_the_interval_is_narrow() {
     let mut claims = Vec::new();
     for seed in 0..1_000 {
-        claims.extend(lives(seed, &mut World::new(seed, 3, 0), false));
+        claims.extend(simulate(seed, &mut World::new(seed, 3, 0), false));
     }
-    let (width, known) = judged(&claims);
+    let (width, known) = summarise(&claims);
     assert!(width <= Duration::from_millis(20) && known >= 99, "{width:?} at {known} % of all moments");
 }
 
 #[test]
-fn a_majority_that_lies_is_believed() {
+fn a_faulty_majority_is_trusted() {
     let mut world = World::new(7, 3, 0);
-    world.members[..2].fill(Manner::Wrong { off: 3_600 * SECOND });
+    world.members[..2].fill(ClockBehaviour::Wrong { off: 3_600 * SECOND });
     let (mut keeper, answers) = (Timekeeper::new(3, world.reading()), world.round());
     keeper.look(world.reading());
     assert_eq!(keeper.hear(&answers), None);
@@ -217,12 +217,12 @@ fn a_majority_that_lies_is_believed() {
 }
 
 #[test]
-fn nothing_is_claimed_without_a_majority_that_agrees() {
+fn there_is_no_estimate_without_an_agreeing_majority() {
     let mut world = World::new(8, 3, 0);
     world.members = vec![
-        Manner::Truthful { off: 0, error: MEMBER_ERROR },
-        Manner::Wrong { off: SECOND },
-        Manner::Wrong { off: -SECOND },
+        ClockBehaviour::Correct { off: 0, error: MEMBER_ERROR },
+        ClockBehaviour::Wrong { off: SECOND },
+        ClockBehaviour::Wrong { off: -SECOND },
     ];
     let (mut keeper, answers) = (Timekeeper::new(3, world.reading()), world.round());
     let nobody = keeper.estimate().at(&world.reading());
@@ -236,7 +236,7 @@ fn nothing_is_claimed_without_a_majority_that_agrees() {
 }
 
 #[test]
-fn a_machine_that_slept_or_was_set_knows_nothing_until_it_has_asked_again() {
+fn a_suspend_or_clock_jump_invalidates_the_estimate_until_the_next_round() {
     let mut world = World::new(9, 3, 0);
     let mut keeper = Timekeeper::new(3, world.reading());
     let mut ask = |world: &mut World| {
@@ -250,15 +250,15 @@ fn a_machine_that_slept_or_was_set_knows_nothing_until_it_has_asked_again() {
     world.suspend(60 * SECOND);
     assert!(matches!(estimate.at(&world.reading()), Err(Unknown::Broken(Break::Slept(_)))));
     let estimate = ask(&mut world);
-    assert!(world.is_held_by(estimate.at(&world.reading()).unwrap()));
+    assert!(world.true_time_is_in(estimate.at(&world.reading()).unwrap()));
     world.wall -= SECOND;
     assert!(matches!(estimate.at(&world.reading()), Err(Unknown::Broken(Break::Leapt { .. }))));
     let estimate = ask(&mut world);
-    assert!(world.is_held_by(estimate.at(&world.reading()).unwrap()));
+    assert!(world.true_time_is_in(estimate.at(&world.reading()).unwrap()));
 }
 
 #[test]
-fn a_machine_that_stood_still_without_noticing_is_right_again_after_one_round() {
+fn an_undetected_pause_is_corrected_after_one_round() {
     let mut world = World::new(10, 3, 0);
     let mut keeper = Timekeeper::new(3, world.reading());
     keeper.hear(&world.round());
@@ -266,11 +266,11 @@ fn a_machine_that_stood_still_without_noticing_is_right_again_after_one_round() 
     let answers = world.round();
     assert_eq!(keeper.look(world.reading()), None, "both clocks stood still together");
     assert_eq!(keeper.hear(&answers), Some(Break::Contradicted));
-    assert!(world.is_held_by(keeper.estimate().at(&world.reading()).unwrap()));
+    assert!(world.true_time_is_in(keeper.estimate().at(&world.reading()).unwrap()));
 }
 
 #[test]
-fn readings_that_are_not_of_one_question_say_nothing() {
+fn inconsistent_timestamps_give_no_bound() {
     let at = MonotonicTime::from_nanos;
     let good = Probe {
         asked: at(1_000_000),

@@ -1,9 +1,9 @@
-//! What members said of the time, and what it comes to.
+//! Combines the members' time responses into an estimate.
 //!
-//! Of each member the last few answers are kept, and the one counts that is narrowest by now: the quickest, until it is too
-//! old (the clock filter of RFC 5905, section 10). Whatever was heard before the machine's clocks broke is forgotten. So is
-//! everything older than an answer that contradicts an earlier one of its member: either the member's clock was set, or this
-//! machine stood still and did not notice.
+//! The last few responses of each member are kept, and the currently narrowest one is used: the fastest, until it has
+//! aged too much (the clock filter of RFC 5905, section 10). A suspend or clock jump on this machine discards all
+//! earlier responses. So does a response that contradicts an earlier one from the same member, because either that
+//! member's clock was set, or this machine was paused without noticing.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -12,20 +12,20 @@ use std::time::Duration;
 use super::{Bound, Estimate, Probe, Reading, Unknown, agreed};
 use crate::time::{Interval, MonotonicTime};
 
-/// Answers that are kept of one member: those of two rounds.
-const KEPT_MAX: usize = 8;
+/// Number of responses kept per member: those of two rounds.
+const RESPONSES_PER_MEMBER_MAX: usize = 8;
 
-/// What makes worthless what was known of the time.
+/// An event that invalidates the time estimate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Break {
-    /// The machine slept, and its clocks were counted on by another one.
+    /// The machine was suspended, and a different clock measured the length of the suspend.
     Slept(Duration),
-    /// The wall clock was set, or the monotonic one missed a while.
+    /// The wall clock was set, or the monotonic clock missed some time.
     Leapt {
-        /// By how much the wall clock went ahead of the monotonic one, in microseconds.
+        /// How far the wall clock moved ahead of the monotonic clock, in microseconds.
         by_us: i64,
     },
-    /// A member said what can't be true if it was right before.
+    /// A member's response contradicts its earlier ones.
     Contradicted,
 }
 
@@ -39,23 +39,23 @@ impl fmt::Display for Break {
     }
 }
 
-/// Makes an estimate out of answers.
+/// Computes a time estimate from the members' responses.
 #[derive(Clone, Debug)]
 pub struct Timekeeper {
-    /// The answers of each member that is asked, the oldest first.
+    /// The responses of each queried member, oldest first.
     members: Vec<VecDeque<Bound>>,
     seen: Reading,
-    /// Why nothing has been heard since, if that is so.
+    /// Why the responses were discarded, if none has arrived since.
     broken: Option<Break>,
 }
 
 impl Timekeeper {
-    /// Of a machine whose clocks say `now`, and which asks so many members.
+    /// Creates a timekeeper that queries `members` members, starting from the clock reading `now`.
     pub fn new(members: usize, now: Reading) -> Self {
         Self { members: vec![VecDeque::new(); members], seen: now, broken: None }
     }
 
-    /// Looks at the machine's clocks, and forgets everything if they broke since the last look.
+    /// Records a clock reading. Discards all responses if there was a suspend or clock jump since the previous reading.
     pub fn look(&mut self, now: Reading) -> Option<Break> {
         let broken = now.broken_since(&self.seen);
         self.seen = now;
@@ -65,12 +65,12 @@ impl Timekeeper {
         broken
     }
 
-    /// Takes in what members answered in one round, each by its place among those that are asked.
+    /// Records one round of responses, each with the index of its member.
     pub fn hear(&mut self, answers: &[(usize, Probe)]) -> Option<Break> {
         let heard: Vec<(usize, MonotonicTime, Bound)> =
             answers.iter().filter_map(|(member, probe)| Some((*member, probe.heard, probe.bound()?))).collect();
         let contradicts = |(member, at, bound): &(usize, MonotonicTime, Bound)| {
-            self.said(*member, *at).is_some_and(|said| said.is_apart_from(bound.at(*at)))
+            self.member_interval(*member, *at).is_some_and(|member_interval| member_interval.is_apart_from(bound.at(*at)))
         };
         let broken = heard.iter().any(contradicts).then_some(Break::Contradicted);
         if let Some(broken) = broken {
@@ -78,7 +78,7 @@ impl Timekeeper {
         }
         for (member, _, bound) in heard {
             let Some(kept) = self.members.get_mut(member) else { continue };
-            if kept.len() == KEPT_MAX {
+            if kept.len() == RESPONSES_PER_MEMBER_MAX {
                 kept.pop_front();
             }
             kept.push_back(bound);
@@ -87,22 +87,22 @@ impl Timekeeper {
         broken
     }
 
-    /// What is known by the last look.
+    /// The estimate as of the last clock reading.
     pub fn estimate(&self) -> Estimate {
         let now = self.seen.monotonic;
         let asked = self.members.len();
         let enough = asked / 2 + 1;
-        let said: Vec<Interval> = (0..asked).filter_map(|member| self.said(member, now)).collect();
-        let known = match (said.len(), self.broken) {
+        let member_interval: Vec<Interval> = (0..asked).filter_map(|member| self.member_interval(member, now)).collect();
+        let known = match (member_interval.len(), self.broken) {
             (0, Some(broken)) => Err(Unknown::Broken(broken)),
             (answered, _) if answered < enough => Err(Unknown::TooFew { answered, asked }),
-            _ => agreed(&said, enough).map(|agreed| Bound::new(now, agreed)).ok_or(Unknown::NoMajority { asked }),
+            _ => agreed(&member_interval, enough).map(|agreed| Bound::new(now, agreed)).ok_or(Unknown::NoMajority { asked }),
         };
         Estimate { made: self.seen, known }
     }
 
-    /// What a member says of a moment: the narrowest of its answers.
-    fn said(&self, member: usize, at: MonotonicTime) -> Option<Interval> {
+    /// A member's interval for the instant `at`: the narrowest of its responses.
+    fn member_interval(&self, member: usize, at: MonotonicTime) -> Option<Interval> {
         self.members.get(member)?.iter().map(|bound| bound.at(at)).min_by_key(|interval| interval.width())
     }
 

@@ -1,10 +1,10 @@
-//! Every bound of a contract, each with its reason, and the values of what is left unsaid.
+//! The limits and defaults of a backup policy, each with its reason.
 //!
-//! The bounds keep arithmetic and lists small. What is sensible below them is for the person who promises.
+//! The limits only keep numbers and lists small. Choosing sensible values within them is up to the operator.
 
 const DAY_S: u64 = 24 * 60 * 60;
 
-/// Below a minute no run would end before the next is due.
+/// With an RPO under a minute, no run would finish before the next is due.
 pub(super) const RPO_S: (u64, u64) = (60, 366 * DAY_S);
 
 /// The shortest RPO with a journal. A segment and a heartbeat may each be five seconds old.
@@ -13,49 +13,49 @@ pub const CONTINUOUS_RPO_S_MIN: u64 = 15;
 /// The default RPO with a journal. An election or an agent's restart does not breach it.
 pub const CONTINUOUS_RPO_S_DEFAULT: u64 = 60;
 
-/// A minute is less than any restore takes; after a quarter of a year nobody waits for one.
+/// No restore takes less than a minute, and waiting more than three months for one is pointless.
 pub(super) const RTO_S: (u64, u64) = (60, 92 * DAY_S);
 
-/// Four weeks between two runs: longer promises are archives, not backups.
+/// At most four weeks between runs. Anything longer is archiving, not backup.
 pub(super) const EVERY_MINUTES: (u64, u64) = (1, 28 * 24 * 60);
 
-/// A slot each quarter of an hour; whoever needs more writes the cadence in minutes.
+/// One scheduled time every 15 minutes. More frequent runs need an interval schedule.
 pub(super) const SLOTS_MAX: usize = 96;
 
-/// Windows of one contract: some for each day of a week.
+/// Windows per policy: enough for several on each day of the week.
 pub(super) const WINDOWS_MAX: usize = 32;
 
-/// Blackouts of one contract: a few years of releases and closings.
+/// Blackouts per policy: enough for a few years of release freezes and accounting closes.
 pub(super) const BLACKOUTS_MAX: usize = 64;
 
-/// One absolute blackout: a quarter of a year. Whoever means longer pauses the source, which is seen.
+/// A one-off blackout lasts at most three months. For longer, pause the source, which is more visible.
 pub(super) const BLACKOUT_S_MAX: i64 = 92 * 24 * 60 * 60;
 
-/// Jurisdictions of one contract: the largest named lists of countries have some thirty.
+/// Jurisdictions per policy. The largest named groups have about thirty countries.
 pub const JURISDICTIONS_MAX: usize = 64;
 
-/// Copies of one pack: more than anybody has depots in different places, and half of what the catalogue can follow, so
-/// that all of them can move at once.
+/// Copies of one pack. This exceeds any realistic number of depot locations, and is half of what the catalogue can
+/// track, so that all copies can move at once.
 pub const COPIES_MAX: u8 = 8;
 
 pub(super) const COPIES: (u64, u64) = (1, COPIES_MAX as u64);
 
-/// A run of two weeks is a source that needs another way of capture.
+/// A source whose run takes more than two weeks needs a different capture method.
 pub(super) const RUN_MINUTES: (u64, u64) = (1, 14 * 24 * 60);
 
-/// Spreading over more than a quarter of a day would hide when a run is due.
+/// A jitter of more than six hours would obscure when a run is due.
 pub(super) const JITTER_S: (u64, u64) = (0, 6 * 60 * 60);
 
-/// Steps between the first and the last in a queue.
+/// The range of queue priorities.
 pub(super) const PRIORITY: (u64, u64) = (0, 100);
 
-/// Starts of one period. What failed so often needs a human.
+/// Attempts per period. A run that fails this often needs an operator.
 pub(super) const ATTEMPTS: (u64, u64) = (1, 20);
 
-/// A wait shorter than this lets a source that fails at once come before all that wait beside it.
+/// With a shorter backoff, a source that fails immediately would keep getting ahead of the others in the queue.
 pub(super) const BACKOFF_BASE_S: (u64, u64) = (10, DAY_S);
 
-/// A week: no back-off outlasts the people who look into the cause.
+/// At most a week, so that a backoff does not outlast the investigation of its cause.
 pub(super) const BACKOFF_MAX_S: (u64, u64) = (10, 7 * DAY_S);
 
 /// A year of snapshots every five minutes.
@@ -85,12 +85,12 @@ pub(super) const YEARLY: (u64, u64) = (0, 100);
 /// A hundred years of days.
 pub(super) const DAYS_MIN: (u64, u64) = (0, 36_525);
 
-/// Four hours: longer than a full scan of the sources that were measured.
+/// Four hours, which is longer than a full scan of any source that was measured.
 pub(super) const fn run_minutes_default() -> u32 {
     240
 }
 
-/// The middle, so that there is room on both sides.
+/// The middle of the range, which leaves room on both sides.
 pub(super) const fn priority_default() -> u8 {
     50
 }

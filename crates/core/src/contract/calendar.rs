@@ -1,8 +1,7 @@
-//! How cadences, windows and blackouts are written. What they come to on a given day is the business of the modules
-//! `rhythm` and `openings`.
+//! The serialised form of schedules, windows and blackouts. Sibling modules evaluate them for a given time.
 //!
-//! The variants of an enum are named by their key (`{"every": {…}}`), so that the same types serve formats that describe
-//! themselves and formats that do not.
+//! Enums are externally tagged (`{"every": {…}}`), so that the same types work with formats that are self-describing
+//! and formats that are not.
 
 use std::collections::BTreeSet;
 
@@ -113,9 +112,9 @@ fn read_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<WallTime, D::
     Ok(WallTime(stamp.as_microsecond()))
 }
 
-/// Whether a text has the form of RFC 3339 and nothing beyond it. What the library also takes, such as the name of a
-/// zone in brackets, is refused: members read contracts that others wrote, and must come to the same whatever version
-/// of the library and of the zone data each has.
+/// Whether `text` is strictly in RFC 3339 form. Extensions that the library accepts, such as a zone name in brackets,
+/// are rejected, because all members must parse a policy identically, whatever their versions of the library and zone
+/// data.
 fn is_rfc_3339(text: &str) -> bool {
     const DATE_AND_TIME: &[u8] = b"0000-00-00T00:00:00";
     let fits = |form: &[u8], bytes: &[u8]| {
@@ -138,7 +137,7 @@ mod tests {
     use super::is_rfc_3339;
 
     #[test]
-    fn a_time_is_that_of_rfc_3339_and_nothing_else() {
+    fn only_strict_rfc_3339_times_are_accepted() {
         for text in ["2027-12-31T12:00:00+01:00", "2028-01-02T00:00:00Z", "2028-01-02T00:00:00.123456789-08:00"] {
             assert!(is_rfc_3339(text), "{text}");
         }

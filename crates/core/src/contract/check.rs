@@ -1,7 +1,7 @@
-//! What a contract must be beyond its shape, and the terms that follow from it.
+//! Validates a backup policy and builds its [`Terms`].
 //!
-//! The answer depends on the contract and on the zone data, and on no clock: windows and blackouts in different zones are
-//! laid over each other in a winter's and in a summer's fortnight of one fixed year.
+//! The result depends on the policy and the zone data, but not on the clock: windows and blackouts in different zones
+//! are compared over one winter and one summer fortnight of a fixed year.
 
 use std::collections::BTreeSet;
 
@@ -9,36 +9,36 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use super::bounds;
 use super::calendar::{Blackout, Cadence, Calendar, Snapshots, Span, Window};
-use super::openings::{Openings, Week, once};
-use super::rhythm::{DAY_S, Rhythm, Slots};
+use super::openings::{RunWindows, Week, once};
+use super::rhythm::{DAY_S, Recurrence, Slots};
 use super::{Contract, ContractError, ResidencyDefault, Retention, Terms, Weekday, ZoneName};
 
-/// Monday, 4 January 2027, and Monday, 5 July 2027, both 00:00 UTC: the clocks of the north stand at winter and at summer
-/// time, those of the south the other way round.
+/// Monday, 4 January 2027, and Monday, 5 July 2027, both 00:00 UTC. Together they cover standard and summer time in
+/// both hemispheres.
 const FORTNIGHTS_S: [i64; 2] = [1_799_020_800, 1_814_745_600];
 
-/// Days of a fortnight, and one for the zones.
+/// A fortnight, plus one day for zone offsets.
 const FORTNIGHT_DAYS: i64 = 15;
 
 impl Contract {
     /// Checks everything, and resolves the zones. `zones` may be empty; UTC and fixed offsets work without it.
     pub fn validate(&self, zones: &TimeZoneDatabase) -> Result<Terms, ContractError> {
         self.check_bounds()?;
-        let rhythm = self.cadence.rhythm(zones)?;
-        self.check_rhythm(&rhythm)?;
-        let openings = self.openings(zones)?;
-        self.check_openings(&openings)?;
-        Ok(Terms { contract: self.clone(), rhythm, openings })
+        let recurrence = self.cadence.recurrence(zones)?;
+        self.check_recurrence(&recurrence)?;
+        let run_windows = self.run_windows(zones)?;
+        self.check_run_windows(&run_windows)?;
+        Ok(Terms { contract: self.clone(), recurrence, run_windows })
     }
 
-    /// Checks what needs no zone data: numbers, places, and how long the lists are. [`Self::validate`] may still refuse
-    /// what passes here.
+    /// Runs the checks that need no zone data: numbers, placement and list lengths. [`Self::validate`] may still reject
+    /// a policy that passes.
     pub fn check_bounds(&self) -> Result<(), ContractError> {
         self.check_numbers()?;
-        self.check_places()?;
+        self.check_placement()?;
         match self.cadence.snapshots() {
             Snapshots::Every(every) => within("cadence.every.minutes", every.minutes, bounds::EVERY_MINUTES)?,
-            Snapshots::Calendar(calendar) => filled("cadence.calendar.at", calendar.at.len(), bounds::SLOTS_MAX)?,
+            Snapshots::Calendar(calendar) => non_empty_and_at_most("cadence.calendar.at", calendar.at.len(), bounds::SLOTS_MAX)?,
         }
         at_most("windows", self.windows.len(), bounds::WINDOWS_MAX)?;
         at_most("blackouts", self.blackouts.len(), bounds::BLACKOUTS_MAX)
@@ -77,7 +77,7 @@ impl Contract {
         if *kept == Retention::default() { Err(ContractError::NothingKept) } else { Ok(()) }
     }
 
-    fn check_places(&self) -> Result<(), ContractError> {
+    fn check_placement(&self) -> Result<(), ContractError> {
         within("copies", self.copies, bounds::COPIES)?;
         within("regions", self.regions, bounds::COPIES)?;
         let (regions, copies) = (self.regions, self.copies);
@@ -87,11 +87,11 @@ impl Contract {
         at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("restore_in", self.restore_in.len(), bounds::JURISDICTIONS_MAX)?;
         self.defaults.iter().try_for_each(ResidencyDefault::check_bounds)?;
-        filled("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)
+        non_empty_and_at_most("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)
     }
 
-    fn check_rhythm(&self, rhythm: &Rhythm) -> Result<(), ContractError> {
-        let (least, most) = rhythm.gaps_s();
+    fn check_recurrence(&self, recurrence: &Recurrence) -> Result<(), ContractError> {
+        let (least, most) = recurrence.gaps_s();
         let (least, gap_s) = (seconds(least), seconds(most));
         if gap_s > self.rpo_s && !self.is_continuous() {
             return Err(ContractError::CadenceBeyondRpo { gap_s, rpo_s: self.rpo_s });
@@ -102,25 +102,25 @@ impl Contract {
         Ok(())
     }
 
-    fn openings(&self, zones: &TimeZoneDatabase) -> Result<Openings, ContractError> {
-        let mut openings = Openings::default();
+    fn run_windows(&self, zones: &TimeZoneDatabase) -> Result<RunWindows, ContractError> {
+        let mut run_windows = RunWindows::default();
         for (at, window) in self.windows.iter().enumerate() {
-            openings.windows.push(week(&format!("windows[{at}]"), window, zones)?);
+            run_windows.windows.push(week(&format!("windows[{at}]"), window, zones)?);
         }
         for (at, blackout) in self.blackouts.iter().enumerate() {
             match blackout {
                 Blackout::Weekly(window) => {
-                    openings.weekly.push(week(&format!("blackouts[{at}].weekly"), window, zones)?);
+                    run_windows.weekly.push(week(&format!("blackouts[{at}].weekly"), window, zones)?);
                 }
-                Blackout::Once(span) => openings.once.push(absolute(&format!("blackouts[{at}].once"), span)?),
+                Blackout::Once(span) => run_windows.once.push(absolute(&format!("blackouts[{at}].once"), span)?),
             }
         }
-        Ok(openings)
+        Ok(run_windows)
     }
 
-    /// Absolute blackouts are left aside: they come once, and the debt that they cause is seen.
-    fn check_openings(&self, openings: &Openings) -> Result<(), ContractError> {
-        let weekly = Openings { once: Vec::new(), ..openings.clone() };
+    /// One-off blackouts are ignored here: they occur only once, and the overdue time that they cause is reported.
+    fn check_run_windows(&self, run_windows: &RunWindows) -> Result<(), ContractError> {
+        let weekly = RunWindows { once: Vec::new(), ..run_windows.clone() };
         for from in FORTNIGHTS_S {
             let closed = weekly.closed_s_max(from, FORTNIGHT_DAYS);
             if closed >= FORTNIGHT_DAYS * DAY_S {
@@ -135,7 +135,7 @@ impl Contract {
 }
 
 impl ResidencyDefault {
-    /// Checks how long its lists are.
+    /// Checks the lengths of its lists.
     pub fn check_bounds(&self) -> Result<(), ContractError> {
         at_most("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;
@@ -146,13 +146,13 @@ impl ResidencyDefault {
 impl Cadence {
     /// The first scheduled time after `now_s`. Both are in seconds since the Unix epoch.
     pub fn next_after(&self, now_s: i64, zones: &TimeZoneDatabase) -> Result<Option<i64>, ContractError> {
-        Ok(self.rhythm(zones)?.next(now_s))
+        Ok(self.recurrence(zones)?.next(now_s))
     }
 
-    pub(super) fn rhythm(&self, zones: &TimeZoneDatabase) -> Result<Rhythm, ContractError> {
+    pub(super) fn recurrence(&self, zones: &TimeZoneDatabase) -> Result<Recurrence, ContractError> {
         match &self.snapshots() {
-            Snapshots::Every(every) => Ok(Rhythm::Every { step_s: i64::from(every.minutes) * 60 }),
-            Snapshots::Calendar(calendar) => Ok(Rhythm::Calendar(slots(calendar, zones)?)),
+            Snapshots::Every(every) => Ok(Recurrence::Every { step_s: i64::from(every.minutes) * 60 }),
+            Snapshots::Calendar(calendar) => Ok(Recurrence::Calendar(slots(calendar, zones)?)),
         }
     }
 }
@@ -169,7 +169,7 @@ fn slots(calendar: &Calendar, zones: &TimeZoneDatabase) -> Result<Slots, Contrac
 }
 
 fn days(key: &str, weekdays: &BTreeSet<Weekday>) -> Result<[bool; 7], ContractError> {
-    filled(key, weekdays.len(), Weekday::ALL.len())?;
+    non_empty_and_at_most(key, weekdays.len(), Weekday::ALL.len())?;
     Ok(Weekday::ALL.map(|day| weekdays.contains(&day)))
 }
 
@@ -208,7 +208,7 @@ fn within(key: &str, found: impl Into<u64>, (least, most): (u64, u64)) -> Result
     Err(ContractError::OutOfBounds { key: key.to_owned(), found, least, most })
 }
 
-fn filled(key: &str, count: usize, most: usize) -> Result<(), ContractError> {
+fn non_empty_and_at_most(key: &str, count: usize, most: usize) -> Result<(), ContractError> {
     if count == 0 { Err(ContractError::Empty { key: key.to_owned() }) } else { at_most(key, count, most) }
 }
 

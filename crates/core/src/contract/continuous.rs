@@ -1,4 +1,4 @@
-//! Continuous policies, whose RPO the journal meets, so that snapshots may be far apart.
+//! Continuous policies. The journal meets their RPO, so snapshots may be far apart.
 
 use jiff::tz::TimeZoneDatabase;
 
@@ -38,7 +38,7 @@ impl Contract {
             Snapshots::Every(every) => u64::from(every.minutes) * 60,
             Snapshots::Calendar(calendar) => {
                 let in_utc = Cadence::Calendar(Calendar { zone: ZoneName::utc(), ..calendar.clone() });
-                in_utc.rhythm(&TimeZoneDatabase::none()).map_or(0, |it| it.gaps_s().1.unsigned_abs())
+                in_utc.recurrence(&TimeZoneDatabase::none()).map_or(0, |it| it.gaps_s().1.unsigned_abs())
             }
         };
         let closed_s = if self.windows.is_empty() && self.blackouts.is_empty() { 0 } else { 7 * 86_400 };

@@ -1,7 +1,7 @@
 //! Residency defaults per environment or tag.
 //!
-//! A backup policy holds a copy of the defaults that apply to it. So one document decides where a source may be stored,
-//! and it changes in one step.
+//! A backup policy holds a copy of the defaults that apply to it, so a single document decides where a source may be
+//! stored, and changes atomically.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -66,8 +66,8 @@ impl Contract {
         own.chain(self.defaults.iter().flat_map(ResidencyDefault::named)).collect()
     }
 
-    /// The policy with those of the cluster's defaults that apply to it. Unless it `inherits` its allowed jurisdictions and
-    /// a default has some, it keeps its own.
+    /// Applies the cluster's defaults that match this policy. The policy keeps its own allowed jurisdictions, unless
+    /// `inherits` is set and a default specifies some.
     #[must_use]
     pub fn with_defaults(mut self, all: &[ResidencyDefault], inherits: bool) -> Self {
         let applies = |default: &&ResidencyDefault| match &default.scope {

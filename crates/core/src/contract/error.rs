@@ -1,8 +1,8 @@
-//! Contracts that can't be kept as they are written. Every message names the key and says what to do.
+//! Validation errors of a backup policy. Every message names the key and says how to fix it.
 
 use super::ZoneName;
 
-/// Why a contract is refused.
+/// Why a backup policy is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContractError {
     /// A number is too small or too large.
@@ -10,14 +10,14 @@ pub enum ContractError {
     OutOfBounds {
         /// The key.
         key: String,
-        /// What it says.
+        /// The value found.
         found: u64,
-        /// The least that is allowed.
+        /// The minimum allowed.
         least: u64,
-        /// The most that is allowed.
+        /// The maximum allowed.
         most: u64,
     },
-    /// A list has nothing in it.
+    /// A list is empty.
     #[error("{key}: the list is empty; add at least one entry, or omit the key if it is optional")]
     Empty {
         /// The key.
@@ -28,9 +28,9 @@ pub enum ContractError {
     TooMany {
         /// The key.
         key: String,
-        /// How many there are.
+        /// The number of entries.
         count: usize,
-        /// How many there may be.
+        /// The maximum allowed.
         most: usize,
     },
     /// Nothing would be kept.
@@ -39,67 +39,67 @@ pub enum ContractError {
     /// More regions than copies.
     #[error("regions: {copies} copies can't be spread over {regions} regions; raise copies or lower regions")]
     RegionsBeyondCopies {
-        /// Regions asked for.
+        /// The number of regions requested.
         regions: u8,
-        /// Copies asked for.
+        /// The number of copies requested.
         copies: u8,
     },
-    /// Runs are further apart than what may be lost.
+    /// Scheduled runs are further apart than the RPO.
     #[error("cadence: scheduled runs can be {} apart, but the RPO is {}", duration(*.gap_s), duration(*.rpo_s))]
     CadenceBeyondRpo {
-        /// The longest distance between slots.
+        /// The longest gap between scheduled runs.
         gap_s: u64,
-        /// What was promised.
+        /// The RPO.
         rpo_s: u64,
     },
-    /// Starts are spread beyond the next slot.
+    /// The jitter can delay a run past the next scheduled one.
     #[error("jitter_s: {jitter_s} s overlaps the next scheduled run, which can be due after {gap_s} s; lower jitter_s")]
     JitterBeyondCadence {
         /// Seconds of jitter.
         jitter_s: u32,
-        /// The shortest distance between slots.
+        /// The shortest gap between scheduled runs.
         gap_s: u64,
     },
-    /// The first back-off is longer than the longest.
+    /// The initial backoff exceeds the maximum backoff.
     #[error(
         "retries.backoff_base_s: {base_s} s exceeds backoff_max_s, {most_s}; lower backoff_base_s or \
          raise backoff_max_s"
     )]
     BackoffBackwards {
-        /// The first back-off.
+        /// The initial backoff.
         base_s: u32,
-        /// The longest.
+        /// The maximum backoff.
         most_s: u32,
     },
-    /// Something is to begin at the end of the day.
+    /// A start time is 24:00.
     #[error("{key}: 24:00 is the end of a day; write 00:00, and the next day")]
     BeginsAtEnd {
         /// The key.
         key: String,
     },
-    /// A window or blackout begins when it ends.
+    /// A window or blackout has the same start and end.
     #[error("{key}: from and to are the same; for a whole day write 00:00 to 24:00")]
     NoLength {
         /// The key.
         key: String,
     },
-    /// An absolute blackout ends before it begins.
+    /// A one-off blackout does not end after it begins.
     #[error("{key}: until is not after from; swap them, or remove it")]
     Backwards {
         /// The key.
         key: String,
     },
-    /// An absolute blackout is too long.
+    /// A one-off blackout is too long.
     #[error("{key}: {days} days are too long for a blackout, {most} at most; pause the source instead")]
     BlackoutTooLong {
         /// The key.
         key: String,
-        /// Its days.
+        /// Its length in days.
         days: i64,
-        /// The most.
+        /// The maximum allowed.
         most: i64,
     },
-    /// No zone data are installed, or none that have this name.
+    /// No time zone data is installed, or it has no zone with this name.
     #[error("{key}: unknown time zone {zone}; check its spelling, install the time zone data (tzdata), or use UTC")]
     UnknownZone {
         /// The key.
@@ -110,17 +110,17 @@ pub enum ContractError {
     /// The blackouts cover all windows.
     #[error("windows: the blackouts leave no time in which a run may start; widen a window or shorten a blackout")]
     NeverOpen,
-    /// Nothing may start for longer than what may be lost.
+    /// Windows and blackouts prevent runs for longer than the RPO.
     #[error("windows: for {} no run may start, but the RPO is {}; open more windows, or allow a longer RPO", duration(*.closed_s), duration(*.rpo_s))]
     ClosedBeyondRpo {
-        /// The longest time without an opening.
+        /// The longest time in which no run may start.
         closed_s: u64,
-        /// What was promised.
+        /// The RPO.
         rpo_s: u64,
     },
 }
 
-/// Seconds in the largest unit that divides them, as they are typed.
+/// Formats seconds as a user would type them, in the largest unit that divides them.
 fn duration(seconds: u64) -> String {
     let unit = [(86_400, "d"), (3_600, "h"), (60, "m")].into_iter().find(|(length, _)| seconds.is_multiple_of(*length));
     unit.map_or_else(|| format!("{seconds}s"), |(length, unit)| format!("{}{unit}", seconds / length))

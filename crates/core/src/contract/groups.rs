@@ -2,7 +2,7 @@
 //!
 //! A cluster stores a group's countries when it first uses the group, so a newer table never moves data by itself.
 
-/// The date on which the table was true.
+/// The date as of which the groups are correct.
 pub const GROUPS_AS_OF: &str = "2026-01-01";
 
 /// The member states of the European Union.

@@ -1,17 +1,17 @@
-//! Jurisdictions as text: a country's code in capitals, or the name of a group in small letters.
+//! Jurisdictions as text: an upper-case country code, or a lower-case group name.
 //!
-//! The case tells them apart, so that a group called `is` is never taken for Iceland. Which countries a group stands for
-//! is policy's to say.
+//! The case distinguishes them, so a group called `is` is never mistaken for Iceland. The residency policy defines
+//! which countries are in a group.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest name of a group, that of a label in DNS.
+/// The maximum length of a group name, which is that of a DNS label.
 const GROUP_BYTES_MAX: usize = 63;
 
-/// The codes that ISO 3166-1 assigns, by their first letter.
+/// The codes that ISO 3166-1 assigns: for each first letter, the possible second letters.
 const COUNTRIES: [&str; 26] = [
     "DEFGILMOQRSTUWXZ",
     "ABDEFGHIJLMNOQRSTVWYZ",
@@ -46,7 +46,7 @@ const COUNTRIES: [&str; 26] = [
 #[serde(try_from = "String", into = "String")]
 pub struct Jurisdiction(String);
 
-/// Text that names no jurisdiction.
+/// The text is not a valid jurisdiction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "not a jurisdiction: write an assigned ISO 3166-1 code such as DE, or a group's name in lower case \
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn countries_and_groups_are_told_apart_by_case() {
+    fn countries_and_groups_are_distinguished_by_case() {
         assert_eq!(COUNTRIES.iter().map(|seconds| seconds.len()).sum::<usize>(), 249);
         for text in ["DE", "CH", "US", "GB", "IS", "ZA", "AX", "SS"] {
             assert!(!text.parse::<Jurisdiction>().unwrap().is_group(), "{text}");

@@ -7,7 +7,7 @@ use crate::features::FeatureLevel;
 
 const LABEL_BYTES_MAX: usize = 64;
 const OWNER_BYTES_MAX: usize = 200;
-/// The reserved tag of a source of imported dumps, and so of its snapshots.
+/// The reserved tag that marks a source of imported dumps, and its snapshots.
 const IMPORTED_TAG: &str = "strongroom:imported";
 
 /// The name of an environment or an agent, or a tag.
@@ -82,7 +82,7 @@ impl Contract {
         self.environment.as_ref().map_or("production", Label::as_str)
     }
 
-    /// The tags of a snapshot: the policy's, then those given for the one run.
+    /// The tags of a snapshot: the policy's, then those given for this run.
     pub fn tags_with(&self, given: &[String]) -> Vec<String> {
         let own = self.snapshot_tags().map(|tag| tag.0.clone()).filter(|tag| !given.contains(tag));
         own.chain(given.iter().cloned()).collect()
@@ -100,7 +100,7 @@ impl Contract {
         }
     }
 
-    /// The lowest feature level that has all fields that are set.
+    /// The lowest feature level that supports every field that is set.
     pub fn feature_level(&self) -> FeatureLevel {
         let Retention { last, hourly, days_max, .. } = self.retention;
         if !self.tag_rules().is_empty() || self.is_imported() {

@@ -1,9 +1,9 @@
-//! The slots of a cadence: which was the latest, which is the next, how many lie between.
+//! The slots (scheduled times) of a schedule: finds the latest and the next, and counts those between two times.
 //!
-//! A slot is an instant, and its period is named by the minute of that instant, so periods of one source can be compared
-//! whatever becomes of its contract. A calendar's time that the clocks skip is a slot at the end of the gap, together
-//! with what else falls there; a time that they show twice is a slot the first time. Nothing is computed by walking
-//! through time: a clock that is years ahead costs no more than one that is right.
+//! A slot is an instant, and its period is identified by that instant's minute, so a source's periods stay comparable
+//! when its policy changes. A local time that a clock change skips becomes a slot at the end of the gap, merged with
+//! any others that fall there. A local time that occurs twice is a slot only the first time. No computation iterates
+//! over the whole elapsed time, so a clock that is years ahead costs no more than a correct one.
 
 use std::fmt;
 
@@ -18,44 +18,45 @@ use crate::time::WallTime;
 pub(super) const DAY_S: i64 = 24 * 60 * 60;
 pub(super) const WEEK_S: i64 = 7 * DAY_S;
 
-/// The last second with which calendars can compute, in the year 8973. A clock that shows more is taken to show this.
+/// The latest second that calendar arithmetic supports, in the year 8973. Later times are clamped to it.
 const WALL_S_MAX: i64 = 221_000_000_000;
 
-/// Days that a search looks at: a week, and what a zone that moves over the date line leaves out or has twice.
+/// Number of days that a search covers: a week, plus the days that a zone skips or repeats when it crosses the date
+/// line.
 const SEARCH_DAYS: usize = 10;
 
-/// Weeks whose slots are counted one by one. Of a longer time the weeks before are counted by the calendar, in which slots
-/// that fall together at the end of a gap are so many all the same.
+/// Number of weeks whose slots are counted individually. Earlier weeks of a longer span are counted by multiplication,
+/// which counts slots that merge at the end of a gap separately.
 const EXACT_WEEKS: i64 = 8;
 
-/// Transitions that are looked at for the end of one gap. The first is the one, unless a zone changes its name at the
-/// same time.
+/// Number of zone transitions that are searched for the end of a gap. It is the first one, unless the zone changes its
+/// name at the same time.
 const GAP_TRANSITIONS_MAX: usize = 4;
 
-/// Seconds since 1970 of a reading, brought into the range of calendars.
+/// Converts a wall clock time to Unix seconds, clamped to the range that calendar arithmetic supports.
 pub(crate) fn wall_seconds(wall: WallTime) -> i64 {
     wall.0.div_euclid(1_000_000).clamp(0, WALL_S_MAX)
 }
 
-/// One period of a source's cadence: the minute, since the start of 1970 in UTC, of the slot that it belongs to.
+/// One period of a source's schedule, identified by the minute of its slot, counted from the Unix epoch.
 ///
-/// Periods of one source only grow. A run by hand has a period of its own.
+/// A source's periods only increase. A manual run has its own period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Period(pub u64);
 
 impl Period {
-    /// The period of an instant in seconds since 1970.
+    /// The period of an instant given in Unix seconds.
     pub(crate) fn of_second(second: i64) -> Self {
         Self(u64::try_from(second.div_euclid(60)).unwrap_or(0))
     }
 
-    /// The first second of the period's minute, within the range of calendars.
+    /// The first second of the period's minute, clamped to the range that calendar arithmetic supports.
     pub(crate) fn second(self) -> i64 {
         i64::try_from(self.0).unwrap_or(WALL_S_MAX).saturating_mul(60).min(WALL_S_MAX)
     }
 
-    /// The period after all that have been.
+    /// The period with the next higher number.
     pub(crate) const fn following(self) -> Self {
         Self(self.0.saturating_add(1))
     }
@@ -67,9 +68,9 @@ impl fmt::Display for Period {
     }
 }
 
-/// A cadence whose zone is resolved and whose lists are not empty.
+/// A validated schedule: its zone is resolved and its lists are not empty.
 #[derive(Clone, Debug)]
-pub(crate) enum Rhythm {
+pub(crate) enum Recurrence {
     Every { step_s: i64 },
     Calendar(Slots),
 }
@@ -78,13 +79,13 @@ pub(crate) enum Rhythm {
 #[derive(Clone, Debug)]
 pub(crate) struct Slots {
     pub(super) zone: TimeZone,
-    /// By the ordinal of the day.
+    /// Whether each weekday is enabled, starting with Monday.
     pub(super) days: [bool; 7],
     /// Minutes of the day, ascending, below 1440.
     pub(super) minutes: Vec<u16>,
 }
 
-impl Rhythm {
+impl Recurrence {
     /// The latest slot at or before `now`, both in seconds since 1970.
     pub(crate) fn latest(&self, now: i64) -> Option<i64> {
         match self {
@@ -114,7 +115,7 @@ impl Rhythm {
         }
     }
 
-    /// The shortest and the longest distance between neighbouring slots in seconds, in a week whose days have 24 hours.
+    /// The shortest and the longest gap between consecutive slots in seconds, assuming that every day has 24 hours.
     pub(crate) fn gaps_s(&self) -> (i64, i64) {
         match self {
             Self::Every { step_s } => (*step_s, *step_s),
@@ -148,7 +149,8 @@ impl Slots {
         None
     }
 
-    /// Whole weeks are laid on from a slot, which is never in the second run of an hour that comes twice.
+    /// Whole weeks are skipped starting from a slot, because a slot is never in the second occurrence of a repeated
+    /// hour.
     fn count_between(&self, from: i64, to: i64) -> u64 {
         let Some(first) = self.next(from).filter(|slot| *slot < to) else { return 0 };
         let whole = ((to - first).div_euclid(WEEK_S) - EXACT_WEEKS).max(0);
@@ -163,7 +165,7 @@ impl Slots {
         count
     }
 
-    /// The same time of the day on the same day of the week, so many weeks later.
+    /// The same local time and weekday, `weeks` weeks later.
     fn weeks_later(&self, from: i64, weeks: i64) -> Option<i64> {
         let local = self.zone.to_datetime(Timestamp::from_second(from).ok()?);
         let later = local.checked_add(jiff::Span::new().try_weeks(weeks).ok()?).ok()?;
@@ -196,7 +198,7 @@ fn time(minute: u16) -> Option<Time> {
     Time::new(i8::try_from(minute / 60).ok()?, i8::try_from(minute % 60).ok()?, 0, 0).ok()
 }
 
-/// The first instant at which clocks show this time, or the end of the gap in which they don't.
+/// The first instant with this local time, or the end of the gap if a clock change skips it.
 fn instant(zone: &TimeZone, local: DateTime) -> Option<i64> {
     let at = |offset: Offset| offset.to_timestamp(local).ok();
     let stamp = match zone.to_ambiguous_timestamp(local).offset() {

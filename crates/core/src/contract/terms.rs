@@ -1,55 +1,55 @@
-//! A contract that has been checked, with the rules of its zones at hand.
+//! A validated backup policy with its time zones resolved.
 //!
-//! Only [`Contract::validate`] makes terms, so whoever holds them need not check again. They are a cache: the catalogue
-//! stores contracts, and a member that has newer zone data than another makes slightly different terms of the same one.
-//! That can make a run early or late, and no more, since periods are recorded by number.
+//! Only [`Contract::validate`] creates [`Terms`], so their holder need not validate again. They are only a cache: the
+//! catalogue stores policies, and members with different zone data may derive slightly different terms from the same
+//! policy. That can only make a run early or late, because periods are recorded by number.
 
-use super::openings::Openings;
-use super::rhythm::{Rhythm, wall_seconds};
+use super::openings::RunWindows;
+use super::rhythm::{Recurrence, wall_seconds};
 use super::{Contract, Period};
 use crate::time::WallTime;
 
-/// The checked promise of one source.
+/// The validated backup policy of one source.
 #[derive(Clone, Debug)]
 pub struct Terms {
     pub(super) contract: Contract,
-    pub(super) rhythm: Rhythm,
-    pub(super) openings: Openings,
+    pub(super) recurrence: Recurrence,
+    pub(super) run_windows: RunWindows,
 }
 
 impl Terms {
-    /// The contract as it was written.
+    /// The policy as it was written.
     pub const fn contract(&self) -> &Contract {
         &self.contract
     }
 
-    /// The number of periods after `from` and before `to`: what was left out between two runs.
+    /// The number of periods after `from` and before `to`, which is how many were skipped between two runs.
     pub fn periods_between(&self, from: Period, to: Period) -> u64 {
-        self.rhythm.count_between(from.second(), to.second())
+        self.recurrence.count_between(from.second(), to.second())
     }
 
-    /// How many seconds runs may still start for: 0 where none may now, nothing where no end of that is in sight.
+    /// For how many more seconds runs may start: 0 if none may start now, and `None` if no end is found.
     pub fn open_s(&self, now: WallTime) -> Option<u64> {
         let now = wall_seconds(now);
-        u64::try_from(self.openings.next_closed(now)?.saturating_sub(now)).ok()
+        u64::try_from(self.run_windows.next_closed(now)?.saturating_sub(now)).ok()
     }
 
     /// The longest time between two scheduled runs, in seconds.
     pub fn longest_gap_s(&self) -> u64 {
-        self.rhythm.gaps_s().1.unsigned_abs()
+        self.recurrence.gaps_s().1.unsigned_abs()
     }
 
-    pub(crate) const fn rhythm(&self) -> &Rhythm {
-        &self.rhythm
+    pub(crate) const fn recurrence(&self) -> &Recurrence {
+        &self.recurrence
     }
 
     /// Whether a time is in a blackout.
     pub fn is_in_blackout(&self, time: WallTime) -> bool {
-        self.openings.at(time.0.div_euclid(1_000_000)) == super::Opening::Blackout
+        self.run_windows.at(time.0.div_euclid(1_000_000)) == super::WindowState::Blackout
     }
 
-    pub(crate) const fn openings(&self) -> &Openings {
-        &self.openings
+    pub(crate) const fn run_windows(&self) -> &RunWindows {
+        &self.run_windows
     }
 
     pub(crate) fn rpo_ms(&self) -> u64 {

@@ -1,4 +1,4 @@
-//! Contracts read, checked and laid over calendars.
+//! Tests of parsing, validating and evaluating backup policies.
 
 mod calendars;
 mod validation;
@@ -9,7 +9,7 @@ use super::{Contract, Terms};
 
 pub(crate) use calendars::is_in;
 
-/// A contract that keeps all rules: hourly, at any time.
+/// A valid sample policy: hourly, with no windows or blackouts.
 pub(crate) fn contract() -> Contract {
     let text = r#"{
         "rpo_s": 14400, "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": ["DE", "eea"],
@@ -18,13 +18,13 @@ pub(crate) fn contract() -> Contract {
     serde_json::from_str(text).unwrap()
 }
 
-/// The terms of a contract that needs no zone data.
+/// Validates a policy that needs no zone data.
 pub(crate) fn terms(contract: &Contract) -> Terms {
     contract.validate(&TimeZoneDatabase::none()).unwrap()
 }
 
-/// Zones with rules of every kind, none of which needs data: Berlin, New York, Lord Howe with half an hour, and two
-/// that stand still.
+/// Zones with every kind of rule, none of which needs zone data: Berlin, New York, Lord Howe (a half-hour shift), and
+/// two with fixed offsets.
 pub(crate) fn zones() -> Vec<TimeZone> {
     let rules =
         ["CET-1CEST,M3.5.0,M10.5.0/3", "EST5EDT,M3.2.0,M11.1.0", "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0", "UTC0"];

@@ -1,4 +1,4 @@
-//! Days of the week and times of the day, as people write them.
+//! Days of the week and times of day, in their written form.
 
 use std::fmt;
 use std::str::FromStr;
@@ -57,13 +57,13 @@ impl From<jiff::civil::Weekday> for Weekday {
 #[serde(try_from = "String", into = "String")]
 pub struct TimeOfDay(u16);
 
-/// Text that is no time of a day.
+/// The text is not a valid time of day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a time of day: write it as HH:MM, from 00:00 to 24:00")]
 pub struct NotATime;
 
 impl TimeOfDay {
-    /// The time so many minutes after midnight, up to 1440.
+    /// The time `minutes` after midnight, which may be at most 1440.
     pub const fn from_minutes(minutes: u16) -> Result<Self, NotATime> {
         if minutes <= DAY_MINUTES { Ok(Self(minutes)) } else { Err(NotATime) }
     }
@@ -73,7 +73,7 @@ impl TimeOfDay {
         self.0
     }
 
-    /// Whether this is the end of the day, at which nothing begins.
+    /// Whether this is 24:00, which is not a valid start time.
     pub(super) const fn is_end(self) -> bool {
         self.0 == DAY_MINUTES
     }
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_minute_of_the_day_is_written_and_read_alike() {
+    fn every_minute_of_the_day_round_trips() {
         for minutes in 0..=DAY_MINUTES {
             let time = TimeOfDay::from_minutes(minutes).unwrap();
             assert_eq!(time.to_string().parse(), Ok(time));
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn invalid_times_are_refused() {
         for text in ["", "1:00", "24:01", "25:00", "12:60", "12-00", "12:0a", "012:00", "12:00 ", "١٢:00"] {
             assert_eq!(text.parse::<TimeOfDay>(), Err(NotATime), "{text}");
         }

@@ -1,7 +1,7 @@
-//! Time zones by name. The rules behind a name are data that the caller passes in.
+//! Time zone names. The caller supplies the zone data that resolves them.
 //!
-//! `UTC` and fixed offsets need no data. A name goes to the database as it is, and databases are folders: a name that
-//! could leave the folder is refused before.
+//! `UTC` and fixed offsets need no data. Other names are passed unchanged to the zone database, which is a directory,
+//! so a name that could escape the directory is rejected when it is parsed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,7 +20,7 @@ const OFFSET_MINUTES_MAX: i32 = 14 * 60;
 #[serde(try_from = "String", into = "String")]
 pub struct ZoneName(String);
 
-/// Text that names no time zone.
+/// The text is not a valid time zone name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a time zone: write UTC, an offset such as +02:00, or a name such as Europe/Berlin")]
 pub struct NotAZone;
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_could_leave_the_folder_are_refused() {
+    fn names_that_could_escape_the_directory_are_refused() {
         let long = "a".repeat(65);
         for text in ["", "/etc/passwd", "../x", "Europe/../x", "a//b", "Europe/", "+15:00", "+1", "-", "a b", &long] {
             assert_eq!(text.parse::<ZoneName>(), Err(NotAZone), "{text}");

@@ -1,31 +1,31 @@
-//! How many runs there may be at once, and who still fits.
+//! Limits on concurrent runs, and the check of whether another run fits.
 
 use std::collections::BTreeMap;
 
 use super::SourceView;
 use crate::id::HostGroup;
 
-/// Runs at once.
+/// Limits on concurrent runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caps {
-    /// Of all sources.
+    /// The limit for the whole cluster.
     pub runs_max: u32,
-    /// Of the sources of one host group.
+    /// The default limit for each host group.
     pub host_group_runs_max: u32,
-    /// Of the sources of some host groups, where it is not the same.
+    /// Limits that override the default for specific host groups.
     pub host_groups: BTreeMap<HostGroup, u32>,
 }
 
-/// Why a source that could start does not.
+/// Why a ready source is queued instead of started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueReason {
-    /// As many runs as there may be are under way.
+    /// The cluster has reached its limit of concurrent runs.
     ClusterFull,
-    /// As many runs as there may be are under way on its hosts.
+    /// The source's host group has reached its limit of concurrent runs.
     HostGroupFull,
 }
 
-/// The runs under way, while a plan adds to them.
+/// Counts the runs in progress, including those that the plan is starting.
 pub(super) struct Load<'a> {
     caps: &'a Caps,
     runs: u32,
@@ -39,15 +39,15 @@ impl<'a> Load<'a> {
         load
     }
 
-    /// Counts one more run, fitting or not.
+    /// Counts one more run, even if it exceeds a limit.
     pub(super) fn add(&mut self, group: HostGroup) {
         self.runs = self.runs.saturating_add(1);
         let runs = self.groups.entry(group).or_default();
         *runs = runs.saturating_add(1);
     }
 
-    /// Why one more run on these hosts does not fit, if it does not.
-    pub(super) fn obstacle(&self, group: HostGroup) -> Option<QueueReason> {
+    /// The limit that another run in this host group would exceed, if any.
+    pub(super) fn exceeded_limit(&self, group: HostGroup) -> Option<QueueReason> {
         let cap = self.caps.host_groups.get(&group).copied().unwrap_or(self.caps.host_group_runs_max);
         if self.runs >= self.caps.runs_max {
             return Some(QueueReason::ClusterFull);

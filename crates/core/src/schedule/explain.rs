@@ -1,50 +1,50 @@
-//! Why a source does not run now, and when it will: for people who ask.
+//! Explains to a user why a source is not running, and when it will.
 
 use std::fmt;
 
 use super::due::missed;
-use super::judge::{Judgement, Refusal, StartReason, Wait, judge, next_start, wall};
+use super::judge::{Readiness, Refusal, StartReason, Wait, evaluate, next_start, wall};
 use super::plan::{Debt, debt};
 use super::view::{Now, SourceView};
 use crate::id::SourceId;
 use crate::time::WallTime;
 
-/// The answer for one source.
+/// The explanation for one source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Explanation {
     /// The source.
     pub source: SourceId,
-    /// Why it runs or does not.
+    /// Why the source is or is not running.
     pub because: Because,
-    /// When its next run may start, to the second, if nothing happens until then; caps may hold it longer. None for a
-    /// source that is not active, and where nothing opens within what can be foreseen.
+    /// The earliest start of the next run, to the second, if nothing changes until then. Concurrency limits may delay
+    /// it. `None` if the source is not active, or if no open window is found.
     pub next_start: Option<WallTime>,
-    /// What it owes.
+    /// How overdue the source is.
     pub debt: Option<Debt>,
     /// Periods that passed without a run since the last one.
     pub missed_count: u64,
 }
 
-/// Why a source runs or does not.
+/// Why a source is or is not running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Because {
-    /// It could start; if it does not, others are before it (see the plan's queue).
+    /// The source is ready. If it does not start, other sources are ahead of it in the plan's queue.
     Ready(StartReason),
-    /// What somebody asked for can't be.
+    /// A requested manual run is refused.
     Refused(Refusal),
-    /// A run is under way.
+    /// A run is in progress.
     Running,
-    /// It is disabled.
+    /// The source is disabled.
     Disabled,
-    /// It is paused.
+    /// The source is paused.
     Paused,
-    /// Its next slot has not come.
+    /// The next scheduled time has not been reached.
     NotDue,
-    /// Its last attempt failed, or its agent asked for a pause.
+    /// The last attempt failed, or the agent requested a delay.
     BackOff,
-    /// It is due, and no window is open.
+    /// A run is due, but no window is open.
     OutsideWindows,
-    /// It is due, and there is a blackout.
+    /// A run is due, but a blackout is in effect.
     Blackout,
 }
 
@@ -69,30 +69,30 @@ impl fmt::Display for Because {
     }
 }
 
-/// Explains one source by the rules that [`plan`](super::plan()) goes by.
+/// Explains one source's state, by the same rules as [`plan`](super::plan()).
 pub fn explain(view: &SourceView, now: Now) -> Explanation {
-    let judgement = judge(view, &now);
-    let is_asked = matches!(judgement, Judgement::Ready(due) if due.reason == StartReason::Manual);
+    let readiness = evaluate(view, &now);
+    let is_asked = matches!(readiness, Readiness::Ready(due) if due.reason == StartReason::Manual);
     let start = if is_asked { Some(now.second()) } else { next_start(view, &now) };
     Explanation {
         source: view.source,
-        because: because(judgement),
+        because: because(readiness),
         next_start: start.map(wall),
         debt: debt(view, &now),
         missed_count: missed(view, &now).map_or(0, |(_, _, count)| count),
     }
 }
 
-const fn because(judgement: Judgement) -> Because {
-    match judgement {
-        Judgement::Ready(due) => Because::Ready(due.reason),
-        Judgement::Refused(refusal) => Because::Refused(refusal),
-        Judgement::Waits(Wait::Disabled) => Because::Disabled,
-        Judgement::Waits(Wait::Paused) => Because::Paused,
-        Judgement::Waits(Wait::Running) => Because::Running,
-        Judgement::Waits(Wait::NotDue) => Because::NotDue,
-        Judgement::Waits(Wait::BackOff) => Because::BackOff,
-        Judgement::Waits(Wait::OutsideWindows) => Because::OutsideWindows,
-        Judgement::Waits(Wait::Blackout) => Because::Blackout,
+const fn because(readiness: Readiness) -> Because {
+    match readiness {
+        Readiness::Ready(due) => Because::Ready(due.reason),
+        Readiness::Refused(refusal) => Because::Refused(refusal),
+        Readiness::Waits(Wait::Disabled) => Because::Disabled,
+        Readiness::Waits(Wait::Paused) => Because::Paused,
+        Readiness::Waits(Wait::Running) => Because::Running,
+        Readiness::Waits(Wait::NotDue) => Because::NotDue,
+        Readiness::Waits(Wait::BackOff) => Because::BackOff,
+        Readiness::Waits(Wait::OutsideWindows) => Because::OutsideWindows,
+        Readiness::Waits(Wait::Blackout) => Because::Blackout,
     }
 }

@@ -1,36 +1,37 @@
-//! The judgement on one source: ready, waiting, or refused what was asked for it. Caps are not its business.
+//! Decides whether one source is ready, is waiting, or has a request that is refused. Concurrency limits are applied
+//! later.
 
 use super::due::{DueRun, due_now, next_due};
 use super::retry::hold_ms;
 use super::view::{Now, SourceView, Standing};
-use crate::contract::{Opening, Period};
+use crate::contract::{WindowState, Period};
 use crate::time::WallTime;
 
 /// Why a run starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartReason {
-    /// The source was never run.
+    /// The source has never run.
     First,
-    /// Its slot has come.
+    /// The scheduled time has been reached.
     Slot,
-    /// Slots have passed without a run; this one stands for all of them.
+    /// Scheduled runs were missed, and this run replaces all of them.
     CatchUp,
-    /// The attempt before failed.
+    /// The previous attempt failed.
     Retry,
-    /// Somebody asked for it.
+    /// A user requested the run.
     Manual,
 }
 
-/// Why a run by hand is refused.
+/// Why a manual run is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The source is disabled.
     #[error("the source is disabled; enable it first")]
     Disabled,
-    /// A run of the source is under way.
+    /// A run of the source is in progress.
     #[error("a run of the source is in progress; retry when it has finished")]
     AlreadyRunning,
-    /// No run may start now.
+    /// A blackout is in effect.
     #[error("the source is in a blackout; wait for its end, or force the run")]
     Blackout {
         /// The end of the blackout; unknown if it is too far away to be found.
@@ -38,7 +39,7 @@ pub enum Refusal {
     },
 }
 
-/// What a source waits for.
+/// Why a source is waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wait {
     Disabled,
@@ -50,16 +51,16 @@ pub(super) enum Wait {
     Blackout,
 }
 
-/// The judgement.
+/// Whether a source can start a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Judgement {
+pub(super) enum Readiness {
     Ready(DueRun),
     Waits(Wait),
     Refused(Refusal),
 }
 
-/// Judges one source.
-pub(super) fn judge(view: &SourceView, now: &Now) -> Judgement {
+/// Decides whether one source can start a run.
+pub(super) fn evaluate(view: &SourceView, now: &Now) -> Readiness {
     if view.request.is_some() {
         return manual(view, now);
     }
@@ -69,41 +70,42 @@ pub(super) fn judge(view: &SourceView, now: &Now) -> Judgement {
         Standing::Paused => Wait::Paused,
         Standing::Active => return planned(view, now),
     };
-    Judgement::Waits(wait)
+    Readiness::Waits(wait)
 }
 
-fn manual(view: &SourceView, now: &Now) -> Judgement {
+fn manual(view: &SourceView, now: &Now) -> Readiness {
     let second = now.second();
     let is_forced = view.request.is_some_and(|request| request.is_forced);
     if view.running().is_some() {
-        return Judgement::Refused(Refusal::AlreadyRunning);
+        return Readiness::Refused(Refusal::AlreadyRunning);
     }
     if view.standing == Standing::Disabled {
-        return Judgement::Refused(Refusal::Disabled);
+        return Readiness::Refused(Refusal::Disabled);
     }
-    let openings = view.terms.openings();
-    if !is_forced && openings.at(second) == Opening::Blackout {
-        let until = openings.blackout_end(second).map(wall);
-        return Judgement::Refused(Refusal::Blackout { until });
+    let run_windows = view.terms.run_windows();
+    if !is_forced && run_windows.at(second) == WindowState::Blackout {
+        let until = run_windows.blackout_end(second).map(wall);
+        return Readiness::Refused(Refusal::Blackout { until });
     }
     let grown = view.last_run.map_or(Period(0), |run| run.period.following());
     let period = Period::of_second(second).max(grown);
-    Judgement::Ready(DueRun { period, attempt: 1, due: second, reason: StartReason::Manual })
+    Readiness::Ready(DueRun { period, attempt: 1, due: second, reason: StartReason::Manual })
 }
 
-fn planned(view: &SourceView, now: &Now) -> Judgement {
-    let Some(due) = due_now(view, now) else { return Judgement::Waits(Wait::NotDue) };
+fn planned(view: &SourceView, now: &Now) -> Readiness {
+    let Some(due) = due_now(view, now) else { return Readiness::Waits(Wait::NotDue) };
     if hold_ms(view, now) > 0 {
-        return Judgement::Waits(Wait::BackOff);
+        return Readiness::Waits(Wait::BackOff);
     }
-    match view.terms.openings().at(now.second()) {
-        Opening::Open => Judgement::Ready(due),
-        Opening::OutsideWindows => Judgement::Waits(Wait::OutsideWindows),
-        Opening::Blackout => Judgement::Waits(Wait::Blackout),
+    match view.terms.run_windows().at(now.second()) {
+        WindowState::Open => Readiness::Ready(due),
+        WindowState::OutsideWindows => Readiness::Waits(Wait::OutsideWindows),
+        WindowState::Blackout => Readiness::Waits(Wait::Blackout),
     }
 }
 
-/// When a source will be ready, if nothing happens to it until then and the clocks go evenly; caps may hold it longer.
+/// When a source will be ready, if its state does not change and no clock jumps. Concurrency limits may delay it
+/// further.
 pub(super) fn next_start(view: &SourceView, now: &Now) -> Option<i64> {
     if view.standing != Standing::Active {
         return None;
@@ -111,10 +113,10 @@ pub(super) fn next_start(view: &SourceView, now: &Now) -> Option<i64> {
     let due = next_due(view, now)?;
     let hold_ms = hold_ms(view, now);
     let ready = if hold_ms > 0 { due.max(now.second_after(hold_ms)) } else { due };
-    view.terms.openings().next_open(ready)
+    view.terms.run_windows().next_open(ready)
 }
 
-/// Seconds since 1970 as a reading.
+/// Converts Unix seconds to a wall clock time.
 pub(super) const fn wall(second: i64) -> WallTime {
     WallTime(second.saturating_mul(1_000_000))
 }

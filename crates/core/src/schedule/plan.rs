@@ -1,36 +1,37 @@
-//! The plan: all sources judged, put in order, and let in as far as caps allow.
+//! The planner: evaluates all sources, orders the ready ones, and starts as many as the concurrency limits allow.
 
 use std::collections::BTreeMap;
 
 use super::caps::{Caps, Load, QueueReason};
 use super::due::{DueRun, missed};
-use super::judge::{Judgement, Refusal, StartReason, judge, next_start, wall};
+use super::judge::{Readiness, Refusal, StartReason, evaluate, next_start, wall};
 use super::sets::start_set_members;
-use super::turn::Turn;
+use super::turn::Rank;
 use super::view::{Now, SourceView, Standing};
 use crate::contract::Period;
 use crate::id::SourceId;
 use crate::time::WallTime;
 
-/// The longest time that a plan holds. A wall clock may be set at any moment, and nobody says so.
+/// The longest time for which a plan stays valid, because the wall clock may be set at any moment without notice.
 pub const WAKE_MS_MAX: u64 = 60_000;
 
-/// What is to be done, and what is to be known.
+/// The runs to start, and the status to report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// Runs to start, in order.
     pub start: Vec<StartRun>,
-    /// Sources that could start and must wait for others, in the order of their turns.
+    /// Ready sources that must wait for other runs, in queue order.
     pub queue: Vec<Queued>,
-    /// Runs by hand that can't be.
+    /// Manual runs that are refused.
     pub refused: Vec<Refused>,
-    /// Sources with periods that passed without a run. Said until the next run starts; what is counted is counted then.
+    /// Sources with periods that passed without a run. They are listed in every plan until the next run starts, so
+    /// counters should be updated only at that start.
     pub missed: Vec<Missed>,
-    /// Sources whose newest cut is older than promised, the highest debt in proportion to the RPO first.
+    /// Sources whose newest snapshot is older than their RPO, the most overdue relative to the RPO first.
     pub debts: Vec<Debt>,
-    /// Runs that take longer than they may.
+    /// Runs that have exceeded their expected maximum duration.
     pub overruns: Vec<Overrun>,
-    /// Milliseconds after which the plan is to be made again, if nothing happens before: 1 to [`WAKE_MS_MAX`].
+    /// Milliseconds until the plan must be computed again, unless something changes first: 1 to [`WAKE_MS_MAX`].
     pub next_wake_ms: u64,
 }
 
@@ -39,61 +40,61 @@ pub struct Plan {
 pub struct StartRun {
     /// The source.
     pub source: SourceId,
-    /// The period that it is for.
+    /// The run's period.
     pub period: Period,
-    /// Which start of this period it is, from 1.
+    /// The attempt number within the period, from 1.
     pub attempt: u32,
-    /// Since when it has been due.
+    /// When the run became due.
     pub due: WallTime,
     /// Why it starts.
     pub reason: StartReason,
 }
 
-/// A source that waits for others.
+/// A source that waits for other runs to finish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Queued {
     /// The source.
     pub source: SourceId,
-    /// Its place, from 1.
+    /// Its position in the queue, from 1.
     pub position: u32,
-    /// What it waits for.
+    /// The limit that it is waiting for.
     pub because: QueueReason,
 }
 
-/// A run by hand that can't be.
+/// A manual run that is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refused {
     /// The source.
     pub source: SourceId,
-    /// Why.
+    /// The reason.
     pub refusal: Refusal,
 }
 
-/// Periods without a run. They are not run later: the next run stands for them.
+/// Periods without a run. They are not run later; the next run replaces them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Missed {
     /// The source.
     pub source: SourceId,
-    /// The first of them.
+    /// The first missed period.
     pub first: Period,
-    /// The latest of them.
+    /// The latest missed period.
     pub latest: Period,
-    /// How many there are.
+    /// The number of missed periods.
     pub count: u64,
 }
 
-/// What a source owes.
+/// How overdue a source is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Debt {
     /// The source.
     pub source: SourceId,
-    /// Seconds by which the newest cut is older than the RPO allows.
+    /// Seconds by which the age of the newest snapshot exceeds the RPO.
     pub rpo_debt_s: u64,
-    /// The promise.
+    /// The RPO, in seconds.
     pub rpo_s: u64,
     /// Failures since the last success.
     pub failures: u32,
-    /// Whether there has never been a success; the debt then counts from the registration.
+    /// Whether no run has ever succeeded. The age then counts from the source's registration.
     pub is_unprotected: bool,
 }
 
@@ -110,22 +111,23 @@ pub struct Overrun {
     pub over_s: u64,
 }
 
-/// Plans. The order of `sources` makes no difference; of two views of one source the later counts.
+/// Computes a plan. The order of `sources` does not matter, except that the later of two views of one source is used.
 ///
-/// The caller writes the starts into the log before it carries them out, and plans again with views that show them.
+/// The caller must write the starts to the log before carrying them out, and then plan again with views that include
+/// them.
 pub fn plan<'a>(now: Now, sources: impl Iterator<Item = &'a SourceView>, caps: &Caps) -> Plan {
     let views: BTreeMap<SourceId, &SourceView> = sources.map(|view| (view.source, view)).collect();
     let mut plan = Plan { next_wake_ms: WAKE_MS_MAX, ..Plan::default() };
     let mut ready = Vec::new();
     for view in views.values().copied() {
         plan.report(view, &now);
-        match judge(view, &now) {
-            Judgement::Ready(due) => ready.push((Turn::new(view, due.reason, &now), view, due)),
-            Judgement::Refused(refusal) => plan.refused.push(Refused { source: view.source, refusal }),
-            Judgement::Waits(_) => plan.wake_for(view, &now),
+        match evaluate(view, &now) {
+            Readiness::Ready(due) => ready.push((Rank::new(view, due.reason, &now), view, due)),
+            Readiness::Refused(refusal) => plan.refused.push(Refused { source: view.source, refusal }),
+            Readiness::Waits(_) => plan.wake_for(view, &now),
         }
     }
-    ready.sort_by_key(|(turn, _, _)| *turn);
+    ready.sort_by_key(|(rank, _, _)| *rank);
     plan.admit(Load::new(caps, views.values().copied()), ready.into_iter().map(|(_, view, due)| (view, due)));
     start_set_members(&mut plan, &views, &now);
     plan.debts.sort_by(|a, b| {
@@ -135,7 +137,7 @@ pub fn plan<'a>(now: Now, sources: impl Iterator<Item = &'a SourceView>, caps: &
     plan
 }
 
-/// What a source owes now, if it owes anything.
+/// How overdue a source is; `None` if it is not.
 pub(super) fn debt(view: &SourceView, now: &Now) -> Option<Debt> {
     let rpo_debt_s = view.age_ms(now).saturating_sub(view.terms.rpo_ms()) / 1000;
     (rpo_debt_s > 0 && view.standing != Standing::Disabled && !view.terms.contract().is_imported()).then(|| Debt {
@@ -148,7 +150,7 @@ pub(super) fn debt(view: &SourceView, now: &Now) -> Option<Debt> {
 }
 
 impl Plan {
-    /// What is to be known of a source, whether it runs or not.
+    /// Adds a source's overdue time, overrun and missed periods to the plan, whether or not it starts.
     fn report(&mut self, view: &SourceView, now: &Now) {
         self.debts.extend(debt(view, now));
         if let Some(run) = view.running() {
@@ -174,7 +176,7 @@ impl Plan {
     fn admit<'a>(&mut self, mut load: Load<'_>, ready: impl Iterator<Item = (&'a SourceView, DueRun)>) {
         for (view, DueRun { period, attempt, due, reason }) in ready {
             let (source, is_forced) = (view.source, view.request.is_some_and(|request| request.is_forced));
-            match load.obstacle(view.host_group).filter(|_| !is_forced) {
+            match load.exceeded_limit(view.host_group).filter(|_| !is_forced) {
                 None => {
                     load.add(view.host_group);
                     self.start.push(StartRun { source, period, attempt, due: wall(due), reason });

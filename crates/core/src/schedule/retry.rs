@@ -1,4 +1,4 @@
-//! What spreads starts and retries: hashes of what they belong to, so that every leader comes to the same.
+//! Jitter for starts and retries. It is derived from hashes, so that every leader computes the same values.
 
 use std::hash::Hasher as _;
 
@@ -9,11 +9,11 @@ use super::view::{Now, SourceView};
 use crate::contract::{Period, Terms};
 use crate::id::SourceId;
 
-/// What a spread is for, so that start and retries of a period do not share one.
+/// Hash labels that keep a period's start jitter independent of its retry jitter.
 const LABEL_JITTER: u8 = 1;
 const LABEL_BACKOFF: u8 = 2;
 
-/// A number from 0 to `most` that looks random and is not.
+/// A deterministic pseudo-random number from 0 to `most`.
 fn spread(source: SourceId, period: Period, label: u8, attempt: u32, most: u64) -> u64 {
     let mut hasher = SipHasher24::new();
     hasher.write(source.as_bytes());
@@ -29,8 +29,8 @@ pub(super) fn jitter_s(view: &SourceView, period: Period) -> i64 {
     i64::try_from(spread(view.source, period, LABEL_JITTER, 0, most)).unwrap_or(0)
 }
 
-/// Milliseconds to wait after a failed attempt: doubled with each attempt up to the cap, and then between a half and
-/// the whole of that.
+/// Milliseconds to wait after a failed attempt. The backoff doubles with each attempt up to its maximum, and jitter
+/// then reduces it by up to half.
 pub fn backoff_ms(terms: &Terms, source: SourceId, period: Period, attempt: u32) -> u64 {
     let retries = &terms.contract().retries;
     let doubled = u64::from(retries.backoff_base_s) << attempt.saturating_sub(1).min(31);
@@ -41,8 +41,8 @@ pub fn backoff_ms(terms: &Terms, source: SourceId, period: Period, attempt: u32)
 
 /// Milliseconds until a source may be attempted again.
 ///
-/// The back-off of a failed run also holds back the next period, so that a source that fails at once does not come
-/// before all others at each slot.
+/// The backoff of a failed run also delays the next period, so that a source that fails immediately does not get ahead
+/// of all others at each slot.
 pub(super) fn hold_ms(view: &SourceView, now: &Now) -> u64 {
     let backoff = view.last_run.and_then(|run| match run.state {
         RunState::Failed { ended } => Some(ended.after(backoff_ms(&view.terms, view.source, run.period, run.attempt))),

@@ -1,7 +1,7 @@
 //! Starts the members of a recovery set together.
 //!
-//! When the schedule of one member starts a run, every other member that is idle starts too, whatever the caps say. The
-//! set is therefore captured as often as its most demanding member needs.
+//! When the schedule of one member starts a run, every other idle member starts too, regardless of concurrency limits.
+//! The set is therefore captured as often as its most demanding member needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,8 @@ pub(super) fn start_set_members(plan: &mut Plan, views: &BTreeMap<SourceId, &Sou
     }
     plan.queue.retain(|queued| !started.contains(&queued.source));
     (1..).zip(&mut plan.queue).for_each(|(position, queued)| queued.position = position);
-    // A caller that starts only the first runs of a long plan then splits no set.
+    // Keep each set's runs together, so that a caller that starts only the first runs of a long plan does not split a
+    // set.
     plan.start.sort_by_key(|start| {
         let set = views.get(&start.source).and_then(|view| view.set());
         (set.is_none(), set)

@@ -1,4 +1,4 @@
-//! The planner's rules one by one, on clocks that misbehave, and over weeks of everything at once.
+//! Tests of the planner: each rule alone, with faulty clocks, and in simulations of several weeks.
 
 mod clocks;
 mod explaining;
@@ -17,17 +17,17 @@ use crate::time::{AccruedMs, WallTime};
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// A Wednesday at noon, when 1,000 hours have accrued.
+/// A Wednesday at noon, at 1,000 hours of cluster time.
 fn noon() -> Now {
     Now { accrued: AccruedMs(1000 * HOUR_MS), wall: WallTime(second("2027-06-02T12:00:00Z") * 1_000_000) }
 }
 
-/// Both measures of time go on together.
+/// Advances both cluster time and the wall clock.
 fn later(now: Now, ms: u64) -> Now {
     Now { accrued: now.accrued.after(ms), ..jumped(now, i64::try_from(ms).unwrap()) }
 }
 
-/// The wall clock alone is set.
+/// Moves only the wall clock.
 fn jumped(now: Now, ms: i64) -> Now {
     Now { wall: WallTime(now.wall.0 + ms * 1000), ..now }
 }
@@ -36,7 +36,7 @@ fn caps(runs_max: u32, host_group_runs_max: u32) -> Caps {
     Caps { runs_max, host_group_runs_max, host_groups: [].into() }
 }
 
-/// A source that was registered 500 hours ago and never run.
+/// A source that was registered 500 hours ago and has never run.
 fn fresh(id: u8, contract: &Contract) -> SourceView {
     SourceView {
         source: SourceId([id; 16]),
@@ -56,8 +56,8 @@ fn period(text: &str) -> Period {
     Period::of_second(second(text))
 }
 
-/// A source whose last run, of the given slot, started at its time and succeeded, as seen from `noon`.
-fn served(id: u8, contract: &Contract, slot: &str) -> SourceView {
+/// A source whose last run started on time at `slot` and succeeded, relative to `noon`.
+fn backed_up(id: u8, contract: &Contract, slot: &str) -> SourceView {
     let ago_ms = u64::try_from(noon().wall.0 / 1000 - second(slot) * 1000).unwrap();
     let started = AccruedMs(noon().accrued.0 - ago_ms);
     SourceView {
@@ -67,7 +67,7 @@ fn served(id: u8, contract: &Contract, slot: &str) -> SourceView {
     }
 }
 
-/// Plans for one source with room for all.
+/// Plans for one source, with concurrency limits that don't constrain it.
 fn plan_one(view: &SourceView, now: Now) -> Plan {
     plan(now, [view].into_iter(), &caps(9, 9))
 }
@@ -83,7 +83,7 @@ fn begin(view: &mut SourceView, start: StartRun, now: Now) {
     view.request = None;
 }
 
-/// Records the end of the run under way.
+/// Records the end of the run in progress.
 fn end(view: &mut SourceView, is_success: bool, now: Now) {
     let run = view.last_run.as_mut().unwrap();
     if is_success {
@@ -96,7 +96,7 @@ fn end(view: &mut SourceView, is_success: bool, now: Now) {
     }
 }
 
-/// Starts what is due and ends it at once.
+/// Starts the run that is due, if any, and ends it immediately.
 fn run_now(view: &mut SourceView, is_success: bool, now: Now) -> Option<StartRun> {
     let start = start_of(view, now)?;
     begin(view, start, now);
@@ -104,7 +104,7 @@ fn run_now(view: &mut SourceView, is_success: bool, now: Now) -> Option<StartRun
     Some(start)
 }
 
-/// A contract from the sample, with some keys set.
+/// The sample policy with some top-level keys replaced.
 fn contract_with(changes: &serde_json::Value) -> Contract {
     let mut value = serde_json::to_value(contract()).unwrap();
     for (key, change) in changes.as_object().unwrap() {

@@ -1,12 +1,13 @@
-//! Whose turn it is, when there are more sources than caps allow.
+//! The order in which ready sources start when there are more than the concurrency limits allow.
 //!
-//! 1. Sources that have not been started for [`STARVING_MS`] longer than their RPO, the longest first. Nobody waits for
-//!    ever, whatever the others owe: among these it is first come, first served.
-//! 2. Runs by hand.
-//! 3. The highest debt in proportion to the RPO; then the highest priority, the longest without a start, the lowest id.
+//! 1. Sources that have not started for [`STARVING_MS`] beyond their RPO, the longest first. This prevents starvation,
+//!    however overdue other sources are.
+//! 2. Manual runs.
+//! 3. The most overdue relative to the RPO; then the highest priority, the longest time without a start, and the lowest
+//!    id.
 //!
-//! Debt counts here from the last start where that is later than the last cut. Otherwise a source that always fails
-//! would always owe the most, and would be tried before all that could succeed.
+//! Here, overdue time counts from the last start if that is later than the last snapshot. Otherwise a source that
+//! always fails would always be the most overdue, and would be tried before all those that could succeed.
 
 use std::cmp::{Ordering, Reverse};
 
@@ -14,12 +15,12 @@ use super::judge::StartReason;
 use super::view::{Now, SourceView};
 use crate::id::SourceId;
 
-/// After a day beyond its RPO without a start, a source goes before all that had one.
+/// A source that has not started for a day beyond its RPO goes ahead of all that are not starving.
 pub const STARVING_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// A source's place in the order. The smaller goes first.
+/// A source's sort key in the queue. The smallest starts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Turn {
+pub(super) struct Rank {
     starving_ms: u64,
     is_manual: bool,
     debt_ms: u64,
@@ -29,7 +30,7 @@ pub(super) struct Turn {
     source: SourceId,
 }
 
-impl Turn {
+impl Rank {
     pub(super) fn new(view: &SourceView, reason: StartReason, now: &Now) -> Self {
         let (rpo_ms, idle_ms) = (view.terms.rpo_ms(), view.idle_ms(now));
         Self {
@@ -44,11 +45,11 @@ impl Turn {
     }
 }
 
-impl Ord for Turn {
+impl Ord for Rank {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Two fractions are compared by their cross products, which fit: both factors have 64 bits.
+        // Compare the two fractions by cross-multiplication. Both factors have 64 bits, so the products fit.
         let share = |a: &Self, b: &Self| u128::from(a.debt_ms) * u128::from(b.rpo_ms);
-        let rest = |turn: &Self| (Reverse(turn.priority), Reverse(turn.idle_ms), turn.source);
+        let rest = |rank: &Self| (Reverse(rank.priority), Reverse(rank.idle_ms), rank.source);
         (other.starving_ms, other.is_manual)
             .cmp(&(self.starving_ms, self.is_manual))
             .then_with(|| share(other, self).cmp(&share(self, other)))
@@ -56,7 +57,7 @@ impl Ord for Turn {
     }
 }
 
-impl PartialOrd for Turn {
+impl PartialOrd for Rank {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }

@@ -1,19 +1,19 @@
-//! What the planner is told: the time, and what the catalogue knows of each source.
+//! The planner's input: the time, and the catalogue's state of each source.
 
 use std::sync::Arc;
 
-use crate::contract::{Opening, Period, Terms, wall_seconds};
+use crate::contract::{WindowState, Period, Terms, wall_seconds};
 use crate::id::SourceId;
 use crate::time::{AccruedMs, WallTime};
 
 pub use crate::id::HostGroup;
 
-/// The time, by both measures.
+/// The current time, as cluster time and on the wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// For durations.
+    /// Cluster time, for durations.
     pub accrued: AccruedMs,
-    /// For calendars.
+    /// The wall clock, for calendars.
     pub wall: WallTime,
 }
 
@@ -23,13 +23,13 @@ impl Now {
         wall_seconds(self.wall)
     }
 
-    /// The second of the wall clock, as it goes now, in which an earlier accrued time lies.
-    pub(super) fn on_this_clock(&self, earlier: AccruedMs) -> i64 {
+    /// Maps an earlier cluster time to a second on the wall clock, as that clock is currently set.
+    pub(super) fn to_wall_second(&self, earlier: AccruedMs) -> i64 {
         let ago_us = micros(self.accrued.since(earlier));
         wall_seconds(WallTime(self.wall.0.saturating_sub(ago_us)))
     }
 
-    /// The first whole second of the wall clock after so many milliseconds.
+    /// The wall clock time `ms` from now, rounded up to a whole second.
     pub(super) fn second_after(&self, ms: u64) -> i64 {
         let wall_us = self.wall.0.saturating_add(micros(ms)).saturating_add(999_999);
         wall_seconds(WallTime(wall_us))
@@ -40,48 +40,48 @@ fn micros(ms: u64) -> i64 {
     i64::try_from(ms).unwrap_or(i64::MAX).saturating_mul(1000)
 }
 
-/// One source as the catalogue knows it.
+/// The catalogue's state of one source.
 #[derive(Clone, Debug)]
 pub struct SourceView {
     /// The source.
     pub source: SourceId,
     /// The host or cluster of hosts whose load it shares.
     pub host_group: HostGroup,
-    /// What was promised.
+    /// The validated backup policy.
     pub terms: Arc<Terms>,
-    /// Whether it is to be run at all.
+    /// Whether the source is active, paused or disabled.
     pub standing: Standing,
-    /// When it was registered. A source without a success owes from here.
+    /// When the source was registered. Until its first success, its age counts from here.
     pub registered: AccruedMs,
     /// The newest protected, complete snapshot.
     pub last_success: Option<LastSuccess>,
-    /// The newest run, by hand or not.
+    /// The newest run, whether manual or scheduled.
     pub last_run: Option<LastRun>,
     /// Failures since the last success.
     pub failures: u32,
-    /// No attempt before, whatever the reason: the agent asked for a pause, or is not there.
+    /// The earliest time for the next attempt, for example because the agent requested a delay or is unavailable.
     pub not_before: Option<AccruedMs>,
-    /// Somebody wants a run now.
+    /// A pending request for a manual run.
     pub request: Option<RunRequest>,
 }
 
-/// Whether a source is to be run.
+/// Whether a source may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
-    /// By its contract.
+    /// The source runs according to its backup policy.
     Active,
-    /// Only by hand.
+    /// The source runs only on request.
     Paused,
-    /// Not at all.
+    /// The source never runs.
     Disabled,
 }
 
-/// A success.
+/// The last successful run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastSuccess {
-    /// When its cut was taken.
+    /// The snapshot time, in cluster time.
     pub cut: AccruedMs,
-    /// The same by the wall clock, for people.
+    /// The snapshot time on the wall clock, for display.
     pub cut_wall: WallTime,
 }
 
@@ -90,32 +90,32 @@ pub struct LastSuccess {
 pub struct LastRun {
     /// Its period.
     pub period: Period,
-    /// Which start of this period it is, from 1.
+    /// The attempt number within the period, from 1.
     pub attempt: u32,
     /// When it started.
     pub started: AccruedMs,
-    /// What became of it.
+    /// The run's outcome so far.
     pub state: RunState,
 }
 
-/// What became of a run. One that ended incomplete has failed.
+/// The state of a run. A run with an incomplete snapshot counts as failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunState {
-    /// Under way, or not known to have ended.
+    /// In progress, or not known to have ended.
     Running,
     /// Ended with a protected, complete snapshot.
     Succeeded,
-    /// Ended with less.
+    /// Ended without a protected, complete snapshot.
     Failed {
-        /// When.
+        /// When the run ended.
         ended: AccruedMs,
     },
 }
 
-/// A run by hand.
+/// A request for a manual run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunRequest {
-    /// Whether it goes before caps and blackouts.
+    /// Whether the run ignores concurrency limits and blackouts.
     pub is_forced: bool,
 }
 
@@ -127,20 +127,20 @@ impl SourceView {
 
     /// Whether it is active, within its windows and outside its blackouts.
     pub fn may_run_at(&self, now: &Now) -> bool {
-        self.standing == Standing::Active && self.terms.openings().at(now.second()) == Opening::Open
+        self.standing == Standing::Active && self.terms.run_windows().at(now.second()) == WindowState::Open
     }
 
-    /// The run that is under way.
+    /// The run in progress, if any.
     pub(super) fn running(&self) -> Option<&LastRun> {
         self.last_run.as_ref().filter(|run| run.state == RunState::Running)
     }
 
-    /// Milliseconds since the newest cut, or since there could have been one.
+    /// Milliseconds since the newest snapshot time, or since registration if there is no snapshot.
     pub(super) fn age_ms(&self, now: &Now) -> u64 {
         now.accrued.since(self.last_success.map_or(self.registered, |success| success.cut))
     }
 
-    /// Milliseconds since the last start, or since there could have been one.
+    /// Milliseconds since the last start, or since registration if that is later.
     pub(super) fn idle_ms(&self, now: &Now) -> u64 {
         now.accrued.since(self.last_run.map_or(self.registered, |run| run.started.max(self.registered)))
     }

@@ -1,32 +1,32 @@
-//! What can be made sure of a pack without a key, while its bytes come by.
+//! Validates a pack as it streams in, without a key.
 //!
-//! Owns four questions: is it a pack of a known form, is it the one that was named, is it of the source that it is
-//! brought for, and does it end with the root of its own bytes. A depot believes nothing else of a pack.
+//! It checks that the pack has a known format, has the announced id, belongs to the upload's source, and ends with the
+//! Merkle root of its own bytes. A depot relies on nothing else in a pack.
 
 use crate::id::{MerkleRoot, PackId, SourceId};
 use crate::merkle::MerkleHasher;
 use crate::pack::{PackError, PackHeader, ROOT_LEN};
 
-/// Bytes that are no sound pack of this name.
+/// Why bytes are not a valid pack with the expected id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.what())]
 pub enum Unfit {
-    /// There are fewer bytes than a pack has, or fewer or more than were said.
+    /// The data is too short for a pack, or its length differs from the announced one.
     CutOff,
-    /// The header is damaged, or there is none.
+    /// The header is damaged or missing.
     Header,
-    /// The form is one that this program does not know.
+    /// This release does not know the pack's format.
     UnknownFormat,
-    /// It is another pack.
+    /// The header has another pack's id.
     OtherPack,
-    /// It holds the records of another source.
+    /// The pack belongs to another source.
     OtherSource,
-    /// The bytes are not those of the root.
+    /// The bytes do not match the pack's Merkle root.
     Root,
 }
 
 impl Unfit {
-    /// What is wrong, in a few words.
+    /// A short description of the problem.
     pub const fn what(self) -> &'static str {
         match self {
             Self::CutOff => "it is truncated",
@@ -39,20 +39,20 @@ impl Unfit {
     }
 }
 
-/// A pack under inspection.
+/// The state of a streaming check of one pack.
 pub struct PackCheck {
     pack: PackId,
     source: Option<SourceId>,
-    /// Bytes before the root that are still to come.
+    /// Bytes that remain before the trailing root.
     content_left: u64,
-    /// The first bytes, until there are enough for a header.
+    /// Buffers the first bytes until there are enough for a header.
     head: Vec<u8>,
     hasher: Option<MerkleHasher>,
     stated: Vec<u8>,
 }
 
 impl PackCheck {
-    /// Begins with a pack of a length, which may have to belong to a source.
+    /// Starts checking a pack of length `bytes`. If `source` is given, the pack must belong to it.
     pub fn new(pack: PackId, source: Option<SourceId>, bytes: u64) -> Result<Self, Unfit> {
         let content_left = bytes.checked_sub(ROOT_LEN as u64).filter(|content| *content > 0).ok_or(Unfit::CutOff)?;
         Ok(Self { pack, source, content_left, head: Vec::new(), hasher: None, stated: Vec::new() })
@@ -74,14 +74,14 @@ impl PackCheck {
         Ok(())
     }
 
-    /// The root, once all bytes have been there.
+    /// Verifies and returns the root, after all bytes have been fed.
     pub fn finish(self) -> Result<MerkleRoot, Unfit> {
         let stated = <[u8; ROOT_LEN]>::try_from(self.stated).map_err(|_| Unfit::CutOff)?;
         let root = self.hasher.ok_or(Unfit::Header)?.finish();
         if root == MerkleRoot(stated) { Ok(root) } else { Err(Unfit::Root) }
     }
 
-    /// Looks at the header as soon as it is there. It says which hash it is, and is under that hash itself.
+    /// Parses the header once it is complete. It names the hash function, and is itself covered by the hash.
     fn begin(&mut self, content: &[u8]) -> Result<(), Unfit> {
         self.head.extend_from_slice(content);
         if self.head.len() < PackHeader::LEN_MAX && self.content_left > 0 {

@@ -1,47 +1,47 @@
-//! The frames of an upload: what is said on a lane, to the byte.
+//! The wire encoding of upload frames.
 //!
 //! ```text
 //!   kind 1 · length 4 · content            numbers are big-endian
 //! ```
 //!
-//! Owns the encoding and every bound of it. The head is judged before a byte of the content is read, so nobody can have
-//! more memory set aside than a frame of its kind may take.
+//! This module defines the encoding and all its limits. A frame's header is validated before its content is read, so a
+//! peer can't cause a larger allocation than the maximum frame size.
 
 use crate::codec::{Malformed, Reader};
 use crate::id::{MerkleRoot, PackId, SourceId, UploadId};
 use crate::seal::SIGNATURE_LEN;
 
-/// The longest piece of an object in one frame: long enough that heads cost nothing, short enough that frames of
-/// another kind never wait for long.
+/// The maximum data in one frame: large enough that header overhead is negligible, and small enough that other frames
+/// never wait long.
 pub const DATA_BYTES_MAX: usize = 256 * 1024;
-/// Packs that one frame may name: 256 GiB of full ones.
+/// The maximum number of packs listed in one frame: 256 GiB of full packs.
 pub const PACKS_NAMED_MAX: usize = 4_096;
-/// Bytes of a message for people.
+/// The maximum length of an error message.
 const MESSAGE_BYTES_MAX: usize = 1_024;
-/// Offsets that can't be: the whole object is held.
+/// The reserved offset that means that the depot has the whole object.
 const WHOLE: u64 = u64::MAX;
 
-/// The head of a frame.
+/// The header of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameHead {
-    /// Which frame it is.
+    /// The frame type.
     pub kind: u8,
-    /// Bytes of its content.
+    /// The length of the content.
     pub len: usize,
 }
 
 impl FrameHead {
-    /// Bytes of a head.
+    /// The length of a header.
     pub const LEN: usize = 5;
     /// The kind of [`ToDepot::Data`].
     const DATA: u8 = 4;
 
-    /// The head of a frame that carries so many bytes of an object, at most [`DATA_BYTES_MAX`].
+    /// The header of a data frame with `len` bytes, at most [`DATA_BYTES_MAX`].
     pub const fn of_data(len: usize) -> Self {
         Self { kind: Self::DATA, len }
     }
 
-    /// Reads a head. The length is within what any frame may have.
+    /// Parses a header, and rejects a length above the maximum for any frame.
     pub fn parse(bytes: [u8; Self::LEN]) -> Result<Self, Malformed> {
         let [kind, length @ ..] = bytes;
         let len = usize::try_from(u32::from_be_bytes(length)).map_err(|_| malformed("frame's length"))?;
@@ -51,56 +51,56 @@ impl FrameHead {
         Ok(Self { kind, len })
     }
 
-    /// The head as bytes.
+    /// Encodes the header.
     pub fn to_bytes(self) -> [u8; Self::LEN] {
         let [a, b, c, d] = u32::try_from(self.len).unwrap_or(u32::MAX).to_be_bytes();
         [self.kind, a, b, c, d]
     }
 }
 
-/// What an upload is for.
+/// The parameters that identify an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Opening {
-    /// Whose records they are.
+    /// The source whose data is uploaded.
     pub source: SourceId,
-    /// The upload, as the coordinator knows it.
+    /// The upload's id at the coordinator.
     pub upload: UploadId,
-    /// The epoch under which it commits.
+    /// The epoch under which the upload commits.
     pub epoch: u64,
-    /// The place in the chain of the newest snapshot that new ones build upon; 0 for none.
+    /// The sequence number of the newest snapshot that the new ones build on; 0 for none.
     pub base: u64,
 }
 
-/// What an upload consists of.
+/// An object that is transferred in an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Object {
     /// A pack.
     Pack(PackId),
-    /// The manifest of this place in the source's chain.
+    /// The manifest with this sequence number in the source's chain.
     Manifest(u64),
     /// The keyring of the source.
     Keyring,
 }
 
-/// What an agent says to a depot.
+/// A frame from an agent to a depot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToDepot {
-    /// The first frame of each lane.
+    /// The first frame on each connection.
     Open(Opening),
-    /// How much of these packs is there, each with the root that it ends with?
+    /// Queries how much of each pack the depot has. Each pack is given with its Merkle root.
     Ask(Vec<(PackId, MerkleRoot)>),
     /// An object follows in [`ToDepot::Data`], from this offset to its end.
     Begin {
-        /// What it is.
+        /// The object.
         object: Object,
-        /// Its whole length.
+        /// The object's full length.
         bytes: u64,
-        /// Where it goes on.
+        /// The offset at which the transfer starts or resumes.
         offset: u64,
     },
-    /// The next bytes of the object that was begun on this lane.
+    /// The next bytes of the object in progress on this connection.
     Data(Vec<u8>),
-    /// Sign for these packs as soon as all are held, each with the root that it ends with.
+    /// Requests a receipt for these packs as soon as all are stored. Each pack is given with its Merkle root.
     Settle(Vec<(PackId, MerkleRoot)>),
 }
 
@@ -109,31 +109,31 @@ pub enum ToDepot {
 pub enum Holding {
     /// All of it, durably.
     Whole,
-    /// Its first bytes, which may be none.
+    /// This many bytes from the start, possibly zero.
     Part(u64),
 }
 
-/// What a depot says to an agent.
+/// A frame from a depot to an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ToAgent {
-    /// The upload is welcome.
+    /// The upload is accepted.
     Ready {
-        /// Everything that the base needs is here.
+        /// Whether the depot has everything that the base snapshot needs.
         has_base: bool,
     },
-    /// The answer to [`ToDepot::Ask`], in its order.
+    /// The response to [`ToDepot::Ask`], in the same order.
     Holds(Vec<Holding>),
     /// The object is durable.
     Kept(Object),
-    /// The depot's signature over the packs that were to be settled ([`crate::receipt`]).
+    /// The depot's signature over the packs for which a receipt was requested ([`crate::receipt`]).
     Receipt([u8; SIGNATURE_LEN]),
-    /// The upload is over for this depot.
+    /// The depot has ended the upload.
     Refused {
-        /// The number of the stable code behind `SR`.
+        /// The number of the stable error code, without the prefix `SR`.
         code: u16,
-        /// Whether the same may work later.
+        /// Whether a later retry may succeed.
         may_retry: bool,
-        /// Why, for people.
+        /// The reason, for display.
         message: String,
     },
 }
@@ -239,7 +239,7 @@ const fn malformed(what: &'static str) -> Malformed {
     Malformed::new(what)
 }
 
-/// Appends a frame whose content is written behind its head.
+/// Appends a frame: lets `content` write the content, then fills in the header before it.
 pub(crate) fn framed(out: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {
     let at = out.len();
     out.extend_from_slice(&[0; FrameHead::LEN]);
@@ -280,7 +280,7 @@ fn put_packs(out: &mut Vec<u8>, packs: &[(PackId, MerkleRoot)]) {
     }
 }
 
-/// Reads packs, at least one, which must ascend: a set has one form.
+/// Reads a non-empty list of packs. They must be in ascending order, so that a set has only one encoding.
 fn packs(reader: &mut Reader<'_>) -> Result<Vec<(PackId, MerkleRoot)>, Malformed> {
     let count = reader.remaining() / (PackId::LEN + MerkleRoot::LEN);
     if count == 0 || count > PACKS_NAMED_MAX {

@@ -1,17 +1,18 @@
 //! The depot's end of an upload.
 //!
 //! ```text
-//!   Begin ─► arriving ─► storing ─► whole ─► under a receipt, and forgotten
-//!               │ its lane breaks
-//!               └─► waits where it stands, until another lane goes on
+//!   Begin ─► arriving ─► storing ─► whole ─► covered by a receipt, and forgotten
+//!               │ its connection breaks
+//!               └─► waits at its offset until another connection resumes it
 //! ```
 //!
-//! Owns what is said back, and when: an object is called kept after the disk has it, and a receipt is signed over packs
-//! that are whole. It holds no bytes: its driver writes them where they belong before it hears the next frame.
+//! This state machine decides what to send back, and when: an object is acknowledged only once it is durable, and a
+//! receipt is signed only over complete packs. It buffers no data: its driver writes each frame's bytes before passing
+//! in the next frame.
 //!
-//! A lane that broke may look whole from here, and still have something to say. So the agent's newest lane counts: what it
-//! begins or asks about is taken from an older one, which is closed. And a pack is the same bytes wherever they come from:
-//! those that are here already are skipped.
+//! A broken connection may still look healthy to the depot, and may still deliver frames. The agent's newest connection
+//! therefore wins: if it begins or queries an object that an older connection carries, the older one is closed. A pack
+//! has the same bytes whichever connection delivers it, so bytes that were already received are skipped.
 
 use std::collections::VecDeque;
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -23,94 +24,94 @@ use crate::id::{MerkleRoot, PackId};
 use crate::limits::{MANIFEST_BODY_BYTES_MAX, PACK_BYTES_TARGET};
 use crate::seal::SIGNATURE_LEN;
 
-/// Lanes that one upload may have.
+/// The maximum number of connections per upload.
 pub const LANES_MAX: usize = 16;
-/// Questions that may wait for their answer on one lane.
-const QUESTIONS_MAX: usize = 16;
-/// Objects that one upload may have without a receipt; the sender settles before that.
+/// The maximum number of pending requests per connection.
+const PENDING_REQUESTS_MAX: usize = 16;
+/// The maximum number of objects without a receipt in one upload. The sender requests a receipt before reaching it.
 const OBJECTS_MAX: usize = 4 * PACKS_NAMED_MAX;
-/// Objects that may be begun and not ended, on lanes or left by those that broke. Each holds a file open.
-const BEGUN_MAX: usize = 4 * LANES_MAX;
-/// The longest pack: one frame more than the target, and its footer.
+/// The maximum number of partly received objects, including those left by broken connections. Each holds a file open.
+const IN_PROGRESS_MAX: usize = 4 * LANES_MAX;
+/// The maximum size of a pack, which can exceed the target size by one frame and its footer.
 const PACK_FILE_BYTES_MAX: u64 = 4 * PACK_BYTES_TARGET;
-/// The longest manifest: the body, and a head that lists packs.
+/// The maximum size of a manifest: the body, and a head that lists packs.
 const MANIFEST_FILE_BYTES_MAX: u64 = 4 * MANIFEST_BODY_BYTES_MAX as u64;
 
-/// The longest keyring of one source: some hundred bytes for each epoch and each law.
+/// The maximum size of a source's keyring, which has a few hundred bytes per epoch and jurisdiction.
 pub const KEYRING_FILE_BYTES_MAX: u64 = 4 << 20;
 
-/// One arrival of an object. An object that is begun anew is another one.
+/// Identifies one transfer of an object. An object that is started again gets a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Intake(pub u64);
 
-/// What a depot knows of a pack.
+/// The result of looking up a pack in a depot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// It is not there as it was asked for, or belongs to another source.
+    /// The pack is not stored with the requested root, or belongs to another source.
     Nothing,
-    /// Its first bytes are there, from an upload that was broken off: fewer than it has.
+    /// An interrupted upload left this many of the pack's first bytes, which is less than its length.
     Part(u64),
-    /// It is there, whole, and belongs to the source of the upload.
+    /// The pack is complete, and belongs to the upload's source.
     Whole(MerkleRoot),
 }
 
-/// What happened.
+/// An input to the receiver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A lane was opened for this upload.
+    /// A connection was opened for this upload.
     Joined(LaneId),
-    /// An agent said something.
+    /// A frame arrived from the agent.
     Heard(LaneId, ToDepot),
-    /// A lane broke or ended.
+    /// A connection broke or was closed.
     Lost(LaneId),
-    /// The answer to [`Effect::Look`].
+    /// The result of [`Effect::Look`].
     Looked(PackId, Found),
-    /// An object is durable; a pack with the root over its ciphertext.
+    /// An object is durable. A pack comes with the root over its ciphertext.
     Kept(Intake, Option<MerkleRoot>),
-    /// An object can't be kept.
+    /// An object can't be stored.
     Failed(Intake, Code, String),
-    /// The answer to [`Effect::Sign`], or why there is none.
+    /// The result of [`Effect::Sign`].
     Signed(LaneId, Result<[u8; SIGNATURE_LEN], (Code, String)>),
 }
 
-/// What is to be done.
+/// An action for the receiver's driver to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Look whether a pack is there that ends with this root.
+    /// Look up a pack that has this root.
     Look(PackId, MerkleRoot),
-    /// Make room for an object.
+    /// Prepare to store an object.
     Begin {
-        /// What its arrival is called from now on.
+        /// The id of this transfer in later effects and events.
         intake: Intake,
-        /// What it is.
+        /// The object.
         object: Object,
-        /// Its length.
+        /// The object's length.
         bytes: u64,
-        /// Its first bytes, which were found here and are kept: a [`Found::Part`], or none.
+        /// The number of bytes to keep from an earlier transfer: those of a [`Found::Part`], or 0.
         kept: u64,
     },
-    /// Append bytes to it.
+    /// Append bytes to the object.
     Write(Intake, Vec<u8>),
-    /// Make it durable under its name. One that is there already, and equal, is kept.
+    /// Make the object durable under its final name. An identical existing object is kept.
     Commit(Intake),
-    /// It does not go on. What is here of a pack may be found by a later upload.
+    /// Abandon the transfer. A later upload may find and resume a partial pack.
     Drop(Intake),
-    /// Sign a receipt over these packs and let the coordinator know.
+    /// Sign a receipt over these packs, and report it to the coordinator.
     Sign(LaneId, Vec<(PackId, MerkleRoot)>),
-    /// Say something.
+    /// Send a frame.
     Send(LaneId, ToAgent),
-    /// Close a lane once everything is said.
+    /// Close a connection after its pending frames have been sent.
     HangUp(LaneId),
 }
 
-/// How things stand with an object.
+/// The state of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stand {
-    /// Somebody looks.
-    Sought,
+enum ObjectState {
+    /// A lookup is in progress.
+    LookingUp,
     Absent,
-    /// Its first bytes are here, and nobody is at it.
-    Partly(u64),
+    /// The first bytes are stored, and no transfer is in progress.
+    Partial(u64),
     Arriving {
         intake: Intake,
         at: u64,
@@ -127,85 +128,86 @@ enum Stand {
 #[derive(Default)]
 struct Lane {
     arrival: Option<Arrival>,
-    questions: VecDeque<Question>,
+    requests: VecDeque<Request>,
 }
 
-/// What a lane is in the middle of.
+/// The object in progress on a connection.
 #[derive(Clone, Copy)]
 struct Arrival {
     object: Object,
-    /// Bytes that are still to come on this lane.
+    /// Bytes that are still to come on this connection.
     left: u64,
-    /// Bytes of these that are here already.
+    /// How many of those bytes are already stored, and will be skipped.
     known: u64,
 }
 
-struct Question {
+struct Request {
     packs: Vec<(PackId, MerkleRoot)>,
-    wants: Wants,
+    kind: RequestKind,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Wants {
+enum RequestKind {
     Holdings,
     Receipt,
     /// The receipt is being signed.
     Signature,
 }
 
-/// An upload, as its depot sees it.
+/// The depot's state machine for one upload.
 pub struct Receiver {
     opening: Opening,
     has_base: bool,
     lanes: BTreeMap<LaneId, Lane>,
-    objects: BTreeMap<Object, Stand>,
-    /// Looks that are not answered.
-    sought: usize,
+    objects: BTreeMap<Object, ObjectState>,
+    /// Number of lookups in progress.
+    pending_lookups: usize,
     intakes: u64,
     refused: Option<Code>,
     effects: Vec<Effect>,
 }
 
-/// An agent that did not keep to the protocol, or more than it allows.
-struct Breach(&'static str);
+/// A violation of the protocol or its limits by the agent.
+struct Violation(&'static str);
 
 impl Receiver {
-    /// An upload that was judged and is welcome. `has_base` says whether all that its base needs is here.
+    /// Creates the receiver for an authorised upload. `has_base` is whether the depot has everything that the base
+    /// snapshot needs.
     pub const fn new(opening: Opening, has_base: bool) -> Self {
         Self {
             opening,
             has_base,
             lanes: BTreeMap::new(),
             objects: BTreeMap::new(),
-            sought: 0,
+            pending_lookups: 0,
             intakes: 0,
             refused: None,
             effects: Vec::new(),
         }
     }
 
-    /// What it is for.
+    /// The upload's parameters.
     pub const fn opening(&self) -> &Opening {
         &self.opening
     }
 
-    /// Whether it was refused or failed; nothing comes of it any more.
+    /// Whether the upload was refused or has failed. All further events are then ignored.
     pub const fn is_over(&self) -> bool {
         self.refused.is_some()
     }
 
-    /// Why it is over, if it is.
+    /// The error code with which the upload ended, if it has.
     pub const fn refused(&self) -> Option<Code> {
         self.refused
     }
 
-    /// Whether no lane is left: the caller keeps it for a while, since the agent may come back.
+    /// Whether no connection is left. The caller keeps the receiver for a while, because the agent may reconnect.
     pub fn is_idle(&self) -> bool {
         self.lanes.is_empty()
     }
 
-    /// Takes an event, and has everything done that comes of it. What is done at once is answered at once; the answer to
-    /// anything else is an event of its own, later.
+    /// Handles an event, and passes all resulting effects to `act`. If `act` completes an effect synchronously, it
+    /// returns the resulting event. Otherwise the caller delivers that event later.
     pub fn drive(&mut self, event: Event, mut act: impl FnMut(Effect) -> Option<Event>) {
         let mut events = VecDeque::from([event]);
         while let Some(event) = events.pop_front() {
@@ -213,32 +215,33 @@ impl Receiver {
         }
     }
 
-    /// Takes an event, and says what is to be done about it.
+    /// Handles an event, and returns the resulting effects.
     pub fn take(&mut self, event: Event) -> Vec<Effect> {
-        // Bytes make no question answerable, and there are many of them. Nor does one pack of the thousands that one asks for.
+        // Skip `answer` for data frames, which are frequent and never complete a request, and until all lookups have
+        // finished.
         let is_bytes = matches!(event, Event::Heard(_, ToDepot::Data(_)));
         match event {
             _ if self.is_over() => {}
             Event::Joined(lane) => self.join(lane),
             Event::Heard(lane, frame) if self.lanes.contains_key(&lane) => {
-                if let Err(Breach(what)) = self.hear(lane, frame) {
+                if let Err(Violation(what)) = self.handle_frame(lane, frame) {
                     self.refuse(Code::Internal, format!("protocol violation by the agent: {what}"));
                 }
             }
-            // Said before the lane was hung up.
+            // The frame was sent before the connection was closed.
             Event::Heard(..) => {}
-            Event::Lost(lane) => self.lose(lane),
-            Event::Looked(pack, found) => self.looked(pack, found),
+            Event::Lost(lane) => self.remove_lane(lane),
+            Event::Looked(pack, found) => self.on_lookup(pack, found),
             Event::Kept(intake, root) => self.kept(intake, root),
             Event::Failed(intake, code, message) => {
-                if self.objects.values().any(|stand| stand.intake() == Some(intake)) {
+                if self.objects.values().any(|state| state.intake() == Some(intake)) {
                     self.refuse(code, message);
                 }
             }
             Event::Signed(lane, Ok(signature)) => self.signed(lane, signature),
             Event::Signed(_, Err((code, message))) => self.refuse(code, message),
         }
-        if !is_bytes && self.sought == 0 && !self.is_over() {
+        if !is_bytes && self.pending_lookups == 0 && !self.is_over() {
             self.answer();
         }
         std::mem::take(&mut self.effects)
@@ -255,86 +258,86 @@ impl Receiver {
         self.send(lane, ToAgent::Ready { has_base: self.has_base });
     }
 
-    fn hear(&mut self, lane: LaneId, frame: ToDepot) -> Result<(), Breach> {
+    fn handle_frame(&mut self, lane: LaneId, frame: ToDepot) -> Result<(), Violation> {
         match frame {
-            ToDepot::Open(_) => Err(Breach("a stream was opened twice")),
-            ToDepot::Ask(packs) => self.ask(lane, packs, Wants::Holdings),
-            ToDepot::Settle(packs) => self.ask(lane, packs, Wants::Receipt),
+            ToDepot::Open(_) => Err(Violation("a stream was opened twice")),
+            ToDepot::Ask(packs) => self.ask(lane, packs, RequestKind::Holdings),
+            ToDepot::Settle(packs) => self.ask(lane, packs, RequestKind::Receipt),
             ToDepot::Begin { object, bytes, offset } => self.begin(lane, object, bytes, offset),
             ToDepot::Data(bytes) => self.append(lane, bytes),
         }
     }
 
-    fn begin(&mut self, lane: LaneId, object: Object, bytes: u64, offset: u64) -> Result<(), Breach> {
+    fn begin(&mut self, lane: LaneId, object: Object, bytes: u64, offset: u64) -> Result<(), Violation> {
         let longest = match object {
             Object::Pack(_) => PACK_FILE_BYTES_MAX,
             Object::Manifest(_) => MANIFEST_FILE_BYTES_MAX,
             Object::Keyring => KEYRING_FILE_BYTES_MAX,
         };
         if bytes > longest || offset >= bytes {
-            return Err(Breach("an object is empty or too long"));
+            return Err(Violation("an object is empty or too long"));
         }
         let others = self.objects.range(Object::Manifest(0)..).filter(|(other, _)| **other != object);
         let coming =
-            others.filter_map(|(_, stand)| if let Stand::Arriving { bytes, .. } = stand { Some(*bytes) } else { None });
+            others.filter_map(|(_, state)| if let ObjectState::Arriving { bytes, .. } = state { Some(*bytes) } else { None });
         if !matches!(object, Object::Pack(_)) && bytes.saturating_add(coming.sum()) > MANIFEST_FILE_BYTES_MAX {
-            return Err(Breach("the manifests in flight are too large"));
+            return Err(Violation("the manifests in flight are too large"));
         }
         if self.lanes.get(&lane).is_some_and(|lane| lane.arrival.is_some()) {
-            return Err(Breach("an object began before the previous one on its stream ended"));
+            return Err(Violation("an object began before the previous one on its stream ended"));
         }
         if !self.claim(object, lane) {
             return Ok(());
         }
         let reached = match (object, self.objects.get(&object)) {
-            (Object::Pack(_), Some(Stand::Arriving { at, bytes: before, .. })) if *before == bytes => *at,
-            (Object::Pack(_), Some(Stand::Arriving { .. })) => {
-                return Err(Breach("a pack's length changed"));
+            (Object::Pack(_), Some(ObjectState::Arriving { at, bytes: before, .. })) if *before == bytes => *at,
+            (Object::Pack(_), Some(ObjectState::Arriving { .. })) => {
+                return Err(Violation("a pack's length changed"));
             }
-            (Object::Pack(_), Some(Stand::Storing { .. } | Stand::Whole(_))) => bytes,
-            (Object::Pack(_), Some(Stand::Partly(kept))) if *kept < bytes => {
+            (Object::Pack(_), Some(ObjectState::Storing { .. } | ObjectState::Whole(_))) => bytes,
+            (Object::Pack(_), Some(ObjectState::Partial(kept))) if *kept < bytes => {
                 let kept = *kept;
-                self.set_up(object, bytes, kept)?;
+                self.start_transfer(object, bytes, kept)?;
                 kept
             }
             _ => {
-                self.set_up(object, bytes, 0)?;
+                self.start_transfer(object, bytes, 0)?;
                 0
             }
         };
         let known =
-            reached.checked_sub(offset).ok_or(Breach("an object resumes after the end of the data received"))?;
-        if let Some(Stand::Arriving { lane: carrier, .. }) = self.objects.get_mut(&object) {
+            reached.checked_sub(offset).ok_or(Violation("an object resumes after the end of the data received"))?;
+        if let Some(ObjectState::Arriving { lane: carrier, .. }) = self.objects.get_mut(&object) {
             *carrier = Some(lane);
         }
         self.set_arrival(lane, Some(Arrival { object, left: bytes - offset, known }));
         Ok(())
     }
 
-    /// Has room made for an object that is not here. What there was of it before is forgotten.
-    fn set_up(&mut self, object: Object, bytes: u64, kept: u64) -> Result<(), Breach> {
+    /// Starts a new transfer of an object, and drops any earlier transfer of it.
+    fn start_transfer(&mut self, object: Object, bytes: u64, kept: u64) -> Result<(), Violation> {
         self.intakes += 1;
         let intake = Intake(self.intakes);
-        let before = self.objects.insert(object, Stand::Arriving { intake, at: kept, bytes, lane: None });
+        let before = self.objects.insert(object, ObjectState::Arriving { intake, at: kept, bytes, lane: None });
         if self.objects.len() > OBJECTS_MAX {
-            return Err(Breach("too many objects have no receipt"));
+            return Err(Violation("too many objects have no receipt"));
         }
-        if self.objects.values().filter(|stand| matches!(stand, Stand::Arriving { .. })).count() > BEGUN_MAX {
-            return Err(Breach("too many objects are in progress"));
+        if self.objects.values().filter(|state| matches!(state, ObjectState::Arriving { .. })).count() > IN_PROGRESS_MAX {
+            return Err(Violation("too many objects are in progress"));
         }
-        self.effects.extend(before.and_then(Stand::intake).map(Effect::Drop));
+        self.effects.extend(before.and_then(ObjectState::intake).map(Effect::Drop));
         self.effects.push(Effect::Begin { intake, object, bytes, kept });
         Ok(())
     }
 
-    fn append(&mut self, lane: LaneId, mut piece: Vec<u8>) -> Result<(), Breach> {
+    fn append(&mut self, lane: LaneId, mut piece: Vec<u8>) -> Result<(), Violation> {
         let arrival =
-            self.lanes.get(&lane).and_then(|lane| lane.arrival).ok_or(Breach("data was sent outside an object"))?;
+            self.lanes.get(&lane).and_then(|lane| lane.arrival).ok_or(Violation("data was sent outside an object"))?;
         let len = piece.len() as u64;
-        let left = arrival.left.checked_sub(len).ok_or(Breach("an object is longer than declared"))?;
+        let left = arrival.left.checked_sub(len).ok_or(Violation("an object is longer than declared"))?;
         let known = arrival.known.min(len);
         piece.drain(..usize::try_from(known).map_or(piece.len(), |known| known.min(piece.len())));
-        if let Some(Stand::Arriving { intake, at, .. }) = self.objects.get_mut(&arrival.object)
+        if let Some(ObjectState::Arriving { intake, at, .. }) = self.objects.get_mut(&arrival.object)
             && !piece.is_empty()
         {
             *at += piece.len() as u64;
@@ -347,71 +350,71 @@ impl Receiver {
         Ok(())
     }
 
-    /// A lane has brought the last byte of an object.
+    /// Handles the arrival of an object's last byte.
     fn arrived(&mut self, lane: LaneId, object: Object) {
         self.set_arrival(lane, None);
         match self.objects.get_mut(&object) {
-            Some(stand @ Stand::Arriving { .. }) => {
-                let intake = stand.intake();
+            Some(state @ ObjectState::Arriving { .. }) => {
+                let intake = state.intake();
                 self.effects.extend(intake.map(Effect::Commit));
                 if let Some(intake) = intake {
-                    *stand = Stand::Storing { intake, lane: Some(lane) };
+                    *state = ObjectState::Storing { intake, lane: Some(lane) };
                 }
             }
-            Some(Stand::Storing { lane: carrier, .. }) => *carrier = Some(lane),
-            Some(Stand::Whole(_)) => self.send(lane, ToAgent::Kept(object)),
-            Some(Stand::Sought | Stand::Absent | Stand::Partly(_)) | None => {}
+            Some(ObjectState::Storing { lane: carrier, .. }) => *carrier = Some(lane),
+            Some(ObjectState::Whole(_)) => self.send(lane, ToAgent::Kept(object)),
+            Some(ObjectState::LookingUp | ObjectState::Absent | ObjectState::Partial(_)) | None => {}
         }
     }
 
-    fn ask(&mut self, lane: LaneId, packs: Vec<(PackId, MerkleRoot)>, wants: Wants) -> Result<(), Breach> {
+    fn ask(&mut self, lane: LaneId, packs: Vec<(PackId, MerkleRoot)>, kind: RequestKind) -> Result<(), Violation> {
         for (pack, root) in &packs {
             let object = Object::Pack(*pack);
-            if wants == Wants::Holdings && !self.claim(object, lane) {
+            if kind == RequestKind::Holdings && !self.claim(object, lane) {
                 return Ok(());
             }
             if let Entry::Vacant(unknown) = self.objects.entry(object) {
-                unknown.insert(Stand::Sought);
-                self.sought += 1;
+                unknown.insert(ObjectState::LookingUp);
+                self.pending_lookups += 1;
                 self.effects.push(Effect::Look(*pack, *root));
             }
         }
         if self.objects.len() > OBJECTS_MAX {
-            return Err(Breach("too many objects have no receipt"));
+            return Err(Violation("too many objects have no receipt"));
         }
         let Some(lane) = self.lanes.get_mut(&lane) else { return Ok(()) };
-        if lane.questions.len() >= QUESTIONS_MAX {
-            return Err(Breach("too many concurrent queries"));
+        if lane.requests.len() >= PENDING_REQUESTS_MAX {
+            return Err(Violation("too many concurrent queries"));
         }
-        lane.questions.push_back(Question { packs, wants });
+        lane.requests.push_back(Request { packs, kind });
         Ok(())
     }
 
-    /// Closes the older of two lanes that both speak of an object; tells whether this one stays.
+    /// If two connections refer to the same object, closes the older one. Returns whether `lane` stays open.
     fn claim(&mut self, object: Object, lane: LaneId) -> bool {
         let carrier = match self.objects.get(&object) {
-            Some(Stand::Arriving { lane: Some(carrier), .. } | Stand::Storing { lane: Some(carrier), .. }) => *carrier,
+            Some(ObjectState::Arriving { lane: Some(carrier), .. } | ObjectState::Storing { lane: Some(carrier), .. }) => *carrier,
             _ => return true,
         };
         if carrier != lane {
             let older = carrier.min(lane);
             self.effects.push(Effect::HangUp(older));
-            self.lose(older);
+            self.remove_lane(older);
         }
         carrier <= lane
     }
 
-    fn lose(&mut self, lost: LaneId) {
+    fn remove_lane(&mut self, lost: LaneId) {
         self.lanes.remove(&lost);
         let mut dropped = Vec::new();
-        for (object, stand) in &mut self.objects {
-            let (Stand::Arriving { lane, .. } | Stand::Storing { lane, .. }) = stand else { continue };
+        for (object, state) in &mut self.objects {
+            let (ObjectState::Arriving { lane, .. } | ObjectState::Storing { lane, .. }) = state else { continue };
             if *lane != Some(lost) {
                 continue;
             }
             *lane = None;
-            if let (Object::Manifest(_) | Object::Keyring, Stand::Arriving { intake, .. }) = (object, *stand) {
-                // It is short, and begun anew.
+            if let (Object::Manifest(_) | Object::Keyring, ObjectState::Arriving { intake, .. }) = (object, *state) {
+                // Manifests and keyrings are small, so they are sent again from the start.
                 dropped.push((*object, intake));
             }
         }
@@ -421,25 +424,25 @@ impl Receiver {
         }
     }
 
-    fn looked(&mut self, pack: PackId, found: Found) {
-        self.sought = self.sought.saturating_sub(1);
-        if let Some(stand @ Stand::Sought) = self.objects.get_mut(&Object::Pack(pack)) {
-            *stand = match found {
-                Found::Nothing => Stand::Absent,
-                Found::Part(kept) => Stand::Partly(kept),
-                Found::Whole(root) => Stand::Whole(root),
+    fn on_lookup(&mut self, pack: PackId, found: Found) {
+        self.pending_lookups = self.pending_lookups.saturating_sub(1);
+        if let Some(state @ ObjectState::LookingUp) = self.objects.get_mut(&Object::Pack(pack)) {
+            *state = match found {
+                Found::Nothing => ObjectState::Absent,
+                Found::Part(kept) => ObjectState::Partial(kept),
+                Found::Whole(root) => ObjectState::Whole(root),
             };
         }
     }
 
     fn kept(&mut self, intake: Intake, root: Option<MerkleRoot>) {
-        let stored = self.objects.iter().find_map(|(object, stand)| match stand {
-            Stand::Storing { intake: this, lane } if *this == intake => Some((*object, *lane)),
+        let stored = self.objects.iter().find_map(|(object, state)| match state {
+            ObjectState::Storing { intake: this, lane } if *this == intake => Some((*object, *lane)),
             _ => None,
         });
         let Some((object, lane)) = stored else { return };
         match root {
-            Some(root) => drop(self.objects.insert(object, Stand::Whole(root))),
+            Some(root) => drop(self.objects.insert(object, ObjectState::Whole(root))),
             None => drop(self.objects.remove(&object)),
         }
         if let Some(lane) = lane {
@@ -448,19 +451,19 @@ impl Receiver {
     }
 
     fn signed(&mut self, lane: LaneId, signature: [u8; SIGNATURE_LEN]) {
-        let Some(question) = self.lanes.get_mut(&lane).and_then(|lane| {
-            let is_signed = lane.questions.front().is_some_and(|first| first.wants == Wants::Signature);
-            if is_signed { lane.questions.pop_front() } else { None }
+        let Some(request) = self.lanes.get_mut(&lane).and_then(|lane| {
+            let is_signed = lane.requests.front().is_some_and(|first| first.kind == RequestKind::Signature);
+            if is_signed { lane.requests.pop_front() } else { None }
         }) else {
             return;
         };
         self.send(lane, ToAgent::Receipt(signature));
-        for (pack, _) in question.packs {
+        for (pack, _) in request.packs {
             self.objects.remove(&Object::Pack(pack));
         }
     }
 
-    /// Answers what can be answered, lane by lane, in the order in which it was asked.
+    /// Responds to all requests that are ready, in request order on each connection.
     fn answer(&mut self) {
         let lanes: Vec<LaneId> = self.lanes.keys().copied().collect();
         for lane in lanes {
@@ -479,42 +482,44 @@ impl Receiver {
         }
     }
 
-    /// The answer to a lane's first question, once all is known; or the pack that is missing for a receipt.
+    /// The response to a connection's oldest request, if it is ready. The error is a pack that is missing for a
+    /// receipt.
     fn next_answer(&mut self, lane: LaneId) -> Option<Result<Effect, PackId>> {
-        let first = self.lanes.get_mut(&lane)?.questions.front_mut()?;
-        let stands = first.packs.iter().map(|pack| (*pack, self.objects.get(&Object::Pack(pack.0)).copied()));
-        match first.wants {
-            Wants::Signature => None,
-            Wants::Receipt => {
+        let first = self.lanes.get_mut(&lane)?.requests.front_mut()?;
+        let states = first.packs.iter().map(|pack| (*pack, self.objects.get(&Object::Pack(pack.0)).copied()));
+        match first.kind {
+            RequestKind::Signature => None,
+            RequestKind::Receipt => {
                 let mut packs = Vec::with_capacity(first.packs.len());
-                for ((pack, root), stand) in stands {
-                    match stand {
-                        Some(Stand::Whole(found)) if found == root => packs.push((pack, root)),
-                        Some(Stand::Absent | Stand::Partly(_) | Stand::Whole(_)) | None => return Some(Err(pack)),
+                for ((pack, root), state) in states {
+                    match state {
+                        Some(ObjectState::Whole(found)) if found == root => packs.push((pack, root)),
+                        Some(ObjectState::Absent | ObjectState::Partial(_) | ObjectState::Whole(_)) | None => return Some(Err(pack)),
                         Some(_) => return None,
                     }
                 }
-                first.wants = Wants::Signature;
+                first.kind = RequestKind::Signature;
                 Some(Ok(Effect::Sign(lane, packs)))
             }
-            Wants::Holdings => {
-                let holding = |(_, stand): (_, Option<Stand>)| stand.map_or(Some(Holding::Part(0)), Stand::holding);
-                let holdings = stands.map(holding).collect::<Option<Vec<Holding>>>()?;
-                self.lanes.get_mut(&lane)?.questions.pop_front();
-                self.forget_what_is_still();
+            RequestKind::Holdings => {
+                let holding = |(_, state): (_, Option<ObjectState>)| state.map_or(Some(Holding::Part(0)), ObjectState::holding);
+                let holdings = states.map(holding).collect::<Option<Vec<Holding>>>()?;
+                self.lanes.get_mut(&lane)?.requests.pop_front();
+                self.forget_idle_objects();
                 Some(Ok(Effect::Send(lane, ToAgent::Holds(holdings))))
             }
         }
     }
 
-    /// Forgets what was only asked about, once nobody asks any more; it can be looked up again.
-    fn forget_what_is_still(&mut self) {
-        if self.lanes.values().all(|lane| lane.questions.is_empty()) {
-            self.objects.retain(|_, stand| stand.intake().is_some() || matches!(stand, Stand::Partly(_)));
+    /// Once no request is pending, forgets the objects that are neither in transfer nor partial. They can be looked up
+    /// again.
+    fn forget_idle_objects(&mut self) {
+        if self.lanes.values().all(|lane| lane.requests.is_empty()) {
+            self.objects.retain(|_, state| state.intake().is_some() || matches!(state, ObjectState::Partial(_)));
         }
     }
 
-    /// Ends the upload for all lanes.
+    /// Ends the upload on all connections.
     fn refuse(&mut self, code: Code, message: String) {
         self.refused = Some(code);
         let refusal = refusal(code, message);
@@ -522,7 +527,7 @@ impl Receiver {
             self.send(lane, refusal.clone());
             self.effects.push(Effect::HangUp(lane));
         }
-        let intakes = std::mem::take(&mut self.objects).into_values().filter_map(Stand::intake);
+        let intakes = std::mem::take(&mut self.objects).into_values().filter_map(ObjectState::intake);
         self.effects.extend(intakes.map(Effect::Drop));
     }
 
@@ -537,26 +542,26 @@ impl Receiver {
     }
 }
 
-impl Stand {
+impl ObjectState {
     const fn intake(self) -> Option<Intake> {
         match self {
             Self::Arriving { intake, .. } | Self::Storing { intake, .. } => Some(intake),
-            Self::Sought | Self::Absent | Self::Partly(_) | Self::Whole(_) => None,
+            Self::LookingUp | Self::Absent | Self::Partial(_) | Self::Whole(_) => None,
         }
     }
 
-    /// How much is there; nothing while that is about to change.
+    /// How much of the object is stored; `None` during a lookup or a commit.
     const fn holding(self) -> Option<Holding> {
         match self {
-            Self::Sought | Self::Storing { .. } => None,
+            Self::LookingUp | Self::Storing { .. } => None,
             Self::Absent => Some(Holding::Part(0)),
-            Self::Partly(at) | Self::Arriving { at, .. } => Some(Holding::Part(at)),
+            Self::Partial(at) | Self::Arriving { at, .. } => Some(Holding::Part(at)),
             Self::Whole(_) => Some(Holding::Whole),
         }
     }
 }
 
-/// Whether the same may work later is a matter of what went wrong.
+/// Builds a refusal. The error code determines whether the agent may retry.
 fn refusal(code: Code, message: String) -> ToAgent {
     let may_retry = matches!(code, Code::Busy | Code::NoSpace | Code::NoLeader | Code::GroupUnknown);
     ToAgent::Refused { code: code.number(), may_retry, message }

@@ -1,14 +1,15 @@
 //! The agent's end of an upload.
 //!
 //! ```text
-//!   waits ─► moves on a lane ─► sent ─► kept, and under a receipt: forgotten
-//!     ▲          │ the lane breaks │
-//!     └─ asked ◄─┴─ unknown ◄──────┘
+//!   queued ─► sending ─► sent ─► stored ─► covered by a receipt, and forgotten
+//!     ▲          │        │ the connection breaks
+//!     │          ▼        │
+//!   queried ◄─ unknown ◄──┘
 //! ```
 //!
-//! Owns the order in which things are said on each lane, and what is said again after one broke: nothing that the depot
-//! has. Its driver asks what comes next whenever a lane can take more, so bytes are read from the spool only when they can
-//! leave; and it hears what became of everything, in an order that it can rely on.
+//! This state machine decides the order of frames on each connection, and what to resend after one breaks: only data
+//! that the depot lacks. Its driver requests the next frame whenever a connection can take more, so bytes are read from
+//! the spool only when they can be sent. The driver is told the outcome of every object, in a reliable order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,30 +18,30 @@ use super::frame::{DATA_BYTES_MAX, Holding, Object, Opening, PACKS_NAMED_MAX, To
 use crate::id::{MerkleRoot, PackId};
 use crate::seal::SIGNATURE_LEN;
 
-/// Bytes that may be on their way without being kept: four full packs, one for each lane of a long transfer. After the
-/// depot's death no more is sent again.
+/// The maximum number of bytes that are sent but not yet durable: four full packs, one for each connection of a long
+/// transfer. This limits how much is sent again after a depot crashes.
 pub const UNKEPT_BYTES_MAX: u64 = 256 << 20;
 
-/// An object, as it is handed in.
+/// An object to upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
     /// A pack.
     Pack {
         /// Its id.
         pack: PackId,
-        /// The root that it ends with.
+        /// The pack's Merkle root.
         root: MerkleRoot,
-        /// Whether an earlier process may have sent some of it: the depot is asked first.
+        /// Whether an earlier process may have sent part of the pack. If so, the depot is queried first.
         is_in_doubt: bool,
     },
-    /// The manifest of this place in the source's chain.
+    /// The manifest with this sequence number in the source's chain.
     Manifest(u64),
     /// The keyring of the source.
     Keyring,
 }
 
 impl Load {
-    /// What it is called on the wire.
+    /// The object's identifier on the wire.
     pub const fn object(&self) -> Object {
         match self {
             Self::Pack { pack, .. } => Object::Pack(*pack),
@@ -50,73 +51,73 @@ impl Load {
     }
 }
 
-/// What a lane is to carry next.
+/// The next data to send on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     /// A frame.
     Frame(ToDepot),
-    /// Bytes of an object, as the content of one frame of data.
+    /// A range of an object, to be sent as one data frame.
     Piece {
         /// The object.
         object: Object,
-        /// Where the bytes begin.
+        /// The offset of the range.
         offset: u64,
-        /// How many there are.
+        /// The length of the range.
         len: usize,
     },
 }
 
-/// What became of something.
+/// An event that the sender reports to its driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {
-    /// The depot takes the upload, and has or lacks what its base needs.
+    /// The depot has accepted the upload.
     Ready {
-        /// Whether all that the base needs is there.
+        /// Whether the depot has everything that the base snapshot needs.
         has_base: bool,
     },
-    /// The depot has an object durably.
+    /// The depot has stored an object durably.
     Kept(Object),
-    /// The depot has signed for these packs, ascending. Whether the signature is good is to be checked.
+    /// The depot has signed a receipt for these packs, in ascending order. The caller must verify the signature.
     Receipt(Vec<PackId>, [u8; SIGNATURE_LEN]),
     /// The depot has ended the upload.
     Refused {
-        /// The number of the stable code.
+        /// The number of the stable error code.
         code: u16,
-        /// Whether the same may work later.
+        /// Whether a later retry may succeed.
         may_retry: bool,
-        /// Why, for people.
+        /// The reason, for display.
         message: String,
     },
 }
 
-/// How far an upload is.
+/// The progress of an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Course {
-    /// Bytes of objects that lanes were given, those that were sent again included.
+    /// Object bytes handed to connections, including resent ones.
     pub sent: u64,
-    /// Bytes that are still to be sent. What was asked about is not known yet.
+    /// Bytes that are still to be sent, excluding packs whose state at the depot is unknown.
     pub left: u64,
-    /// Whether a pack waits that no lane carries.
+    /// Whether a pack is waiting for a connection.
     pub has_waiting: bool,
 }
 
-/// A depot that said what makes no sense. The lane is to be closed.
+/// A protocol violation by the depot. The caller must close the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("protocol violation by the depot: {0}")]
 pub struct Broken(&'static str);
 
-/// The place of an object in the order in which it was handed in.
-type Place = u64;
+/// An object's position in the order in which objects were added.
+type Position = u64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
-    /// It is to be sent from this offset on.
-    Waits(u64),
-    /// The lane that carried it broke.
+enum ItemState {
+    /// The object is to be sent from this offset.
+    Queued(u64),
+    /// The depot may have any part of the pack, for example because its connection broke.
     Unknown,
-    /// The depot was asked.
-    Asked(LaneId),
-    Moves {
+    /// A query about the pack was sent on this connection.
+    Queried(LaneId),
+    Sending {
         lane: LaneId,
         at: u64,
     },
@@ -127,56 +128,56 @@ enum Fate {
 struct Item {
     load: Load,
     bytes: u64,
-    fate: Fate,
-    /// Where the receipt for it was asked for.
-    settles: Option<LaneId>,
+    state: ItemState,
+    /// The connection on which the object's receipt was requested.
+    receipt_lane: Option<LaneId>,
 }
 
 #[derive(Default)]
 struct Lane {
     is_open: bool,
-    moves: Option<Place>,
-    /// What was asked and is not answered; the places are in the order of the packs that were named.
-    asked: VecDeque<(Wants, Vec<Place>)>,
+    sending: Option<Position>,
+    /// The pending requests. Each has the positions of its packs, in the order in which the frame listed them.
+    pending: VecDeque<(RequestKind, Vec<Position>)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Wants {
+enum RequestKind {
     Holdings,
     Receipt,
 }
 
-/// An upload, as its agent sees it.
+/// The agent's state machine for one upload.
 pub struct Sender {
     opening: Opening,
     lanes: BTreeMap<LaneId, Lane>,
-    items: BTreeMap<Place, Item>,
-    next_place: Place,
-    /// Packs before this place are to get a receipt.
-    settles_below: Place,
+    items: BTreeMap<Position, Item>,
+    next_position: Position,
+    /// A receipt is wanted for the packs before this position.
+    receipt_wanted_below: Position,
     sent: u64,
 }
 
 impl Sender {
-    /// An upload that the coordinator has opened.
+    /// Creates the sender for an upload that the coordinator has opened.
     pub const fn new(opening: Opening) -> Self {
-        Self { opening, lanes: BTreeMap::new(), items: BTreeMap::new(), next_place: 0, settles_below: 0, sent: 0 }
+        Self { opening, lanes: BTreeMap::new(), items: BTreeMap::new(), next_position: 0, receipt_wanted_below: 0, sent: 0 }
     }
 
-    /// Hands in an object of a length.
+    /// Queues an object of length `bytes`.
     pub fn add(&mut self, load: Load, bytes: u64) {
-        let fate = if matches!(load, Load::Pack { is_in_doubt: true, .. }) { Fate::Unknown } else { Fate::Waits(0) };
-        self.items.insert(self.next_place, Item { load, bytes, fate, settles: None });
-        self.next_place += 1;
+        let state = if matches!(load, Load::Pack { is_in_doubt: true, .. }) { ItemState::Unknown } else { ItemState::Queued(0) };
+        self.items.insert(self.next_position, Item { load, bytes, state, receipt_lane: None });
+        self.next_position += 1;
     }
 
-    /// How far it is.
+    /// The upload's progress.
     pub fn course(&self) -> Course {
-        let left = |item: &Item| match item.fate {
-            Fate::Waits(at) | Fate::Moves { at, .. } => item.bytes.saturating_sub(at),
-            Fate::Unknown | Fate::Asked(_) | Fate::Sent(_) | Fate::Kept => 0,
+        let left = |item: &Item| match item.state {
+            ItemState::Queued(at) | ItemState::Sending { at, .. } => item.bytes.saturating_sub(at),
+            ItemState::Unknown | ItemState::Queried(_) | ItemState::Sent(_) | ItemState::Kept => 0,
         };
-        let waits = |item: &Item| matches!(item.fate, Fate::Waits(_)) && item.pack().is_some();
+        let waits = |item: &Item| matches!(item.state, ItemState::Queued(_)) && item.pack().is_some();
         Course {
             sent: self.sent,
             left: self.items.values().map(left).sum(),
@@ -184,194 +185,195 @@ impl Sender {
         }
     }
 
-    /// Asks for a receipt over all packs that were handed in so far and have none.
+    /// Requests a receipt for all packs added so far that have none.
     pub const fn settle(&mut self) {
-        self.settles_below = self.next_place;
+        self.receipt_wanted_below = self.next_position;
     }
 
-    /// Whether nothing is left to do: manifests and keyring are kept, and all packs have a receipt.
+    /// Whether the upload is complete: manifests and keyring are stored, and all packs have a receipt.
     pub fn is_done(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// A lane stands.
+    /// Registers a newly opened connection.
     pub fn opened(&mut self, lane: LaneId) {
         self.lanes.insert(lane, Lane::default());
     }
 
-    /// A lane broke or was closed.
+    /// Handles a connection that broke or was closed.
     pub fn lost(&mut self, lost: LaneId) {
         self.lanes.remove(&lost);
         for item in self.items.values_mut() {
-            item.settles = item.settles.filter(|lane| *lane != lost);
-            item.fate = match (item.fate, item.load.object()) {
-                (Fate::Moves { lane, .. } | Fate::Sent(lane) | Fate::Asked(lane), Object::Pack(_)) if lane == lost => {
-                    Fate::Unknown
+            item.receipt_lane = item.receipt_lane.filter(|lane| *lane != lost);
+            item.state = match (item.state, item.load.object()) {
+                (ItemState::Sending { lane, .. } | ItemState::Sent(lane) | ItemState::Queried(lane), Object::Pack(_)) if lane == lost => {
+                    ItemState::Unknown
                 }
-                // The depot that had its first bytes may have died.
-                (Fate::Waits(1..), Object::Pack(_)) => Fate::Unknown,
-                // It is short, and putting it twice does no harm.
-                (Fate::Moves { lane, .. } | Fate::Sent(lane), Object::Manifest(_) | Object::Keyring)
+                // The depot may have crashed and lost the pack's first bytes.
+                (ItemState::Queued(1..), Object::Pack(_)) => ItemState::Unknown,
+                // Manifests and keyrings are small, and storing one twice is harmless.
+                (ItemState::Sending { lane, .. } | ItemState::Sent(lane), Object::Manifest(_) | Object::Keyring)
                     if lane == lost =>
                 {
-                    Fate::Waits(0)
+                    ItemState::Queued(0)
                 }
-                (fate, _) => fate,
+                (state, _) => state,
             };
         }
     }
 
-    /// What a lane that can take more is to carry; nothing while there is nothing to say on it.
+    /// The next data for a connection that can take more; `None` if there is currently nothing to send on it.
     pub fn next(&mut self, id: LaneId) -> Option<Next> {
         let lane = self.lanes.get_mut(&id)?;
         if !lane.is_open {
             lane.is_open = true;
             return Some(Next::Frame(ToDepot::Open(self.opening)));
         }
-        if let Some(place) = lane.moves {
-            return self.piece(id, place);
+        if let Some(position) = lane.sending {
+            return self.piece(id, position);
         }
-        // A receipt is asked for as soon as it can be, however much is still to be sent.
-        self.question(id).or_else(|| self.settlement(id)).or_else(|| self.begin(id)).map(Next::Frame)
+        // Request a receipt as early as possible, however much remains to be sent.
+        self.query_unknown(id).or_else(|| self.request_receipt(id)).or_else(|| self.begin(id)).map(Next::Frame)
     }
 
-    /// Hears what the depot says on a lane.
+    /// Handles a frame from the depot.
     pub fn hear(&mut self, id: LaneId, frame: ToAgent) -> Result<Vec<News>, Broken> {
         match frame {
             ToAgent::Ready { has_base } => Ok(vec![News::Ready { has_base }]),
             ToAgent::Refused { code, may_retry, message } => Ok(vec![News::Refused { code, may_retry, message }]),
             ToAgent::Kept(object) => {
-                let is_it = |item: &Item| item.load.object() == object && item.fate == Fate::Sent(id);
-                let place = self.items.iter().find(|(_, item)| is_it(item)).map(|(place, _)| *place);
-                self.keep(place.ok_or(Broken("it acknowledged data that was not sent"))?);
+                let is_it = |item: &Item| item.load.object() == object && item.state == ItemState::Sent(id);
+                let position = self.items.iter().find(|(_, item)| is_it(item)).map(|(position, _)| *position);
+                self.mark_stored(position.ok_or(Broken("it acknowledged data that was not sent"))?);
                 Ok(vec![News::Kept(object)])
             }
             ToAgent::Holds(holdings) => {
-                let places = self.answered(id, Wants::Holdings)?;
-                if places.len() != holdings.len() {
+                let positions = self.take_pending(id, RequestKind::Holdings)?;
+                if positions.len() != holdings.len() {
                     return Err(Broken("it does not answer for each pack"));
                 }
-                let answers = places.into_iter().zip(holdings);
-                let news = answers.map(|(place, holding)| self.held(place, holding)).collect::<Result<Vec<_>, _>>()?;
+                let answers = positions.into_iter().zip(holdings);
+                let news = answers.map(|(position, holding)| self.apply_holding(position, holding)).collect::<Result<Vec<_>, _>>()?;
                 Ok(news.into_iter().flatten().collect())
             }
             ToAgent::Receipt(signature) => {
-                let places = self.answered(id, Wants::Receipt)?;
-                let packs = places.iter().filter_map(|place| self.items.remove(place)).filter_map(|item| item.pack());
+                let positions = self.take_pending(id, RequestKind::Receipt)?;
+                let packs = positions.iter().filter_map(|position| self.items.remove(position)).filter_map(|item| item.pack());
                 Ok(vec![News::Receipt(packs.map(|(pack, _)| pack).collect(), signature)])
             }
         }
     }
 
-    fn piece(&mut self, id: LaneId, place: Place) -> Option<Next> {
-        let item = self.items.get_mut(&place)?;
-        let Fate::Moves { at, .. } = item.fate else { return None };
+    fn piece(&mut self, id: LaneId, position: Position) -> Option<Next> {
+        let item = self.items.get_mut(&position)?;
+        let ItemState::Sending { at, .. } = item.state else { return None };
         let left = item.bytes.saturating_sub(at);
         let len = usize::try_from(left).map_or(DATA_BYTES_MAX, |left| left.min(DATA_BYTES_MAX));
         let after = at + len as u64;
         self.sent += len as u64;
         if after < item.bytes {
-            item.fate = Fate::Moves { lane: id, at: after };
+            item.state = ItemState::Sending { lane: id, at: after };
         } else {
-            item.fate = Fate::Sent(id);
-            self.lanes.get_mut(&id)?.moves = None;
+            item.state = ItemState::Sent(id);
+            self.lanes.get_mut(&id)?.sending = None;
         }
         Some(Next::Piece { object: item.load.object(), offset: at, len })
     }
 
-    /// Asks about packs whose fate is unknown.
-    fn question(&mut self, id: LaneId) -> Option<ToDepot> {
-        let unknown = self.items.iter().filter(|(_, item)| item.fate == Fate::Unknown).map(|(place, _)| *place);
-        let unknown: Vec<Place> = unknown.take(PACKS_NAMED_MAX).collect();
-        for place in &unknown {
-            self.items.get_mut(place)?.fate = Fate::Asked(id);
+    /// Queries the depot about the packs whose state is unknown.
+    fn query_unknown(&mut self, id: LaneId) -> Option<ToDepot> {
+        let unknown = self.items.iter().filter(|(_, item)| item.state == ItemState::Unknown).map(|(position, _)| *position);
+        let unknown: Vec<Position> = unknown.take(PACKS_NAMED_MAX).collect();
+        for position in &unknown {
+            self.items.get_mut(position)?.state = ItemState::Queried(id);
         }
-        self.name(id, unknown, Wants::Holdings).map(ToDepot::Ask)
+        self.record_request(id, unknown, RequestKind::Holdings).map(ToDepot::Ask)
     }
 
-    /// Begins the next object, unless much is on its way. A manifest waits until all packs before it are kept: it needs them.
+    /// Begins the next object, unless too many bytes are in flight. A manifest waits until all earlier packs are
+    /// stored, because it depends on them.
     fn begin(&mut self, id: LaneId) -> Option<ToDepot> {
-        let is_open = |(_, item): &(&Place, &Item)| item.pack().is_some() && item.fate != Fate::Kept;
-        let first_open = self.items.iter().find(is_open).map_or(Place::MAX, |(place, _)| *place);
-        let is_unkept = |item: &&Item| matches!(item.fate, Fate::Moves { .. } | Fate::Sent(_));
+        let is_open = |(_, item): &(&Position, &Item)| item.pack().is_some() && item.state != ItemState::Kept;
+        let first_open = self.items.iter().find(is_open).map_or(Position::MAX, |(position, _)| *position);
+        let is_unkept = |item: &&Item| matches!(item.state, ItemState::Sending { .. } | ItemState::Sent(_));
         let unkept: u64 = self.items.values().filter(is_unkept).map(|item| item.bytes).sum();
-        let may_begin = |(place, item): &(&Place, &mut Item)| {
-            matches!(item.fate, Fate::Waits(_)) && (item.pack().is_some() || **place < first_open)
+        let may_begin = |(position, item): &(&Position, &mut Item)| {
+            matches!(item.state, ItemState::Queued(_)) && (item.pack().is_some() || **position < first_open)
         };
-        let (place, item) = self.items.iter_mut().find(may_begin)?;
-        let Fate::Waits(offset) = item.fate else { return None };
+        let (position, item) = self.items.iter_mut().find(may_begin)?;
+        let ItemState::Queued(offset) = item.state else { return None };
         if unkept > 0 && unkept + item.bytes > UNKEPT_BYTES_MAX {
             return None;
         }
-        item.fate = Fate::Moves { lane: id, at: offset };
-        self.lanes.get_mut(&id)?.moves = Some(*place);
+        item.state = ItemState::Sending { lane: id, at: offset };
+        self.lanes.get_mut(&id)?.sending = Some(*position);
         Some(ToDepot::Begin { object: item.load.object(), bytes: item.bytes, offset })
     }
 
-    /// Asks for a receipt once each pack is kept, or was sent on this very lane, where it comes first.
-    fn settlement(&mut self, id: LaneId) -> Option<ToDepot> {
-        let is_due = |(_, item): &(&Place, &Item)| item.settles.is_none() && item.pack().is_some();
-        let due: Vec<(Place, Fate)> =
-            self.items.iter().filter(is_due).take(PACKS_NAMED_MAX).map(|(place, item)| (*place, item.fate)).collect();
-        // As many as one receipt takes need nobody to ask for it.
+    /// Requests a receipt once each pack is stored, or was sent on this connection and so arrives before the request.
+    fn request_receipt(&mut self, id: LaneId) -> Option<ToDepot> {
+        let is_due = |(_, item): &(&Position, &Item)| item.receipt_lane.is_none() && item.pack().is_some();
+        let due: Vec<(Position, ItemState)> =
+            self.items.iter().filter(is_due).take(PACKS_NAMED_MAX).map(|(position, item)| (*position, item.state)).collect();
+        // Request a receipt without a call to `settle` once there are enough packs to fill one.
         let is_full = due.len() == PACKS_NAMED_MAX;
-        let due = due.into_iter().filter(|(place, _)| is_full || *place < self.settles_below);
-        let is_ready = |(place, fate)| (fate == Fate::Kept || fate == Fate::Sent(id)).then_some(place);
-        let due = due.map(is_ready).collect::<Option<Vec<Place>>>()?;
-        for place in &due {
-            self.items.get_mut(place)?.settles = Some(id);
+        let due = due.into_iter().filter(|(position, _)| is_full || *position < self.receipt_wanted_below);
+        let is_ready = |(position, state)| (state == ItemState::Kept || state == ItemState::Sent(id)).then_some(position);
+        let due = due.map(is_ready).collect::<Option<Vec<Position>>>()?;
+        for position in &due {
+            self.items.get_mut(position)?.receipt_lane = Some(id);
         }
-        self.name(id, due, Wants::Receipt).map(ToDepot::Settle)
+        self.record_request(id, due, RequestKind::Receipt).map(ToDepot::Settle)
     }
 
-    /// Names packs in their order, and remembers which they were.
-    fn name(&mut self, id: LaneId, places: Vec<Place>, wants: Wants) -> Option<Vec<(PackId, MerkleRoot)>> {
-        if places.is_empty() {
+    /// Sorts the packs for a request, and records the request as pending.
+    fn record_request(&mut self, id: LaneId, positions: Vec<Position>, kind: RequestKind) -> Option<Vec<(PackId, MerkleRoot)>> {
+        if positions.is_empty() {
             return None;
         }
-        let named = places.into_iter().map(|place| Some((self.items.get(&place)?.pack()?, place)));
-        let mut named = named.collect::<Option<Vec<((PackId, MerkleRoot), Place)>>>()?;
+        let named = positions.into_iter().map(|position| Some((self.items.get(&position)?.pack()?, position)));
+        let mut named = named.collect::<Option<Vec<((PackId, MerkleRoot), Position)>>>()?;
         named.sort_unstable();
-        let (packs, places) = named.into_iter().unzip();
-        self.lanes.get_mut(&id)?.asked.push_back((wants, places));
+        let (packs, positions) = named.into_iter().unzip();
+        self.lanes.get_mut(&id)?.pending.push_back((kind, positions));
         Some(packs)
     }
 
-    fn answered(&mut self, id: LaneId, wants: Wants) -> Result<Vec<Place>, Broken> {
-        let asked = self.lanes.get_mut(&id).and_then(|lane| lane.asked.pop_front());
-        asked
-            .filter(|(what, _)| *what == wants)
-            .map(|(_, places)| places)
+    fn take_pending(&mut self, id: LaneId, kind: RequestKind) -> Result<Vec<Position>, Broken> {
+        let pending = self.lanes.get_mut(&id).and_then(|lane| lane.pending.pop_front());
+        pending
+            .filter(|(what, _)| *what == kind)
+            .map(|(_, positions)| positions)
             .ok_or(Broken("it sent an unsolicited response"))
     }
 
-    fn held(&mut self, place: Place, holding: Holding) -> Result<Option<News>, Broken> {
-        let Some(item) = self.items.get_mut(&place) else { return Ok(None) };
+    fn apply_holding(&mut self, position: Position, holding: Holding) -> Result<Option<News>, Broken> {
+        let Some(item) = self.items.get_mut(&position) else { return Ok(None) };
         match holding {
             Holding::Whole => {
                 let object = item.load.object();
-                self.keep(place);
+                self.mark_stored(position);
                 Ok(Some(News::Kept(object)))
             }
             Holding::Part(offset) if offset < item.bytes => {
-                item.fate = Fate::Waits(offset);
+                item.state = ItemState::Queued(offset);
                 Ok(None)
             }
             Holding::Part(_) => Err(Broken("it reports more bytes than the object has")),
         }
     }
 
-    /// An object is durable. Nothing more is wanted of one that is no pack.
-    fn keep(&mut self, place: Place) {
-        match self.items.get_mut(&place) {
-            Some(item) if item.pack().is_some() => item.fate = Fate::Kept,
-            _ => drop(self.items.remove(&place)),
+    /// Marks an object as durable. Only packs need a receipt, so other objects are removed.
+    fn mark_stored(&mut self, position: Position) {
+        match self.items.get_mut(&position) {
+            Some(item) if item.pack().is_some() => item.state = ItemState::Kept,
+            _ => drop(self.items.remove(&position)),
         }
     }
 }
 
 impl Item {
-    /// The pack with its root, if it is one.
+    /// The pack's id and root, if this object is a pack.
     const fn pack(&self) -> Option<(PackId, MerkleRoot)> {
         match self.load {
             Load::Pack { pack, root, .. } => Some((pack, root)),

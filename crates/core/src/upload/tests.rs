@@ -1,4 +1,4 @@
-//! Uploads over lanes that break and depots that die: everything arrives once, and little is sent twice.
+//! Tests that despite broken connections and depot crashes, everything arrives once and little is resent.
 
 mod world;
 
@@ -19,8 +19,8 @@ fn packs(numbers: std::ops::Range<u8>) -> Vec<(PackId, MerkleRoot)> {
     numbers.map(|number| (PackId([number; 16]), MerkleRoot([number; 32]))).collect()
 }
 
-/// A frame as a lane carries it, read again.
-fn heard(bytes: &[u8]) -> Result<ToDepot, Malformed> {
+/// Decodes an encoded frame from an agent.
+fn decode_to_depot(bytes: &[u8]) -> Result<ToDepot, Malformed> {
     let (head, content) = bytes.split_first_chunk().unwrap();
     let head = FrameHead::parse(*head)?;
     assert_eq!(head.len, content.len());
@@ -28,7 +28,7 @@ fn heard(bytes: &[u8]) -> Result<ToDepot, Malformed> {
 }
 
 #[test]
-fn frames_are_read_as_they_were_written() {
+fn frames_round_trip() {
     let (pack, manifest) = (Object::Pack(PackId([7; 16])), Object::Manifest(8));
     let to_depot = [
         ToDepot::Open(OPENING),
@@ -41,7 +41,7 @@ fn frames_are_read_as_they_were_written() {
     for frame in to_depot {
         let mut bytes = Vec::new();
         frame.encode(&mut bytes);
-        assert_eq!(heard(&bytes), Ok(frame));
+        assert_eq!(decode_to_depot(&bytes), Ok(frame));
     }
     let to_agent = [
         ToAgent::Ready { has_base: true },
@@ -61,7 +61,7 @@ fn frames_are_read_as_they_were_written() {
 }
 
 #[test]
-fn the_bytes_are_those_of_the_description() {
+fn the_encoding_matches_the_specification() {
     let mut bytes = Vec::new();
     ToDepot::Open(OPENING).encode(&mut bytes);
     assert_eq!(
@@ -74,7 +74,7 @@ fn the_bytes_are_those_of_the_description() {
 }
 
 #[test]
-fn a_message_for_people_is_cut_between_letters() {
+fn a_long_message_is_truncated_at_a_character_boundary() {
     let mut bytes = Vec::new();
     ToAgent::Refused { code: 1, may_retry: false, message: "ä".repeat(600) }.encode(&mut bytes);
     let (head, content) = bytes.split_first_chunk().unwrap();
@@ -100,30 +100,30 @@ proptest! {
 }
 
 #[test]
-fn a_head_sets_no_more_memory_aside_than_a_frame_may_take() {
+fn oversized_frames_and_invalid_pack_lists_are_refused() {
     assert!(FrameHead::parse([4, 0, 4, 0, 0]).is_ok());
     assert!(FrameHead::parse([4, 0, 4, 0, 1]).is_err());
-    assert!(heard(&[2, 0, 0, 0, 0]).is_err(), "no packs are named");
+    assert!(decode_to_depot(&[2, 0, 0, 0, 0]).is_err(), "no packs are named");
     let twice = [vec![2, 0, 0, 0, 96], vec![9; 96]].concat();
-    assert!(heard(&twice).is_err(), "a pack is named twice");
+    assert!(decode_to_depot(&twice).is_err(), "a pack is named twice");
 }
 
-/// Everything arrives whatever breaks, and a receipt is over packs that are there.
+/// Everything arrives despite failures, and receipts cover only stored packs.
 #[test]
-fn everything_arrives_once_whatever_breaks() {
+fn everything_arrives_once_despite_failures() {
     let (mut breaks, mut deaths, mut resumed) = (0, 0, 0);
     for seed in 0..2_000 {
-        let told = World::new(seed).run();
-        breaks += told.breaks;
-        deaths += told.deaths;
-        resumed += told.resumed;
+        let stats = World::new(seed).run();
+        breaks += stats.breaks;
+        deaths += stats.deaths;
+        resumed += stats.resumed;
     }
     println!("{breaks} lanes broke, {deaths} depots died, {resumed} objects went on in their middle");
     assert!(breaks > 1_000 && deaths > 300 && resumed > 100, "{breaks} {deaths} {resumed}");
 }
 
-/// What a depot says last to an agent that says this on its only lane.
-fn last_word(said: Vec<ToDepot>) -> Option<ToAgent> {
+/// The depot's last frame after an agent has sent these frames on its only connection.
+fn last_response(said: Vec<ToDepot>) -> Option<ToAgent> {
     let (mut receiver, lane) = (Receiver::new(OPENING, false), LaneId(1));
     let mut effects = receiver.take(Event::Joined(lane));
     for frame in said {
@@ -145,7 +145,7 @@ fn last_word(said: Vec<ToDepot>) -> Option<ToAgent> {
 }
 
 #[test]
-fn an_agent_that_breaks_the_rules_is_refused() {
+fn an_agent_that_violates_the_protocol_is_refused() {
     let pack = Object::Pack(PackId([1; 16]));
     let begin = |bytes, offset| ToDepot::Begin { object: pack, bytes, offset };
     let breaches = [
@@ -160,15 +160,15 @@ fn an_agent_that_breaks_the_rules_is_refused() {
         vec![ToDepot::Settle(packs(1..2))],
     ];
     for said in breaches {
-        let word = last_word(said.clone());
+        let word = last_response(said.clone());
         assert!(matches!(word, Some(ToAgent::Refused { may_retry: false, .. })), "{said:?}: {word:?}");
     }
-    assert_eq!(last_word(vec![ToDepot::Ask(packs(1..3))]), Some(ToAgent::Holds(vec![Holding::Part(0); 2])));
-    assert_eq!(last_word(vec![begin(2, 0), ToDepot::Data(vec![1; 2])]), Some(ToAgent::Ready { has_base: false }));
+    assert_eq!(last_response(vec![ToDepot::Ask(packs(1..3))]), Some(ToAgent::Holds(vec![Holding::Part(0); 2])));
+    assert_eq!(last_response(vec![begin(2, 0), ToDepot::Data(vec![1; 2])]), Some(ToAgent::Ready { has_base: false }));
 }
 
 #[test]
-fn what_ends_with_another_root_is_not_signed_for() {
+fn a_pack_with_a_different_root_gets_no_receipt() {
     let (mut receiver, lane) = (Receiver::new(OPENING, true), LaneId(1));
     receiver.take(Event::Joined(lane));
     let named = packs(1..2);
@@ -189,7 +189,7 @@ fn a_pack(profile: Profile) -> (PackIdentity, Vec<u8>) {
     (identity, bytes)
 }
 
-/// What a depot makes of these bytes, in pieces.
+/// Checks a pack as a depot would, feeding it in pieces.
 fn check(identity: PackIdentity, bytes: &[u8], piece: usize) -> Result<MerkleRoot, Unfit> {
     let mut check = PackCheck::new(identity.pack, Some(identity.source), bytes.len() as u64)?;
     for piece in bytes.chunks(piece) {
@@ -199,7 +199,7 @@ fn check(identity: PackIdentity, bytes: &[u8], piece: usize) -> Result<MerkleRoo
 }
 
 #[test]
-fn a_pack_is_checked_without_a_key_however_its_bytes_come() {
+fn a_pack_is_checked_without_a_key_in_pieces_of_any_size() {
     for profile in [Profile::Blake3, Profile::Fips] {
         let (identity, bytes) = a_pack(profile);
         let root = crate::pack::check_root(profile, &bytes).unwrap();

@@ -1,8 +1,8 @@
-//! The vectors of `docs/spec/repository-format.md`: a reader written from the document must come to the same.
+//! The test vectors of `docs/spec/repository-format.md`, which any reader written from that document must reproduce.
 //!
-//! The BLAKE3 profile is a function of its random bytes, so its vectors are also written anew and compared. The FIPS
-//! module draws nonces itself, so those vectors are only read. A vector that differs is printed as it would have to
-//! stand in the document; changing one is a change of the format.
+//! The BLAKE3 profile is deterministic given its random bytes, so its vectors are also regenerated and compared. The
+//! FIPS module generates its own nonces, so its vectors are only read. If a vector differs, the test prints the value
+//! that the document would need. Changing a vector changes the format.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,7 +32,7 @@ const PACK: PackId = PackId([0xac; 16]);
 const ID_KEY: [u8; 32] = [0x1d; 32];
 const PASSPHRASE: &[u8] = b"correct horse battery staple";
 
-/// Random bytes of the vectors: BLAKE3 over a label and a count.
+/// Deterministic random bytes for the vectors: BLAKE3 over a label and a counter.
 struct Counted(AtomicU64);
 
 impl Entropy for Counted {
@@ -45,7 +45,7 @@ impl Entropy for Counted {
     }
 }
 
-/// A key service over an unlocked key file, as the platform has one over a file.
+/// A key service backed by an unlocked master key, like the platform's key file service.
 struct Service(MasterKey);
 
 impl Service {
@@ -95,7 +95,7 @@ fn object_id(profile: Profile, kind: ObjectKind, body: &[u8]) -> ObjectId {
     }
 }
 
-/// Everything that stands in the document, by name.
+/// Generates all the document's vectors, by name.
 fn written(profile: Profile) -> BTreeMap<String, String> {
     let suffix = if profile == Profile::Blake3 { "blake3" } else { "fips" };
     let entropy = Counted(AtomicU64::new(0));
@@ -200,7 +200,7 @@ fn write_manifest(profile: Profile, recipient: Recipient<'_>, pack: &SealedPack,
     draft.seal(&body(profile), recipient, &signing_key(profile), entropy).unwrap().bytes
 }
 
-/// A fenced block of the document, which begins with the word `vector` and a name.
+/// The document's code block that is labelled `vector` and `name`.
 fn vector(name: &str) -> &'static str {
     let fence = format!("```vector {name}\n");
     let at = DOCUMENT.find(&fence).unwrap_or_else(|| panic!("the document has no vector {name}")) + fence.len();
@@ -213,7 +213,7 @@ fn bytes(name: &str) -> Vec<u8> {
     hex::decode(digits).unwrap_or_else(|error| panic!("vector {name}: {error}"))
 }
 
-/// The way of a rescue: key file, keyring, manifest, pack.
+/// Reads the vectors in the order of a disaster recovery: key file, keyring, manifest, pack.
 fn rescue(profile: Profile, suffix: &str) {
     let named = |name: &str| format!("{name}-{suffix}");
     let key_file = vector(&named("key-file")).as_bytes();
@@ -257,7 +257,7 @@ fn the_fips_vectors_open() {
 }
 
 #[test]
-fn the_blake3_vectors_are_what_is_written() {
+fn the_blake3_vectors_match_the_output() {
     for (name, value) in written(Profile::Blake3) {
         let stated: String = vector(&name).split_whitespace().collect();
         let expected: String = value.split_whitespace().collect();
@@ -293,7 +293,7 @@ fn hashes(profile: Profile) -> String {
 }
 
 #[test]
-fn hashes_and_borders_are_those_of_the_document() {
+fn hashes_and_chunk_boundaries_match_the_document() {
     for (profile, name) in [(Profile::Blake3, "hashes-blake3"), (Profile::Fips, "hashes-fips")] {
         let computed = hashes(profile);
         let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
@@ -302,7 +302,7 @@ fn hashes_and_borders_are_those_of_the_document() {
 }
 
 #[test]
-fn padded_sizes_are_those_of_the_document() {
+fn padded_sizes_match_the_document() {
     for line in vector("padding").lines() {
         let mut numbers = line.split_whitespace().map(|word| word.parse::<u64>().unwrap());
         let (len, padded) = (numbers.next().unwrap(), numbers.next().unwrap());
@@ -310,9 +310,9 @@ fn padded_sizes_are_those_of_the_document() {
     }
 }
 
-/// Prints the vectors that the document lacks; the tests above say which those are.
+/// Fails with the text of any FIPS vectors that the document lacks.
 #[test]
-fn every_vector_of_the_fips_profile_has_its_place() {
+fn the_document_has_every_fips_vector() {
     let missing: Vec<String> = written(Profile::Fips)
         .into_iter()
         .filter(|(name, _)| !DOCUMENT.contains(&format!("```vector {name}\n")))

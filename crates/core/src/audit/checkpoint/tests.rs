@@ -1,4 +1,4 @@
-//! Checkpoints, those of others among them.
+//! Tests of checkpoints, including those of third-party logs.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -27,7 +27,7 @@ fn keys(texts: &[&str]) -> TrustedKeys {
     TrustedKeys::new(texts.iter().map(|text| text.parse().unwrap())).unwrap()
 }
 
-/// The checkpoint of a log of so many leaves, signed by the log and its witness.
+/// The checkpoint of a tree head, signed by the test log and its witness.
 pub(in crate::audit) fn signed(head: TreeHead) -> SignedCheckpoint {
     let log = log();
     let signed = Checkpoint::new(log.verifier_key().name().clone(), head).sign(&log).unwrap();
@@ -47,7 +47,7 @@ fn a_checkpoint_of_a_public_log_verifies_with_its_cosignature() {
 }
 
 #[test]
-fn the_word_of_a_cosigner_does_not_stand_for_that_of_the_log() {
+fn a_cosignature_does_not_replace_the_logs_signature() {
     let checkpoint = SignedCheckpoint::parse(ARCHE).unwrap();
     assert!(matches!(checkpoint.verify(&keys(&[REMORA_KEY])), Err(CheckpointError::NotSigned { .. })));
     assert!(matches!(checkpoint.verify(&TrustedKeys::default()), Err(CheckpointError::NotSigned { .. })));
@@ -59,7 +59,7 @@ fn the_word_of_a_cosigner_does_not_stand_for_that_of_the_log() {
 }
 
 #[test]
-fn a_checkpoint_is_read_and_written_to_the_same_text() {
+fn a_checkpoint_round_trips_through_text() {
     let signed = signed(head(&leaves(5)));
     let text = signed.to_string();
     assert_eq!(SignedCheckpoint::parse(&text).unwrap(), signed);
@@ -71,7 +71,7 @@ fn a_checkpoint_is_read_and_written_to_the_same_text() {
 }
 
 #[test]
-fn the_key_of_one_log_signs_no_other() {
+fn a_logs_key_cannot_sign_for_another_log() {
     let foreign = Checkpoint::new(name("example.org/other"), head(&leaves(1)));
     assert!(matches!(foreign.clone().sign(&log()), Err(CheckpointError::AnotherLog { .. })));
     let body = foreign.body();
@@ -81,7 +81,7 @@ fn the_key_of_one_log_signs_no_other() {
 }
 
 #[test]
-fn bodies_have_one_form() {
+fn only_canonical_bodies_are_accepted() {
     let root = "CsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2I=";
     let whole = format!("a.example/log\n20852163\n{root}\nExtendo\nmore \u{2014} lines\n");
     let checkpoint = Checkpoint::parse_body(&whole).unwrap();
@@ -114,7 +114,7 @@ fn bodies_have_one_form() {
 }
 
 #[test]
-fn a_log_follows_itself_and_no_other() {
+fn a_checkpoint_follows_only_earlier_ones_of_its_own_log() {
     let leaves = leaves(9);
     let rows = Rows::of(&leaves);
     let at = |len: usize| Checkpoint::new(name("a"), head(&leaves[..len]));
@@ -128,7 +128,7 @@ fn a_log_follows_itself_and_no_other() {
 
 proptest! {
     #[test]
-    fn a_changed_checkpoint_never_verifies_as_what_it_was(at: Index, bits in 1..=255_u8) {
+    fn a_changed_byte_fails_verification_or_drops_the_cosigner(at: Index, bits in 1..=255_u8) {
         let whole = signed(head(&leaves(7)));
         let before = whole.verify(&trusted()).unwrap();
         let mut bytes = whole.to_string().into_bytes();
@@ -138,7 +138,8 @@ proptest! {
             && let Ok(changed) = SignedCheckpoint::parse(&text)
         {
             prop_assert_eq!(changed.to_string(), text);
-            // What is left can be the log's own word without the cosignature that became a stranger's, never another word.
+            // A change may turn the cosignature into that of an unknown key, but must never yield a different
+            // checkpoint.
             if let Ok(after) = changed.verify(&trusted()) {
                 prop_assert_eq!(after.checkpoint(), before.checkpoint());
                 prop_assert!(after.cosigners().is_empty());
@@ -147,7 +148,7 @@ proptest! {
     }
 
     #[test]
-    fn any_body_is_a_checkpoint_or_refused(body in "[a-c.]{1,5}\n[0-9]{1,3}\n[A-Za-z]{43}=\n([ x]{1,3}\n){0,3}") {
+    fn any_body_round_trips_or_is_refused(body in "[a-c.]{1,5}\n[0-9]{1,3}\n[A-Za-z]{43}=\n([ x]{1,3}\n){0,3}") {
         if let Ok(checkpoint) = Checkpoint::parse_body(&body) {
             prop_assert_eq!(checkpoint.body(), body);
         }

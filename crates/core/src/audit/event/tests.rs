@@ -1,11 +1,11 @@
-//! Events and their bytes.
+//! Tests of events and their encoding.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::*;
 
-/// An event that differs from others by a number.
+/// A distinct sample event for each `number`.
 pub(in crate::audit) fn event(number: u64) -> AuditEvent {
     AuditEvent {
         index: EntryIndex(1000 + 3 * number),
@@ -48,14 +48,14 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn events_come_back(event in any_event()) {
+    fn events_round_trip(event in any_event()) {
         let bytes = event.encode();
         prop_assert!(bytes.len() <= EVENT_BYTES_MAX);
         prop_assert_eq!(AuditEvent::decode(&bytes), Ok(event));
     }
 
     #[test]
-    fn changed_bytes_are_another_event_or_none(event in any_event(), at: Index, bits in 1..=255_u8) {
+    fn changed_bytes_decode_to_another_event_or_fail(event in any_event(), at: Index, bits in 1..=255_u8) {
         let mut bytes = event.encode();
         let at = at.index(bytes.len());
         bytes[at] ^= bits;
@@ -66,7 +66,7 @@ proptest! {
     }
 
     #[test]
-    fn cut_and_lengthened_bytes_are_refused(event in any_event(), at: Index) {
+    fn truncated_and_extended_bytes_are_refused(event in any_event(), at: Index) {
         let mut bytes = event.encode();
         prop_assert!(AuditEvent::decode(&bytes[..at.index(bytes.len())]).is_err());
         bytes.push(0);
@@ -74,7 +74,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_an_event_or_refused(mut bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn any_bytes_round_trip_or_are_refused(mut bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         if let Some(first) = bytes.first_mut() {
             *first = VERSION;
         }
@@ -101,7 +101,7 @@ fn the_longest_event_is_as_long_as_its_bound() {
 }
 
 #[test]
-fn texts_keep_to_their_rules() {
+fn text_fields_are_validated() {
     assert!(Actor::new("").is_err());
     assert!(Actor::new("a\nb").is_err());
     assert!(Actor::new(&"a".repeat(257)).is_err());
@@ -118,7 +118,7 @@ fn texts_keep_to_their_rules() {
 }
 
 #[test]
-fn texts_that_are_too_long_or_no_text_are_refused_before_memory() {
+fn oversized_or_invalid_texts_are_refused_before_allocation() {
     let bytes = event(0).encode();
     let at = bytes.windows(6).position(|window| window == b"spiffe").unwrap();
     let with = |change: &dyn Fn(&mut Vec<u8>)| {
@@ -152,7 +152,7 @@ fn an_event_is_shown_as_json() {
 }
 
 #[test]
-fn the_leaf_is_that_of_the_rfc_over_the_bytes() {
+fn the_leaf_hash_follows_rfc_6962() {
     let bytes = event(2).encode();
     assert_eq!(event(2).leaf_hash(), TreeHash(crate::merkle::sha256(&[&[0], &bytes])));
 }

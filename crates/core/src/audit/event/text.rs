@@ -1,4 +1,5 @@
-//! The texts of an event: each kind a type, bounded, and without characters that could hide what a line says.
+//! The text fields of an event. Each has its own type, a length limit, and no characters that could disguise a line's
+//! content.
 
 use std::fmt;
 
@@ -9,7 +10,7 @@ pub(super) const ACTION_BYTES_MAX: usize = 64;
 pub(super) const OBJECT_BYTES_MAX: usize = 256;
 pub(super) const RESULT_BYTES_MAX: usize = 16;
 
-/// Text that an event does not take.
+/// The text is not allowed in this field of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not {what} of an audit event: {rule}, of at most {bytes_max} bytes")]
 pub struct TextRefused {
@@ -26,7 +27,7 @@ macro_rules! text {
         pub struct $name(String);
 
         impl $name {
-            /// Takes a text that may stand here.
+            /// Validates a text for this field.
             pub fn new(text: &str) -> Result<Self, TextRefused> {
                 let is_allowed: fn(&str) -> bool = $is_allowed;
                 if text.len() <= $max && is_allowed(text) {
@@ -51,7 +52,7 @@ macro_rules! text {
 }
 
 text!(
-    /// Who asked: a SPIFFE id.
+    /// The requester: a SPIFFE id.
     Actor,
     "an actor",
     "non-empty text without line breaks or other control characters",
@@ -59,7 +60,7 @@ text!(
     |text| !text.is_empty() && is_plain(text)
 );
 text!(
-    /// What was asked for: `noun.verb`.
+    /// The requested action: `noun.verb`.
     ActionName,
     "an action",
     "words of a-z, 0-9, _ and -, joined by dots",
@@ -67,7 +68,7 @@ text!(
     |text| text.contains('.') && text.split('.').all(is_word)
 );
 text!(
-    /// What it was asked of, by id or by a name above the level of sources' contents; empty for the whole installation.
+    /// The object of the action: an id, or a name that is not part of a source's contents. Empty for the whole cluster.
     ObjectName,
     "an object",
     "text without line breaks or other control characters",
@@ -75,7 +76,7 @@ text!(
     is_plain
 );
 text!(
-    /// What became of it: a code such as `SR0013`, or empty if it was done.
+    /// The outcome: an error code such as `SR0013`, or empty on success.
     ResultCode,
     "a result",
     "text without line breaks or other control characters",
@@ -83,11 +84,11 @@ text!(
     is_plain
 );
 
-/// Nothing that breaks a line or turns the direction of what follows, so that an event looks like what it is.
+/// Whether `text` has no control, line-breaking or bidirectional characters, which could disguise an event.
 fn is_plain(text: &str) -> bool {
-    let turns =
+    let is_bidi_or_separator =
         |c| matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    !text.contains(|c: char| c.is_control() || turns(c))
+    !text.contains(|c: char| c.is_control() || is_bidi_or_separator(c))
 }
 
 fn is_word(word: &str) -> bool {

@@ -6,7 +6,7 @@ use crate::audit::event::tests::event;
 use crate::audit::keys::tests::{log, trusted};
 use crate::audit::merkle::tests::Rows;
 
-/// A log of events, as its store has it.
+/// The stored hashes of a log with `count` events.
 fn rows(count: u64) -> Rows {
     let mut rows = Rows::default();
     (0..count).for_each(|number| drop(rows.append(event(number).leaf_hash())));
@@ -32,7 +32,7 @@ fn every_event_is_proven_by_its_document() {
 }
 
 #[test]
-fn no_changed_byte_leaves_a_proof_of_anything_else() {
+fn a_changed_byte_never_proves_a_different_event() {
     let whole = proof(2, 5).to_text().unwrap();
     let own_only = TrustedKeys::new([log().verifier_key().clone()]).unwrap();
     for at in 0..whole.len() {
@@ -41,7 +41,7 @@ fn no_changed_byte_leaves_a_proof_of_anything_else() {
             bytes[at] ^= 1 << bit;
             let Ok(text) = String::from_utf8(bytes) else { continue };
             let Ok(proof) = EventProof::parse(&text) else { continue };
-            // A note carries signatures of strangers, which nobody can check: the cosignature may become one.
+            // Signatures of unknown keys are ignored, and a change may turn the cosignature into one.
             if let Ok(proven) = proof.verify(&trusted()) {
                 assert_eq!(proven.event, event(2), "byte {at}");
                 assert!(proven.checkpoint.cosigners().is_empty(), "byte {at}");
@@ -58,7 +58,7 @@ fn no_changed_byte_leaves_a_proof_of_anything_else() {
 }
 
 #[test]
-fn the_document_of_another_event_place_or_log_is_refused() {
+fn a_proof_for_another_event_index_or_log_is_refused() {
     let rows = rows(6);
     let head = rows.frontier.head();
     let prove = |leaf, told| EventProof::prove(&rows, LeafIndex(leaf), event(told), signed(head)).unwrap();
@@ -74,7 +74,7 @@ fn the_document_of_another_event_place_or_log_is_refused() {
 }
 
 #[test]
-fn what_is_no_proof_says_why() {
+fn an_invalid_proof_reports_the_reason() {
     let whole = proof(0, 2).to_text().unwrap();
     let parse = |from: &str, to: &str| EventProof::parse(&whole.replacen(from, to, 1));
     assert!(matches!(EventProof::parse(&" ".repeat(PROOF_BYTES_MAX + 1)), Err(EventProofError::TooLong { .. })));

@@ -1,46 +1,46 @@
-//! What can be wrong with an export, and where.
+//! The faults that verification can find in an export, and their location.
 
 use super::line::LineFault;
 use crate::audit::checkpoint::CheckpointError;
 use crate::audit::keys::KeyName;
 use crate::audit::merkle::{LeafIndex, LogFull, TreeSize};
 
-/// What is wrong with an export.
+/// A fault in an export.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    /// The line can't be read, or is not in its form.
+    /// The line can't be parsed, or is not in canonical form.
     #[error(transparent)]
     Line(#[from] LineFault),
-    /// Something before the header or behind the end, or a second header.
+    /// A line before the header or after the end line, or a second header.
     #[error("the line is out of place")]
     OutOfPlace,
-    /// The export breaks off.
+    /// The export is truncated.
     #[error("the export ends without its last line")]
     NoEnd,
-    /// An event was left out, put in, or moved.
+    /// An event was removed, inserted or moved.
     #[error("found event {found}, expected event {expected}")]
     LeafOutOfPlace {
-        /// The event that belongs there.
+        /// The expected event.
         expected: LeafIndex,
-        /// The event that is there.
+        /// The event found.
         found: LeafIndex,
     },
-    /// More events than a log has.
+    /// The export has more events than a log can hold.
     #[error(transparent)]
     Full(#[from] LogFull),
-    /// A checkpoint can't be believed.
+    /// A checkpoint fails verification.
     #[error("the checkpoint does not verify")]
     Checkpoint {
-        /// Why.
+        /// The cause.
         source: CheckpointError,
     },
-    /// A checkpoint that does not stand right behind the events it promises: events or checkpoints were left out, put in
-    /// or moved.
+    /// A checkpoint does not directly follow the events that it covers: events or checkpoints were removed, inserted or
+    /// moved.
     #[error("a checkpoint of {size} events follows {events} events")]
     CheckpointOutOfPlace {
-        /// Events of the checkpoint.
+        /// The checkpoint's size.
         size: TreeSize,
-        /// Events before it.
+        /// The number of events before it.
         events: TreeSize,
     },
     /// The log signed two roots for one size.
@@ -49,15 +49,15 @@ pub enum Fault {
         /// The size.
         size: TreeSize,
     },
-    /// The log signed other events.
+    /// The events differ from those that the log signed.
     #[error("events from {from} up to {size} do not match the signed checkpoint")]
     RootDiffers {
-        /// The first event that may be another: those before it have a checkpoint that holds.
+        /// The first event that may have been changed. A valid checkpoint covers the earlier ones.
         from: LeafIndex,
-        /// Events of the checkpoint that does not hold.
+        /// The size of the checkpoint that does not match.
         size: TreeSize,
     },
-    /// The log of the export is not that of the checkpoint which the reader holds.
+    /// The export and the reader's earlier checkpoint belong to different logs.
     #[error("the export is for {found}, expected {expected}")]
     AnotherLog {
         /// The log of the checkpoint.
@@ -65,54 +65,54 @@ pub enum Fault {
         /// The log of the export.
         found: KeyName,
     },
-    /// The first events are not those of the checkpoint which the reader holds: the log was rewritten, or forked.
+    /// The first events do not match the reader's earlier checkpoint: the log was rewritten or forked.
     #[error("the first {size} events do not match the earlier checkpoint")]
     EarlierDiffers {
-        /// Events of the earlier checkpoint.
+        /// The size of the earlier checkpoint.
         size: TreeSize,
     },
-    /// Fewer events than the checkpoint which the reader holds promises.
+    /// The export has fewer events than the reader's earlier checkpoint.
     #[error("{events} events; the earlier checkpoint has {size}")]
     BelowEarlier {
-        /// Events of the earlier checkpoint.
+        /// The size of the earlier checkpoint.
         size: TreeSize,
-        /// Events of the export.
+        /// The number of events in the export.
         events: TreeSize,
     },
-    /// No checkpoint behind the last event.
+    /// No checkpoint follows the last event.
     #[error("no checkpoint follows the last of {events} events")]
     Unsigned {
-        /// Events of the export.
+        /// The number of events in the export.
         events: TreeSize,
     },
-    /// The last line tells of other lines than those before it.
+    /// The counts or the hash in the end line do not match the preceding lines.
     #[error("the lines do not match the summary in the last line")]
     SumDiffers,
 }
 
-/// A fault and where it shows.
+/// A fault and the line at which it was detected.
 #[derive(Debug, thiserror::Error)]
 #[error("line {line} of the audit export is invalid")]
 pub struct Finding {
-    /// The line, from 1; one behind the last if something is missing at the end.
+    /// The line number, from 1. If something is missing at the end, it is one past the last line.
     pub line: u64,
     /// The fault.
     #[source]
     pub fault: Fault,
 }
 
-/// The check did not end well.
+/// Why the verification of an export failed.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError<E: std::error::Error + 'static> {
-    /// A line can't be had; what was read so far proves nothing.
+    /// A line can't be read. The lines read so far prove nothing.
     #[error("line {line} of the audit export can't be read")]
     Unreadable {
         /// The line, from 1.
         line: u64,
-        /// Why.
+        /// The cause.
         source: E,
     },
-    /// The export is not whole and true.
+    /// The export is incomplete or has been modified.
     #[error(transparent)]
     Found(#[from] Finding),
 }

@@ -1,4 +1,4 @@
-//! The lines of an export: what each says, and its one form.
+//! The line types of an export, and their canonical form.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,31 +9,32 @@ use crate::audit::merkle::LeafIndex;
 use crate::audit::note::NOTE_BYTES_MAX;
 use crate::codec::Hex;
 
-/// Longest line: a note whose every other byte is written as two, and what stands around it. Events are shorter.
+/// The maximum length of a line: a note that JSON escaping has doubled, plus the surrounding fields. Event lines are
+/// shorter.
 pub const LINE_BYTES_MAX: usize = 2 * NOTE_BYTES_MAX + 1024;
 
-/// Most public keys that a header names.
+/// The maximum number of public keys in a header.
 pub(super) const HEADER_KEYS_MAX: usize = 64;
 
 const SCHEMA: &str = "strongroom.audit-export";
 const SCHEMA_VERSION: u32 = 1;
 
-/// Text that is no line of an export.
+/// Why text is not a valid export line.
 #[derive(Debug, thiserror::Error)]
 pub enum LineFault {
-    /// Longer than any.
+    /// The line exceeds [`LINE_BYTES_MAX`].
     #[error("the line is {bytes} bytes; the limit is {LINE_BYTES_MAX}")]
     TooLong {
         /// Its length.
         bytes: usize,
     },
-    /// Not of the format.
+    /// The line is not JSON of the expected shape.
     #[error("not a line of an audit export")]
     Json {
-        /// Where it departs from it.
+        /// The parser's error.
         source: serde_json::Error,
     },
-    /// Of another schema, or of a version of it that this release does not know.
+    /// The schema or its version is unknown to this release.
     #[error("unsupported export: schema {schema}, version {version}")]
     UnknownSchema {
         /// The schema.
@@ -41,16 +42,16 @@ pub enum LineFault {
         /// Its version.
         version: u32,
     },
-    /// More keys than a header has.
+    /// The header has too many keys.
     #[error("a header names at most {HEADER_KEYS_MAX} keys")]
     TooManyKeys,
-    /// The bytes of the event are none.
+    /// The event's bytes can't be decoded.
     #[error("the event can't be read")]
     Event {
-        /// Why.
+        /// The cause.
         source: EventError,
     },
-    /// The line is not what such a line is written as; its readable fields may differ from the event's bytes.
+    /// The line is not in canonical form. Its readable fields may differ from the event's bytes.
     #[error("the line is not in canonical form: a readable field or the formatting was changed")]
     Form,
 }
@@ -83,7 +84,7 @@ impl Header {
 pub(super) struct EventLine {
     pub(super) leaf: LeafIndex,
     pub(super) bytes: Hex,
-    /// What the bytes say: written from them, and never read.
+    /// The readable form of `bytes`. It is derived from them, and never parsed.
     #[serde(skip_deserializing)]
     pub(super) event: Option<AuditEvent>,
 }

@@ -1,16 +1,16 @@
-//! The lines of an export out of a stream of bytes, each in bounded memory and with its line feed.
+//! Splits a byte stream into export lines, with bounded memory and with their line feeds.
 
 use std::io::{self, BufRead, Read as _};
 
 use super::line::LINE_BYTES_MAX;
 
-/// Cuts a stream into lines for [`super::verify_export`]. Unlike [`BufRead::lines`] it keeps the line feeds, so that an
-/// export that lost its last one is not whole, and reads no line into memory that is longer than an export has.
+/// Splits a stream into lines for [`super::verify_export`]. Unlike [`BufRead::lines`], it keeps the line feeds, so that
+/// a missing final one is detected, and it limits the length of a line that it reads into memory.
 #[derive(Debug)]
 pub struct ExportLines<R>(R);
 
 impl<R: BufRead> ExportLines<R> {
-    /// Reads from here on.
+    /// Reads from the stream's current position.
     pub const fn new(stream: R) -> Self {
         Self(stream)
     }
@@ -19,7 +19,7 @@ impl<R: BufRead> ExportLines<R> {
 impl<R: BufRead> Iterator for ExportLines<R> {
     type Item = io::Result<String>;
 
-    /// The next line. What lies beyond the longest line comes as a line of its own, which is refused as too long.
+    /// The next line. An oversized line is returned in pieces, the first of which is rejected as too long.
     fn next(&mut self) -> Option<Self::Item> {
         let mut line = Vec::new();
         match self.0.by_ref().take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line) {

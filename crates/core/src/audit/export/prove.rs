@@ -1,7 +1,7 @@
-//! The proof of one event, made from an export and nothing else.
+//! Builds the proof of one event from an export alone.
 //!
-//! The export is checked on the way, whole, with keys that the reader trusts: a proof is made of a log that holds, or not
-//! at all. It is against the last checkpoint of the export. Memory is that of the check, and of one path.
+//! The whole export is verified with the reader's trusted keys in the same pass, and no proof is produced if that
+//! fails. The proof refers to the export's last checkpoint. It needs the memory of a verification, plus one path.
 
 use super::fault::VerifyError;
 use super::line::Line;
@@ -11,28 +11,28 @@ use crate::audit::keys::TrustedKeys;
 use crate::audit::merkle::{LeafIndex, LogFull, TreeSize, leaf_hash};
 use crate::audit::proof::PathFinder;
 
-/// Why an export proves no such event.
+/// Why no proof can be built from an export.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportProveError<E: std::error::Error + 'static> {
-    /// The export itself does not hold.
+    /// The export fails verification.
     #[error(transparent)]
     Export(#[from] VerifyError<E>),
-    /// It holds, and has no such event.
+    /// The export is valid, but has no such event.
     #[error("the export has no event {leaf}: it has {events}, counted from 0")]
     NoEvent {
-        /// The event asked for.
+        /// The requested event.
         leaf: LeafIndex,
-        /// The events of the export.
+        /// The number of events in the export.
         events: TreeSize,
     },
-    /// It has more events than any log.
+    /// The export has more events than a log can hold.
     #[error(transparent)]
     Full(#[from] LogFull),
 }
 
-/// The proof that the event at `leaf` is in the log of an export.
+/// Builds the proof that the event at `leaf` is in an export's log.
 ///
-/// Lines come with their line feeds, as [`super::ExportLines`] cuts them.
+/// Lines must include their line feeds, as [`super::ExportLines`] returns them.
 pub fn prove_from_export<E: std::error::Error + 'static>(
     lines: impl IntoIterator<Item = Result<String, E>>,
     trusted: &TrustedKeys,

@@ -1,4 +1,4 @@
-//! Exports: whole ones are told to be whole, and nothing else is.
+//! Tests that intact exports verify and that all others fail.
 
 use std::convert::Infallible;
 use std::io::{self, BufReader};
@@ -17,14 +17,14 @@ use crate::audit::merkle::{Frontier, LeafIndex, TREE_SIZE_MAX, TreeHead, TreeSiz
 use crate::audit::signers::LogSigner;
 use crate::id::TreeHash;
 
-/// The tree after so many events.
+/// The tree head after `events` events.
 fn head(events: u64) -> TreeHead {
     let mut frontier = Frontier::new();
     (0..events).for_each(|number| drop(frontier.append(event(number).leaf_hash()).unwrap()));
     frontier.head()
 }
 
-/// The lines of an export with checkpoints behind these sizes.
+/// The lines of an export with checkpoints at these sizes.
 fn export(checkpoints: &[u64]) -> Vec<String> {
     let keys = vec![log().verifier_key().clone(), witness().verifier_key().clone()];
     let (mut writer, header) = ExportWriter::start(name("example.org/strongroom/audit"), keys).unwrap();
@@ -47,7 +47,7 @@ fn check_bytes(bytes: &[u8]) -> Result<Report, VerifyError<io::Error>> {
     verify_export(ExportLines::new(bytes), &trusted(), None)
 }
 
-/// Line and fault, for exports that must not pass.
+/// The line number and the fault of an export that must fail verification.
 fn found(lines: &[String], earlier: Option<&Checkpoint>) -> (u64, Fault) {
     match check(lines, earlier) {
         Err(VerifyError::Found(Finding { line, fault })) => (line, fault),
@@ -59,7 +59,7 @@ fn checkpoint(head: TreeHead) -> Checkpoint {
     Checkpoint::new(name("example.org/strongroom/audit"), head)
 }
 
-/// The last line of these lines, as whoever forges an export would write it.
+/// Appends a matching end line, as a forger would.
 fn with_end(lines: &[String]) -> Vec<String> {
     let count = |kind: &str| lines.iter().filter(|line| line.contains(&format!("{{\"line\":\"{kind}\""))).count();
     let sum = hex::encode(crate::merkle::sha256(&[lines.concat().as_bytes()]));
@@ -71,16 +71,16 @@ fn with_end(lines: &[String]) -> Vec<String> {
     lines.iter().cloned().chain([end]).collect()
 }
 
-/// The export without its end, changed, with an end that fits again.
+/// Applies `change` to an export and recomputes its end line.
 fn forged(lines: &[String], change: impl FnOnce(&mut Vec<String>)) -> Vec<String> {
     let mut lines = lines[..lines.len() - 1].to_vec();
     change(&mut lines);
     with_end(&lines)
 }
 
-/// The line of an event that says what another one says.
-fn retold(place: u64, told: u64) -> String {
-    line::Line::event(LeafIndex(place), event(told)).to_text().unwrap()
+/// An event line at index `place` with the content of event `content`.
+fn substituted_event(place: u64, content: u64) -> String {
+    line::Line::event(LeafIndex(place), event(content)).to_text().unwrap()
 }
 
 fn note_line(note: SignedCheckpoint) -> String {
@@ -88,7 +88,7 @@ fn note_line(note: SignedCheckpoint) -> String {
 }
 
 #[test]
-fn a_whole_export_is_reported_with_what_it_proves() {
+fn an_intact_export_yields_a_report() {
     let lines = export(&[2, 5]);
     let report = check(&lines, None).unwrap();
     assert_eq!(report.head, head(5));
@@ -120,7 +120,7 @@ fn an_export_proves_each_of_its_events_and_no_other() {
 }
 
 #[test]
-fn an_export_of_no_events_is_whole_with_a_checkpoint_of_none() {
+fn an_empty_export_is_valid_with_a_checkpoint_of_size_zero() {
     assert_eq!(check(&export(&[0]), None).unwrap().head, head(0));
     assert_eq!(check(&export(&[0, 1, 300]), Some(&checkpoint(head(0)))).unwrap().extends, Some(TreeSize(0)));
 }
@@ -149,7 +149,7 @@ fn an_earlier_checkpoint_is_extended_or_the_export_is_refused() {
 }
 
 #[test]
-fn slow_no_changed_byte_goes_unseen() {
+fn slow_every_changed_byte_is_detected() {
     let whole = export(&[1, 3]).concat().into_bytes();
     assert!(check_bytes(&whole).is_ok());
     for at in 0..whole.len() {
@@ -164,7 +164,7 @@ fn slow_no_changed_byte_goes_unseen() {
 }
 
 #[test]
-fn no_cut_and_no_lost_doubled_or_inserted_byte_goes_unseen() {
+fn truncation_and_lost_duplicated_or_inserted_bytes_are_detected() {
     let whole = export(&[1, 3]).concat().into_bytes();
     for at in 0..whole.len() {
         assert!(check_bytes(&whole[..at]).is_err(), "cut to {at}");
@@ -179,7 +179,7 @@ fn no_cut_and_no_lost_doubled_or_inserted_byte_goes_unseen() {
 }
 
 #[test]
-fn no_lost_doubled_or_moved_line_goes_unseen() {
+fn lost_duplicated_or_moved_lines_are_detected() {
     let lines = export(&[2, 4, 5]);
     for at in 0..lines.len() {
         let mut lost = lines.clone();
@@ -200,9 +200,9 @@ fn no_lost_doubled_or_moved_line_goes_unseen() {
     }
 }
 
-/// What whoever has the export but not the log's key can do, with an end line that fits again.
+/// Forgeries by an attacker who has the export but not the log's key, and who recomputes the end line.
 #[test]
-fn a_forged_export_is_found_and_its_line_named() {
+fn a_forgery_is_detected_and_its_line_reported() {
     // header · 0 · 1 · checkpoint 2 · 2 · 3 · checkpoint 4 · 4 · checkpoint 5
     let lines = export(&[2, 4, 5]);
     assert!(check(&forged(&lines, |_| ()), None).is_ok());
@@ -210,18 +210,18 @@ fn a_forged_export_is_found_and_its_line_named() {
 
     let (line, fault) = of(|lines| lines[4] = lines[4].replace("anna", "otto"));
     assert!(line == 5 && matches!(fault, Fault::Line(LineFault::Form)), "a readable field: {fault:?}");
-    let (line, fault) = of(|lines| lines[4] = retold(2, 7));
+    let (line, fault) = of(|lines| lines[4] = substituted_event(2, 7));
     assert_eq!(line, 7, "an event that says something else is found at the next checkpoint");
     assert!(matches!(fault, Fault::RootDiffers { from: LeafIndex(2), size: TreeSize(4) }), "{fault:?}");
     let (line, fault) = of(|lines| drop(lines.remove(4)));
     assert!(line == 5 && matches!(fault, Fault::LeafOutOfPlace { expected: LeafIndex(2), found: LeafIndex(3) }));
-    let (line, fault) = of(|lines| drop(lines.splice(4..6, [retold(2, 3)])));
+    let (line, fault) = of(|lines| drop(lines.splice(4..6, [substituted_event(2, 3)])));
     assert!(line == 6 && matches!(fault, Fault::CheckpointOutOfPlace { size: TreeSize(4), events: TreeSize(3) }));
-    let (line, fault) = of(|lines| lines.insert(4, retold(2, 9)));
+    let (line, fault) = of(|lines| lines.insert(4, substituted_event(2, 9)));
     assert!(line == 6 && matches!(fault, Fault::LeafOutOfPlace { .. }), "{fault:?}");
-    let (line, fault) = of(|lines| lines.insert(6, retold(4, 9)));
+    let (line, fault) = of(|lines| lines.insert(6, substituted_event(4, 9)));
     assert!(line == 8 && matches!(fault, Fault::CheckpointOutOfPlace { size: TreeSize(4), events: TreeSize(5) }));
-    let (line, fault) = of(|lines| drop(lines.splice(4..6, [retold(2, 3), retold(3, 2)])));
+    let (line, fault) = of(|lines| drop(lines.splice(4..6, [substituted_event(2, 3), substituted_event(3, 2)])));
     assert!(line == 7 && matches!(fault, Fault::RootDiffers { .. }), "{fault:?}");
     let (line, fault) = of(|lines| drop(lines.pop()));
     assert!(line == 9 && matches!(fault, Fault::Unsigned { events: TreeSize(5) }), "{fault:?}");
@@ -234,14 +234,14 @@ fn a_forged_export_is_found_and_its_line_named() {
 }
 
 #[test]
-fn what_ends_at_an_older_checkpoint_is_found_by_who_holds_a_newer_one() {
+fn truncation_at_a_checkpoint_is_detected_with_a_newer_checkpoint() {
     let cut = forged(&export(&[2, 4, 5]), |lines| lines.truncate(7));
     assert_eq!(check(&cut, None).unwrap().head, head(4), "nothing in the lines themselves tells");
     let (line, fault) = found(&cut, Some(&checkpoint(head(5))));
     assert!(line == 8 && matches!(fault, Fault::BelowEarlier { .. }), "{fault:?}");
 }
 
-/// What the holder of the log's key can do.
+/// A forgery by the holder of the log's key.
 #[test]
 fn two_histories_of_one_size_are_a_fork() {
     let lines = export(&[2, 4]);
@@ -257,8 +257,8 @@ fn two_histories_of_one_size_are_a_fork() {
 #[test]
 fn a_checkpoint_counts_only_with_the_signature_of_its_own_log() {
     let lines = export(&[2]);
-    let stranger = LogSigner::from_seed(name("example.org/strongroom/audit"), &[9; 32]).unwrap();
-    let unsigned = note_line(checkpoint(head(2)).sign(&stranger).unwrap());
+    let untrusted = LogSigner::from_seed(name("example.org/strongroom/audit"), &[9; 32]).unwrap();
+    let unsigned = note_line(checkpoint(head(2)).sign(&untrusted).unwrap());
     let (line, fault) = found(&forged(&lines, |lines| lines[3] = unsigned), None);
     assert!(line == 4 && matches!(fault, Fault::Checkpoint { source: CheckpointError::NotSigned { .. } }), "{fault:?}");
     let other = LogSigner::from_seed(name("example.org/other"), &[9; 32]).unwrap();
@@ -273,7 +273,7 @@ fn a_checkpoint_counts_only_with_the_signature_of_its_own_log() {
 }
 
 #[test]
-fn faults_of_form_are_named() {
+fn format_errors_are_identified() {
     let lines = export(&[2]);
     let of = |line: &str| found(&forged(&lines, |lines| lines[0] = line.to_owned()), None);
     assert!(matches!(of("\n"), (1, Fault::Line(LineFault::Json { .. }))));
@@ -303,7 +303,7 @@ fn faults_of_form_are_named() {
 }
 
 #[test]
-fn who_goes_on_after_a_finding_gets_no_report() {
+fn continuing_after_a_finding_yields_no_report() {
     let (lines, trusted) = (export(&[2]), trusted());
     for at in 0..=lines.len() {
         let mut verifier = ExportVerifier::new(&trusted, None);
@@ -321,7 +321,7 @@ fn who_goes_on_after_a_finding_gets_no_report() {
 }
 
 #[test]
-fn the_writer_writes_nothing_that_would_not_pass() {
+fn the_writer_refuses_lines_that_would_fail_verification() {
     let (mut writer, _) = ExportWriter::start(name("example.org/strongroom/audit"), Vec::new()).unwrap();
     writer.event(event(0)).unwrap();
     let refused = |note, writer: &mut ExportWriter| writer.checkpoint(note).unwrap_err();
@@ -338,7 +338,7 @@ fn the_writer_writes_nothing_that_would_not_pass() {
 }
 
 #[test]
-fn a_line_without_end_is_read_in_pieces() {
+fn an_oversized_line_is_read_in_pieces() {
     let endless = io::Read::take(io::repeat(b'x'), 3 * LINE_BYTES_MAX as u64);
     let mut lines = ExportLines::new(BufReader::new(endless));
     assert_eq!(lines.next().unwrap().unwrap().len(), LINE_BYTES_MAX + 1);
@@ -346,7 +346,7 @@ fn a_line_without_end_is_read_in_pieces() {
 }
 
 #[test]
-fn a_source_that_fails_is_not_taken_for_an_end() {
+fn a_read_error_is_not_treated_as_the_end() {
     let lines = export(&[1]);
     let broken = lines.iter().take(2).cloned().map(Ok).chain([Err(io::Error::other("gone"))]);
     let checked = verify_export(broken, &trusted(), None);
@@ -357,7 +357,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn several_changed_bytes_do_not_make_up_for_each_other(
+    fn several_changed_bytes_do_not_cancel_out(
         changes in proptest::collection::vec((any::<Index>(), any::<u8>()), 1..6),
     ) {
         let whole = export(&[2]).concat().into_bytes();

@@ -1,11 +1,11 @@
-//! Checking an export in one pass.
+//! Verifies an export in one pass.
 //!
 //! ```text
 //!   header ──► events and checkpoints, as they come ──► end
 //! ```
 //!
-//! The first fault ends the check: behind it nothing is known. Memory is that of a frontier, the last checkpoint and one
-//! line, whatever the length of the export.
+//! Verification stops at the first fault, so nothing is known about later lines. It keeps only a frontier, the last
+//! checkpoint and one line in memory, however long the export is.
 
 use aws_lc_rs::digest;
 use serde::Serialize;
@@ -19,19 +19,19 @@ use crate::audit::keys::{KeyName, TrustedKeys};
 use crate::audit::merkle::{Frontier, LeafIndex, TreeHead, TreeSize, leaf_hash};
 use crate::time::WallTime;
 
-/// What an export proved.
+/// The result of a successful verification.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Report {
     /// The log.
     pub origin: KeyName,
-    /// Its events and their root.
+    /// The number of events and their root.
     #[serde(flatten)]
     pub head: TreeHead,
-    /// The checkpoints that hold.
+    /// The number of verified checkpoints.
     pub checkpoints: u64,
-    /// The trusted keys beside the log's that signed the last checkpoint.
+    /// The trusted keys other than the log's that signed the last checkpoint.
     pub cosigners: Vec<KeyName>,
-    /// The events of the earlier checkpoint that the export extends, if one was given.
+    /// The size of the earlier checkpoint that the export extends, if one was given.
     pub extends: Option<TreeSize>,
     /// Wall clock of the first event.
     #[serde(serialize_with = "rfc3339")]
@@ -46,9 +46,9 @@ fn rfc3339<S: serde::Serializer>(time: &Option<WallTime>, serializer: S) -> Resu
     time.map(WallTime::to_rfc3339).serialize(serializer)
 }
 
-/// Checks a whole export. `earlier` is a verified checkpoint of the log from another time or place.
+/// Verifies a whole export. `earlier` is a verified checkpoint of the log that was obtained separately.
 ///
-/// Lines come with their line feeds, as [`super::ExportLines`] cuts them.
+/// Lines must include their line feeds, as [`super::ExportLines`] returns them.
 pub fn verify_export<E: std::error::Error + 'static>(
     lines: impl IntoIterator<Item = Result<String, E>>,
     trusted: &TrustedKeys,
@@ -62,7 +62,7 @@ pub fn verify_export<E: std::error::Error + 'static>(
     Ok(verifier.finish()?)
 }
 
-/// An export under check.
+/// Verifies an export line by line.
 pub struct ExportVerifier<'a> {
     trusted: &'a TrustedKeys,
     earlier: Option<&'a Checkpoint>,
@@ -79,7 +79,7 @@ pub struct ExportVerifier<'a> {
 }
 
 impl<'a> ExportVerifier<'a> {
-    /// Begins a check with the keys that the reader trusts, and with a verified checkpoint, if there is one.
+    /// Starts a verification with the reader's trusted keys and an optional, already verified, earlier checkpoint.
     pub fn new(trusted: &'a TrustedKeys, earlier: Option<&'a Checkpoint>) -> Self {
         Self {
             trusted,
@@ -97,17 +97,18 @@ impl<'a> ExportVerifier<'a> {
         }
     }
 
-    /// Takes the next line, with its line feed. After a finding the check is over, and ends in no report.
+    /// Verifies the next line, including its line feed. After a finding, all further calls fail and there is no report.
     pub fn push(&mut self, text: &str) -> Result<(), Finding> {
         self.read(text).map(drop)
     }
 
-    /// The same, and returns the line's event if it has one. It counts only once the check has ended in a report.
+    /// Like [`Self::push`], and returns the line's event if it has one. The event is trustworthy only once
+    /// [`Self::finish`] has succeeded.
     pub fn push_event(&mut self, text: &str) -> Result<Option<(LeafIndex, AuditEvent)>, Finding> {
         Ok(if let Line::Event(line) = self.read(text)? { line.event.map(|event| (line.leaf, event)) } else { None })
     }
 
-    /// Takes the next line, and says what it was.
+    /// Verifies the next line and returns it in parsed form.
     pub(super) fn read(&mut self, text: &str) -> Result<Line, Finding> {
         self.lines += 1;
         let taken = if self.is_refused { Err(Fault::OutOfPlace) } else { self.take(text) };
@@ -143,7 +144,7 @@ impl<'a> ExportVerifier<'a> {
             Line::Checkpoint(line) => self.checkpoint(&line.note)?,
             Line::End(end) => self.end(end)?,
         }
-        // The last line tells the sum of those before it.
+        // The hash in the end line covers only the lines before it.
         if !self.is_ended {
             self.sum.update(text.as_bytes());
         }
@@ -171,7 +172,7 @@ impl<'a> ExportVerifier<'a> {
         self.compare_with_earlier()
     }
 
-    /// Once there are as many events as in the earlier checkpoint, they have its root.
+    /// When the size reaches that of the earlier checkpoint, checks that the roots match.
     fn compare_with_earlier(&self) -> Result<(), Fault> {
         let due = self.earlier.map(Checkpoint::head).filter(|head| head.size == self.frontier.size());
         match due {

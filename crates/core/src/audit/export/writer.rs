@@ -1,7 +1,7 @@
-//! Writing an export, line by line, so that it needs no more memory than its longest line.
+//! Writes an export line by line, with no more memory than its longest line needs.
 //!
-//! A writer gives out no line that would make the export fail: it recomputes the tree from the events it is handed and
-//! refuses a checkpoint that they do not lead to.
+//! The writer never returns a line that would make the export invalid: it recomputes the tree from the events, and
+//! rejects a checkpoint that does not match them.
 
 use aws_lc_rs::digest;
 
@@ -12,10 +12,10 @@ use crate::audit::keys::{KeyName, VerifierKey};
 use crate::audit::merkle::{Frontier, LeafIndex, LogFull, TreeSize};
 use crate::codec::Hex;
 
-/// A line that would break the export, and was not written. The writer is as it was.
+/// Why a line was not written: it would make the export invalid. The writer's state is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportRefused {
-    /// More keys than a header takes.
+    /// There are too many keys for a header.
     #[error("a header names at most {HEADER_KEYS_MAX} keys, and {keys} were given")]
     TooManyKeys {
         /// How many were given.
@@ -27,35 +27,35 @@ pub enum ExportRefused {
         /// That log.
         found: KeyName,
     },
-    /// A checkpoint belongs right behind the events that it promises, and there is one for each size.
+    /// A checkpoint must directly follow the events that it covers, and there may be only one for each size.
     #[error("a checkpoint of {size} events can't follow {events} events")]
     OutOfPlace {
-        /// Events of the checkpoint.
+        /// The checkpoint's size.
         size: TreeSize,
-        /// Events that were written.
+        /// The number of events written.
         events: TreeSize,
     },
-    /// The events have another root than the checkpoint.
+    /// The events' root differs from the checkpoint's.
     #[error("the events do not match the root of the checkpoint of {size} events")]
     RootDiffers {
-        /// Events of the checkpoint.
+        /// The checkpoint's size.
         size: TreeSize,
     },
-    /// The last event has no checkpoint behind it.
+    /// No checkpoint follows the last event.
     #[error("no checkpoint follows the last of {events} events")]
     Unsigned {
-        /// Events that were written.
+        /// The number of events written.
         events: TreeSize,
     },
-    /// A log has no more events than that.
+    /// The log has reached its maximum size.
     #[error(transparent)]
     Full(#[from] LogFull),
-    /// The line has no text.
+    /// The line can't be serialised.
     #[error(transparent)]
     Line(#[from] LineFault),
 }
 
-/// Writes one export. Each call gives back a line with its line feed, for the caller to write out in this order.
+/// Writes one export. Each call returns a line with its line feed, and the caller must write the lines in that order.
 pub struct ExportWriter {
     origin: KeyName,
     frontier: Frontier,
@@ -65,7 +65,8 @@ pub struct ExportWriter {
 }
 
 impl ExportWriter {
-    /// Begins the export of a log. The keys are there to be compared with those that the reader has from elsewhere.
+    /// Starts the export of a log. The header lists `keys` only so that a reader can compare them with keys obtained
+    /// elsewhere.
     pub fn start(origin: KeyName, keys: Vec<VerifierKey>) -> Result<(Self, String), ExportRefused> {
         if keys.len() > HEADER_KEYS_MAX {
             return Err(ExportRefused::TooManyKeys { keys: keys.len() });
@@ -91,7 +92,7 @@ impl ExportWriter {
         Ok(line)
     }
 
-    /// Writes a checkpoint of as many events as were written.
+    /// Writes a checkpoint, which must cover exactly the events written so far.
     pub fn checkpoint(&mut self, note: SignedCheckpoint) -> Result<String, ExportRefused> {
         let (claimed, head) = (note.unverified(), self.frontier.head());
         let size = claimed.head().size;
@@ -122,7 +123,7 @@ impl ExportWriter {
     }
 }
 
-/// The sum over what a hasher was fed.
+/// Finalises a hash.
 pub(super) fn finished(sum: digest::Context) -> Hex {
     Hex(sum.finish().as_ref().to_vec())
 }

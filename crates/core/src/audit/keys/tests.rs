@@ -1,4 +1,4 @@
-//! Names and keys, by the texts that others publish.
+//! Tests of names and keys, against published examples.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -14,7 +14,7 @@ pub(in crate::audit) fn name(text: &str) -> KeyName {
     KeyName::new(text).unwrap()
 }
 
-/// The log that tests are about.
+/// The signer of the test log.
 pub(in crate::audit) fn log() -> LogSigner {
     LogSigner::from_seed(name("example.org/strongroom/audit"), &[1; 32]).unwrap()
 }
@@ -23,13 +23,13 @@ pub(in crate::audit) fn witness() -> Cosigner {
     Cosigner::from_seed(name("witness.example.net/w1"), &[2; 32]).unwrap()
 }
 
-/// Trust in the log and its witness.
+/// The keys of the test log and its witness.
 pub(in crate::audit) fn trusted() -> TrustedKeys {
     TrustedKeys::new([log().verifier_key().clone(), witness().verifier_key().clone()]).unwrap()
 }
 
 #[test]
-fn keys_of_others_are_read_and_written() {
+fn published_keys_round_trip() {
     for text in [
         PETER,
         "sum.golang.org+033de0ae+Ac4zctda0e5eza+HJyk9SxEdh+s3Ux18htTTAD8OuAn8",
@@ -40,7 +40,7 @@ fn keys_of_others_are_read_and_written() {
     }
 }
 
-/// The whole example: its private key makes its public key, and the signature that it shows.
+/// The example's private key must yield its published public key and signature.
 #[test]
 fn a_key_signs_as_its_published_example() {
     let seed = hex::decode("810a1402d5146c8d84f2443330f54080ebf98ee17d9c74f6252fc5d5c7283173").unwrap();
@@ -53,7 +53,7 @@ fn a_key_signs_as_its_published_example() {
 }
 
 #[test]
-fn what_is_no_name_is_refused() {
+fn invalid_names_are_refused() {
     for wrong in ["", "a b", "a+b", "a\u{a0}b", "a\u{2003}", "a\nb", "a\u{7f}", &"a".repeat(256)] {
         assert_eq!(KeyName::new(wrong), Err(KeyFault::Name), "{wrong:?}");
     }
@@ -61,7 +61,7 @@ fn what_is_no_name_is_refused() {
 }
 
 #[test]
-fn no_part_of_a_key_is_a_key() {
+fn no_substring_of_a_key_parses() {
     for begin in 0..PETER.len() {
         for end in begin..=PETER.len() {
             assert_eq!(PETER[begin..end].parse::<VerifierKey>().is_ok(), end - begin == PETER.len());
@@ -91,7 +91,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_key_or_refused(text in "[a-z+/=A-F0-9é ]{0,80}") {
+    fn any_text_round_trips_or_is_refused(text in "[a-z+/=A-F0-9é ]{0,80}") {
         if let Ok(key) = text.parse::<VerifierKey>() {
             prop_assert_eq!(key.to_string(), text);
         }
@@ -99,7 +99,7 @@ proptest! {
 }
 
 #[test]
-fn a_cosignature_is_not_taken_for_a_signature_nor_for_one_of_another_time() {
+fn a_cosignature_is_bound_to_its_kind_and_time() {
     let text = "log\n1\nroot\n";
     let (log, witness) = (log(), witness());
     let cosignature = witness.cosign(text, 1_795_000_000).unwrap();
@@ -117,7 +117,7 @@ fn a_cosignature_is_not_taken_for_a_signature_nor_for_one_of_another_time() {
 }
 
 #[test]
-fn a_key_is_trusted_once_however_often_it_is_named() {
+fn duplicate_trusted_keys_are_accepted() {
     let key = log().verifier_key().clone();
     assert!(TrustedKeys::new([key.clone(), key.clone()]).is_ok());
     let twin = VerifierKey { kind: SignatureKind::Cosignature, ..key.clone() };

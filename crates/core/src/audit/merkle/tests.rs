@@ -1,4 +1,4 @@
-//! The tree against its definition, and against the vectors that every log of RFC 6962 is tested with.
+//! Tests the tree against its definition and against the standard RFC 6962 test vectors.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::audit::proof::HashSource;
 
-/// RFC 6962 §2.1 word for word, over leaf hashes held in memory.
+/// A literal implementation of RFC 6962 §2.1, over leaf hashes in memory.
 pub(in crate::audit) fn naive(leaves: &[TreeHash]) -> TreeHash {
     match leaves {
         [] => empty_root(),
@@ -19,7 +19,7 @@ pub(in crate::audit) fn naive(leaves: &[TreeHash]) -> TreeHash {
     }
 }
 
-/// So many leaves, each another one.
+/// `count` distinct leaves.
 pub(in crate::audit) fn leaves(count: u64) -> Vec<TreeHash> {
     (0..count).map(|number| leaf_hash(&number.to_be_bytes())).collect()
 }
@@ -28,7 +28,7 @@ pub(in crate::audit) fn head(leaves: &[TreeHash]) -> TreeHead {
     TreeHead { size: TreeSize(leaves.len() as u64), root: naive(leaves) }
 }
 
-/// What a store has: the leaves and what appends told of, and nothing else.
+/// A store that holds only the leaf hashes and the hashes that appends returned.
 #[derive(Default)]
 pub(in crate::audit) struct Rows {
     pub(in crate::audit) frontier: Frontier,
@@ -66,14 +66,14 @@ impl HashSource for Rows {
     }
 }
 
-/// The inputs of the tests of Certificate Transparency.
+/// The inputs of the Certificate Transparency test vectors.
 pub(in crate::audit) fn classic_leaves() -> Vec<TreeHash> {
     let inputs = ["", "00", "10", "2021", "3031", "40414243", "5051525354555657", "606162636465666768696a6b6c6d6e6f"];
     inputs.iter().map(|input| leaf_hash(&hex::decode(input).unwrap())).collect()
 }
 
 #[test]
-fn roots_are_those_of_the_classic_vectors() {
+fn roots_match_the_standard_vectors() {
     let roots = [
         "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
         "6e340b9cffb37a989ca544e6bb780a2c78901d3fb33738768511a30617afa01d",
@@ -94,7 +94,7 @@ fn roots_are_those_of_the_classic_vectors() {
 }
 
 #[test]
-fn the_frontier_has_the_root_of_the_definition_at_every_size() {
+fn the_frontier_matches_the_naive_root_at_every_size() {
     let leaves = leaves(600);
     let mut frontier = Frontier::new();
     for (number, leaf) in (0..).zip(&leaves) {
@@ -106,7 +106,7 @@ fn the_frontier_has_the_root_of_the_definition_at_every_size() {
 }
 
 #[test]
-fn appends_tell_of_every_hash_above_the_leaves_as_soon_as_it_is_complete() {
+fn appends_return_each_upper_hash_as_soon_as_it_is_complete() {
     let leaves = leaves(65_536 + 300);
     let mut rows = Rows::default();
     for (number, leaf) in (1_u64..).zip(&leaves) {
@@ -126,13 +126,13 @@ fn appends_tell_of_every_hash_above_the_leaves_as_soon_as_it_is_complete() {
 }
 
 #[test]
-fn a_hash_lies_in_the_tile_that_its_place_names() {
+fn a_coordinate_splits_into_tile_and_offset() {
     let at = TileCoordinate { level: 1, index: 0x1234 };
     assert_eq!((at.tile(), at.place_in_tile()), (0x12, 0x34));
 }
 
 #[test]
-fn a_full_log_takes_no_more() {
+fn a_full_log_refuses_appends() {
     let mut bytes = vec![1];
     bytes.extend_from_slice(&TREE_SIZE_MAX.to_be_bytes());
     bytes.extend_from_slice(&[7; 63 * 32]);
@@ -166,7 +166,7 @@ fn a_frontier_has_one_encoding() {
 
 proptest! {
     #[test]
-    fn any_bytes_are_a_frontier_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn any_bytes_round_trip_or_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         if let Ok(frontier) = Frontier::decode(&bytes) {
             prop_assert_eq!(frontier.encode(), bytes);
             let _ = frontier.root();

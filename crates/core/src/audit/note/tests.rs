@@ -23,7 +23,7 @@ fn note() -> SignedNote {
 }
 
 #[test]
-fn notes_of_others_verify_with_their_published_keys() {
+fn third_party_notes_verify_with_their_published_keys() {
     for (text, key) in [
         (PETER, "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW"),
         (GO, "sum.golang.org+033de0ae+Ac4zctda0e5eza+HJyk9SxEdh+s3Ux18htTTAD8OuAn8"),
@@ -38,7 +38,7 @@ fn notes_of_others_verify_with_their_published_keys() {
 }
 
 #[test]
-fn a_text_may_have_empty_lines_and_many_may_sign_it() {
+fn a_note_may_have_empty_lines_and_several_signatures() {
     let note = note();
     assert_eq!(SignedNote::parse(&note.to_string()), Ok(note.clone()));
     assert_eq!(note.text(), "origin\n\n1\n");
@@ -47,7 +47,7 @@ fn a_text_may_have_empty_lines_and_many_may_sign_it() {
 }
 
 #[test]
-fn what_is_no_note_is_refused() {
+fn malformed_notes_are_refused() {
     let line = "\u{2014} a AAAAAAA=\n";
     assert!(SignedNote::parse(&format!("text\n\n{line}")).is_ok());
     for wrong in [
@@ -75,7 +75,7 @@ fn what_is_no_note_is_refused() {
 }
 
 #[test]
-fn lengths_and_numbers_of_signatures_have_an_end() {
+fn note_size_and_signature_count_are_limited() {
     let signature =
         |number: usize| NoteSignature { name: name(&format!("n{number}")), id: NoteKeyId([0; 4]), bytes: vec![1] };
     let mut note = SignedNote::new("text\n".to_owned(), signature(0)).unwrap();
@@ -95,7 +95,7 @@ fn lengths_and_numbers_of_signatures_have_an_end() {
 
 proptest! {
     #[test]
-    fn a_changed_note_is_another_note_or_none(at: Index, bits in 1..=255_u8) {
+    fn a_changed_note_parses_differently_or_fails(at: Index, bits in 1..=255_u8) {
         let mut bytes = note().to_string().into_bytes();
         let at = at.index(bytes.len());
         bytes[at] ^= bits;
@@ -108,7 +108,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_note_or_refused(text in "[a\n]{0,6}\n\n(\u{2014} [ab]{1,2} [A-D]{3,8}={0,2}\n){1,3}") {
+    fn any_text_round_trips_or_is_refused(text in "[a\n]{0,6}\n\n(\u{2014} [ab]{1,2} [A-D]{3,8}={0,2}\n){1,3}") {
         if let Ok(note) = SignedNote::parse(&text) {
             prop_assert_eq!(note.to_string(), text);
         }

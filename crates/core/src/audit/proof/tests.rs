@@ -1,4 +1,4 @@
-//! Proofs against the recursion of the RFC, for every size and place up to some; and no other path than the right one.
+//! Tests proofs against the RFC's recursive definitions for all small sizes and indices, and that wrong paths fail.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use crate::audit::merkle::tests::{Missing, Rows, classic_leaves, head, leaves, n
 
 const SIZES: usize = 130;
 
-/// RFC 6962 §2.1.1, word for word.
+/// A literal implementation of RFC 6962 §2.1.1.
 fn naive_path(m: usize, leaves: &[TreeHash]) -> Vec<TreeHash> {
     if leaves.len() == 1 {
         return Vec::new();
@@ -23,7 +23,7 @@ fn naive_path(m: usize, leaves: &[TreeHash]) -> Vec<TreeHash> {
     path
 }
 
-/// RFC 6962 §2.1.2, word for word.
+/// A literal implementation of RFC 6962 §2.1.2.
 fn naive_subproof(m: usize, leaves: &[TreeHash], is_known: bool) -> Vec<TreeHash> {
     if m == leaves.len() {
         return if is_known { Vec::new() } else { vec![naive(leaves)] };
@@ -43,7 +43,7 @@ fn size(leaves: &[TreeHash]) -> TreeSize {
 }
 
 #[test]
-fn every_leaf_of_every_size_has_the_path_of_the_definition_and_no_other_leaf_takes_it() {
+fn inclusion_paths_match_the_rfc_and_verify_only_their_own_leaf() {
     let leaves = leaves(SIZES as u64);
     let rows = Rows::of(&leaves);
     for end in 1..=SIZES {
@@ -63,7 +63,7 @@ fn every_leaf_of_every_size_has_the_path_of_the_definition_and_no_other_leaf_tak
 }
 
 #[test]
-fn a_log_that_is_read_once_gives_the_path_that_its_rows_give() {
+fn the_path_finder_matches_the_naive_path() {
     for count in 0..70 {
         let leaves = leaves(count);
         for wanted in 0..count + 2 {
@@ -78,7 +78,7 @@ fn a_log_that_is_read_once_gives_the_path_that_its_rows_give() {
 }
 
 #[test]
-fn every_size_follows_every_older_one_by_the_path_of_the_definition() {
+fn consistency_paths_match_the_rfc_for_every_pair_of_sizes() {
     let leaves = leaves(SIZES as u64);
     let rows = Rows::of(&leaves);
     for new in 0..=SIZES {
@@ -114,7 +114,7 @@ fn equal_sizes_have_equal_roots_and_the_empty_log_has_its_own() {
 }
 
 #[test]
-fn paths_are_those_of_the_classic_vectors() {
+fn paths_match_the_standard_vectors() {
     let leaves = classic_leaves();
     let rows = Rows::of(&leaves);
     let text = |path: Vec<TreeHash>| path.iter().map(ToString::to_string).collect::<Vec<_>>();
@@ -143,7 +143,7 @@ fn paths_are_those_of_the_classic_vectors() {
     );
 }
 
-/// Counts what is read.
+/// A hash source that records its reads.
 struct Counted<'a> {
     rows: &'a Rows,
     read: RefCell<Vec<TileCoordinate>>,
@@ -169,16 +169,16 @@ fn a_proof_over_several_rows_reads_from_two_tiles_of_each_and_no_hash_twice() {
         let path = prove_inclusion(&counted, LeafIndex(place), head.size).unwrap();
         let at = usize::try_from(place).unwrap();
         assert_eq!(verify_inclusion(&leaves[at], LeafIndex(place), &head, &path), Ok(()), "leaf {place}");
-        assert_is_frugal(&counted.read.into_inner());
+        assert_reads_are_bounded(&counted.read.into_inner());
         let counted = Counted { rows: &rows, read: RefCell::default() };
         let path = prove_consistency(&counted, TreeSize(place), head.size).unwrap();
         let older = TreeHead { size: TreeSize(place), root: root_at(&rows, TreeSize(place)).unwrap() };
         assert_eq!(verify_consistency(&older, &head, &path), Ok(()), "from {place}");
-        assert_is_frugal(&counted.read.into_inner());
+        assert_reads_are_bounded(&counted.read.into_inner());
     }
 }
 
-fn assert_is_frugal(read: &[TileCoordinate]) {
+fn assert_reads_are_bounded(read: &[TileCoordinate]) {
     let once: BTreeSet<TileCoordinate> = read.iter().copied().collect();
     assert_eq!(once.len(), read.len(), "no hash twice");
     let mut tiles: BTreeMap<u8, BTreeSet<u64>> = BTreeMap::new();
@@ -189,7 +189,7 @@ fn assert_is_frugal(read: &[TileCoordinate]) {
 }
 
 #[test]
-fn what_the_store_lacks_and_what_lies_beyond_the_log_is_no_proof() {
+fn missing_hashes_and_out_of_range_requests_yield_no_proof() {
     let rows = Rows::of(&leaves(5));
     assert!(matches!(prove_inclusion(&rows, LeafIndex(5), TreeSize(5)), Err(ProofError::OutOfRange { .. })));
     assert!(matches!(prove_inclusion(&rows, LeafIndex(0), TreeSize(9)), Err(ProofError::Unreadable { .. })));
@@ -220,7 +220,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// The changed path, if it is another one.
+/// The changed path; `None` if the change has no effect.
 fn changed(path: &[TreeHash], change: &Change) -> Option<Vec<TreeHash>> {
     let mut other = path.to_vec();
     match change {
@@ -236,7 +236,7 @@ fn changed(path: &[TreeHash], change: &Change) -> Option<Vec<TreeHash>> {
 
 proptest! {
     #[test]
-    fn a_changed_path_shows_no_leaf(len in 1_u64..400, at: Index, change in change()) {
+    fn a_changed_inclusion_path_is_refused(len in 1_u64..400, at: Index, change in change()) {
         let leaves = leaves(len);
         let at = at.index(leaves.len());
         let path = naive_path(at, &leaves);
@@ -247,7 +247,7 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_path_shows_no_extension(len in 1_u64..400, old: Index, change in change()) {
+    fn a_changed_consistency_path_is_refused(len in 1_u64..400, old: Index, change in change()) {
         let leaves = leaves(len);
         let old = old.index(leaves.len()) + 1;
         let path = naive_subproof(old, &leaves, true);
@@ -258,7 +258,7 @@ proptest! {
     }
 
     #[test]
-    fn a_log_with_another_past_is_no_extension(len in 2_u64..200, old: Index, at: Index) {
+    fn a_log_with_a_rewritten_history_is_not_consistent(len in 2_u64..200, old: Index, at: Index) {
         let mut leaves = leaves(len);
         let old = old.index(leaves.len() - 1) + 1;
         let older = head(&leaves[..old]);
@@ -280,7 +280,7 @@ proptest! {
 }
 
 #[test]
-fn the_largest_numbers_are_walked_to_the_end() {
+fn the_largest_sizes_are_handled_without_overflow() {
     let head = |size| TreeHead { size: TreeSize(size), root: TreeHash([0; 32]) };
     for len in 0..70 {
         let path = vec![TreeHash([5; 32]); len];

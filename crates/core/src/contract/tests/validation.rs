@@ -1,4 +1,4 @@
-//! What is refused, and under which key.
+//! Tests which policies are rejected, and which key each error names.
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use proptest::prelude::*;
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{contract, terms, zones};
 use crate::contract::{Contract, ContractError};
 
-/// The sample with some keys set, and one taken for what stands there.
+/// The sample policy with some top-level keys replaced.
 fn with(changes: &Value) -> Contract {
     let mut value = serde_json::to_value(contract()).unwrap();
     for (key, change) in changes.as_object().unwrap() {
@@ -59,7 +59,7 @@ fn numbers_out_of_bounds_are_refused_under_their_keys() {
 }
 
 #[test]
-fn calendars_that_mean_nothing_are_refused_under_their_keys() {
+fn invalid_calendars_are_refused_under_their_keys() {
     let window = |window: Value| json!({"windows": [window]});
     let weekly = |window: Value| json!({"blackouts": [{"weekly": window}]});
     let once = |from: &str, until: &str| json!({"blackouts": [{"once": {"from": from, "until": until}}]});
@@ -92,7 +92,7 @@ fn calendars_that_mean_nothing_are_refused_under_their_keys() {
 }
 
 #[test]
-fn blackouts_that_swallow_the_windows_are_told_apart_from_long_nights() {
+fn never_open_is_distinguished_from_closed_beyond_the_rpo() {
     let night = json!({"from": "22:00", "to": "05:00", "zone": "+01:00"});
     let swallows = json!({"from": "20:00", "to": "05:00", "zone": "+00:00"});
     let changes = json!({"rpo_s": 90_000, "windows": [night], "blackouts": [{"weekly": swallows}]});
@@ -105,7 +105,7 @@ fn blackouts_that_swallow_the_windows_are_told_apart_from_long_nights() {
 }
 
 #[test]
-fn keys_and_words_that_nobody_knows_are_refused() {
+fn unknown_keys_and_values_are_refused() {
     let refused = [
         json!({"rpo": 1}),
         json!({"retention": {"minutely": 1}}),
@@ -129,7 +129,7 @@ fn keys_and_words_that_nobody_knows_are_refused() {
 }
 
 #[test]
-fn a_zone_is_known_exactly_where_its_data_are() {
+fn a_named_zone_resolves_only_with_zone_data() {
     let zones_here = jiff::tz::db();
     let berlin = with(&json!({"rpo_s": 90_000, "cadence": {"calendar": {"at": ["02:30"], "zone": "Europe/Berlin"}}}));
     let is_here = zones_here.get("Europe/Berlin").is_ok();
@@ -139,9 +139,9 @@ fn a_zone_is_known_exactly_where_its_data_are() {
     assert_eq!(berlin.validate(&TimeZoneDatabase::none()).unwrap_err(), unknown);
 }
 
-/// Ties the rules that the tests use to the data of this machine, where it has them.
+/// Checks the tests' zone rules against this machine's zone data, if it has any.
 #[test]
-fn the_rules_of_the_tests_are_those_of_the_data() {
+fn the_test_zone_rules_match_the_zone_data() {
     let rules = zones();
     let named = ["Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "UTC"];
     let known: Vec<(TimeZone, &TimeZone)> =
@@ -153,7 +153,7 @@ fn the_rules_of_the_tests_are_those_of_the_data() {
 }
 
 #[test]
-fn the_examples_of_the_documentation_are_contracts() {
+fn the_documentation_examples_are_valid_policies() {
     let page = include_str!("../../../../../docs/guides/schedule.md");
     let blocks: Vec<&str> = page.split("```json\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
     assert!(!blocks.is_empty());
@@ -167,7 +167,7 @@ fn the_examples_of_the_documentation_are_contracts() {
 }
 
 #[test]
-fn what_is_left_out_has_its_default() {
+fn omitted_keys_have_their_defaults() {
     let terms = terms(&contract());
     let contract = terms.contract();
     assert_eq!((contract.run_minutes_max, contract.priority, contract.jitter_s), (240, 50, 0));

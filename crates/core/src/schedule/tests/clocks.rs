@@ -1,4 +1,4 @@
-//! Wall clocks that are set, wrong, or out of their minds. Accrued time goes on evenly under all of them.
+//! Tests with wall clocks that jump, are wrong, or have extreme values. Cluster time advances normally in all of them.
 
 use serde_json::json;
 
@@ -12,15 +12,15 @@ fn nightly() -> Contract {
     contract_with(&json!({"rpo_s": 90_000, "cadence": {"calendar": {"at": ["02:00"]}}}))
 }
 
-/// Runs a source for some time, minute by minute, and tells the hours after which it started.
+/// Simulates a source minute by minute, and returns the elapsed hours at which its runs started.
 fn starts_within(view: &mut SourceView, from: Now, hours: u64) -> Vec<u64> {
     let minutes = (0..hours * 60).filter(|minute| run_now(view, true, later(from, minute * 60_000)).is_some());
     minutes.map(|minute| minute / 60).collect()
 }
 
 #[test]
-fn years_ahead_are_one_run_and_a_count() {
-    let mut view = served(1, &nightly(), "2027-06-02T02:00:00Z");
+fn a_jump_of_years_causes_one_run_and_a_missed_count() {
+    let mut view = backed_up(1, &nightly(), "2027-06-02T02:00:00Z");
     let ahead = jumped(noon(), 3650 * DAY_MS);
     let plan = plan_one(&view, ahead);
     assert_eq!((plan.start.len(), plan.missed[0].count), (1, 3649));
@@ -29,8 +29,8 @@ fn years_ahead_are_one_run_and_a_count() {
 }
 
 #[test]
-fn a_clock_that_was_years_ahead_and_is_put_right_stops_no_source() {
-    let mut view = served(1, &nightly(), "2027-06-02T02:00:00Z");
+fn correcting_a_clock_that_was_years_ahead_does_not_stall_a_source() {
+    let mut view = backed_up(1, &nightly(), "2027-06-02T02:00:00Z");
     assert!(run_now(&mut view, true, jumped(noon(), 3650 * DAY_MS)).is_some());
     let far = view.last_run.unwrap().period;
     assert_eq!(starts_within(&mut view, noon(), 96), [14, 38, 62, 86]);
@@ -38,9 +38,9 @@ fn a_clock_that_was_years_ahead_and_is_put_right_stops_no_source() {
 }
 
 #[test]
-fn a_clock_that_goes_back_over_a_slot_does_not_bring_it_again() {
+fn a_clock_that_goes_back_does_not_repeat_a_slot() {
     for back_minutes in [1, 30, 59, 61, 600, 1439] {
-        let mut view = served(1, &nightly(), "2027-06-01T02:00:00Z");
+        let mut view = backed_up(1, &nightly(), "2027-06-01T02:00:00Z");
         let two = jumped(noon(), -10 * 3_600_000);
         assert!(run_now(&mut view, true, two).is_some());
         let back = jumped(two, -back_minutes * 60_000);
@@ -51,8 +51,8 @@ fn a_clock_that_goes_back_over_a_slot_does_not_bring_it_again() {
 }
 
 #[test]
-fn hourly_runs_go_on_hourly_after_a_clock_went_back_by_hours() {
-    let mut view = served(1, &contract(), "2027-06-02T11:00:00Z");
+fn hourly_runs_continue_after_the_clock_goes_back_by_hours() {
+    let mut view = backed_up(1, &contract(), "2027-06-02T11:00:00Z");
     assert!(run_now(&mut view, true, noon()).is_some());
     let starts = starts_within(&mut view, jumped(noon(), -5 * 3_600_000 - 600_000), 12);
     assert!(starts.len() >= 11, "{starts:?}");
@@ -60,8 +60,8 @@ fn hourly_runs_go_on_hourly_after_a_clock_went_back_by_hours() {
 }
 
 #[test]
-fn a_slot_that_a_clock_went_back_before_waits_for_half_the_cadence() {
-    let mut view = served(1, &contract(), "2027-06-02T11:00:00Z");
+fn after_the_clock_goes_back_a_slot_waits_for_half_the_interval() {
+    let mut view = backed_up(1, &contract(), "2027-06-02T11:00:00Z");
     assert!(run_now(&mut view, true, noon()).is_some());
     let back = jumped(noon(), -61 * 60_000);
     assert_eq!(start_of(&view, later(back, 2 * 60_000)), None);
@@ -72,8 +72,8 @@ fn a_slot_that_a_clock_went_back_before_waits_for_half_the_cadence() {
 }
 
 #[test]
-fn a_clock_that_swings_by_days_does_not_run_a_source_over_and_over() {
-    let mut view = served(1, &nightly(), "2027-06-02T02:00:00Z");
+fn an_oscillating_clock_does_not_cause_repeated_runs() {
+    let mut view = backed_up(1, &nightly(), "2027-06-02T02:00:00Z");
     let mut starts = 0;
     for minute in 0..600 {
         let swing = if minute % 2 == 0 { 3 * DAY_MS } else { -3 * DAY_MS };
@@ -83,8 +83,8 @@ fn a_clock_that_swings_by_days_does_not_run_a_source_over_and_over() {
 }
 
 #[test]
-fn debt_and_back_off_do_not_look_at_the_wall_clock() {
-    let mut view = served(1, &contract(), "2027-06-02T04:00:00Z");
+fn overdue_time_and_backoff_ignore_the_wall_clock() {
+    let mut view = backed_up(1, &contract(), "2027-06-02T04:00:00Z");
     let debt = |view: &SourceView, now| plan_one(view, now).debts[0].rpo_debt_s;
     assert_eq!(debt(&view, noon()), 4 * 3600);
     for ms in [-3650 * DAY_MS, -DAY_MS, DAY_MS, 3650 * DAY_MS] {

@@ -1,4 +1,4 @@
-//! What is explained is what then happens.
+//! Tests that explanations match what the planner then does.
 
 use proptest::prelude::*;
 use serde_json::json;
@@ -10,7 +10,7 @@ use crate::schedule::{Because, Refusal, RunRequest, explain};
 #[test]
 fn each_state_has_its_reason() {
     let night = json!({"rpo_s": 90_000, "windows": [{"from": "20:00", "to": "10:00"}]});
-    let mut view = served(1, &contract_with(&night), "2027-06-02T11:00:00Z");
+    let mut view = backed_up(1, &contract_with(&night), "2027-06-02T11:00:00Z");
     let because = |view: &SourceView| explain(view, noon()).because;
     assert_eq!(because(&view), Because::OutsideWindows);
     let evening = WallTime(second("2027-06-02T20:00:00Z") * 1_000_000);
@@ -24,15 +24,15 @@ fn each_state_has_its_reason() {
     assert_eq!(because(&view), Because::Disabled);
     view.standing = Standing::Paused;
     assert_eq!((because(&view), explain(&view, noon()).next_start), (Because::Paused, None));
-    let mut view = served(1, &contract(), "2027-06-02T12:00:00Z");
+    let mut view = backed_up(1, &contract(), "2027-06-02T12:00:00Z");
     assert_eq!(because(&view), Because::NotDue);
     let blackout = json!({"blackouts": [{"weekly": {"from": "12:00", "to": "13:00"}}]});
-    assert_eq!(because(&served(1, &contract_with(&blackout), "2027-06-02T11:00:00Z")), Because::Blackout);
+    assert_eq!(because(&backed_up(1, &contract_with(&blackout), "2027-06-02T11:00:00Z")), Because::Blackout);
     view.last_run.as_mut().unwrap().state = RunState::Failed { ended: noon().accrued };
     assert_eq!(because(&view), Because::BackOff);
     view.last_run.as_mut().unwrap().state = RunState::Running;
     assert_eq!(because(&view), Because::Running);
-    let late = explain(&served(1, &contract(), "2027-06-02T02:00:00Z"), noon());
+    let late = explain(&backed_up(1, &contract(), "2027-06-02T02:00:00Z"), noon());
     assert_eq!((late.missed_count, late.debt.unwrap().rpo_debt_s), (9, 6 * 3600));
 }
 
@@ -47,7 +47,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
-    fn a_source_starts_when_it_was_said_to(seed: u64) {
+    fn a_source_starts_at_the_explained_time(seed: u64) {
         let mut dice = Dice::new(seed);
         let mut view = dice.view(1);
         let now = later(noon(), dice.below(14 * 24 * HOUR_MS));

@@ -1,4 +1,4 @@
-//! One rule a test, on clocks that go evenly.
+//! One test for each rule, with clocks that don't jump.
 
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use crate::schedule::{
 };
 
 #[test]
-fn a_source_that_was_never_run_starts_at_once_and_owes_since_it_was_registered() {
+fn a_new_source_starts_at_once_and_its_age_counts_from_registration() {
     let view = fresh(1, &contract());
     let plan = plan_one(&view, noon());
     assert_eq!(plan.start.len(), 1);
@@ -20,21 +20,21 @@ fn a_source_that_was_never_run_starts_at_once_and_owes_since_it_was_registered()
 
 #[test]
 fn a_source_runs_when_its_slot_comes_and_not_before() {
-    let view = served(1, &contract(), "2027-06-02T11:00:00Z");
+    let view = backed_up(1, &contract(), "2027-06-02T11:00:00Z");
     let before = jumped(noon(), -1);
     assert_eq!(start_of(&view, before), None);
     assert_eq!(plan_one(&view, before).next_wake_ms, 1);
     let start = start_of(&view, noon()).unwrap();
     assert_eq!((start.period, start.reason), (period("2027-06-02T12:00:00Z"), StartReason::Slot));
     assert_eq!(start.due, noon().wall);
-    let served = served(1, &contract(), "2027-06-02T12:00:00Z");
-    assert_eq!(start_of(&served, later(noon(), HOUR_MS - 1)), None);
-    assert_eq!(plan_one(&served, noon()).next_wake_ms, WAKE_MS_MAX);
+    let backed_up = backed_up(1, &contract(), "2027-06-02T12:00:00Z");
+    assert_eq!(start_of(&backed_up, later(noon(), HOUR_MS - 1)), None);
+    assert_eq!(plan_one(&backed_up, noon()).next_wake_ms, WAKE_MS_MAX);
 }
 
 #[test]
-fn after_downtime_there_is_one_run_and_a_count_of_the_missed() {
-    let mut view = served(1, &contract(), "2027-06-02T02:00:00Z");
+fn downtime_causes_one_run_and_a_missed_count() {
+    let mut view = backed_up(1, &contract(), "2027-06-02T02:00:00Z");
     let plan = plan_one(&view, noon());
     assert_eq!(plan.start[0].reason, StartReason::CatchUp);
     let (first, latest) = (period("2027-06-02T03:00:00Z"), period("2027-06-02T11:00:00Z"));
@@ -45,9 +45,9 @@ fn after_downtime_there_is_one_run_and_a_count_of_the_missed() {
 }
 
 #[test]
-fn a_period_is_attempted_so_often_and_the_next_starts_fresh() {
+fn attempts_are_limited_per_period_and_reset_in_the_next() {
     let contract = contract_with(&json!({"retries": {"attempts_max": 3, "backoff_base_s": 60, "backoff_max_s": 100}}));
-    let mut view = served(1, &contract, "2027-06-02T11:00:00Z");
+    let mut view = backed_up(1, &contract, "2027-06-02T11:00:00Z");
     let mut starts = Vec::new();
     for minute in 0..90 {
         let now = later(noon(), minute * 60_000);
@@ -74,8 +74,8 @@ fn back_off_doubles_up_to_its_cap_and_is_never_less_than_half() {
 }
 
 #[test]
-fn a_failure_just_before_a_slot_holds_the_slot_back_too() {
-    let mut view = served(1, &contract(), "2027-06-02T10:00:00Z");
+fn a_failure_just_before_a_slot_delays_that_slot_too() {
+    let mut view = backed_up(1, &contract(), "2027-06-02T10:00:00Z");
     assert!(run_now(&mut view, false, jumped(noon(), -1000)).is_some());
     let soon = Now { accrued: noon().accrued.after(1000), ..noon() };
     assert_eq!(start_of(&view, soon), None);
@@ -84,8 +84,8 @@ fn a_failure_just_before_a_slot_holds_the_slot_back_too() {
 }
 
 #[test]
-fn what_the_catalogue_holds_back_stays_back() {
-    let mut view = served(1, &contract(), "2027-06-02T11:00:00Z");
+fn not_before_delays_a_run() {
+    let mut view = backed_up(1, &contract(), "2027-06-02T11:00:00Z");
     view.not_before = Some(noon().accrued.after(5000));
     let plan = plan_one(&view, noon());
     assert!(plan.start.is_empty());
@@ -94,10 +94,10 @@ fn what_the_catalogue_holds_back_stays_back() {
 }
 
 #[test]
-fn jitter_spreads_sources_and_is_the_same_for_everybody() {
+fn jitter_spreads_sources_and_is_deterministic() {
     let contract = contract_with(&json!({"jitter_s": 1800}));
     let first_start = |id: u8| {
-        let view = served(id, &contract, "2027-06-02T11:00:00Z");
+        let view = backed_up(id, &contract, "2027-06-02T11:00:00Z");
         (0..3600).find(|second| start_of(&view, later(noon(), second * 1000)).is_some()).unwrap()
     };
     let starts: Vec<u64> = (1..=12).map(first_start).collect();
@@ -109,32 +109,32 @@ fn jitter_spreads_sources_and_is_the_same_for_everybody() {
 #[test]
 fn a_source_that_is_behind_does_not_wait_for_jitter() {
     let contract = contract_with(&json!({"jitter_s": 3599}));
-    let view = served(1, &contract, "2027-06-02T10:00:00Z");
+    let view = backed_up(1, &contract, "2027-06-02T10:00:00Z");
     assert!(start_of(&view, noon()).is_some());
 }
 
 #[test]
-fn windows_and_blackouts_hold_a_run_until_they_let_it() {
+fn windows_and_blackouts_delay_a_run() {
     let windows = json!({"rpo_s": 90_000, "windows": [{"from": "14:00", "to": "13:00"}]});
-    let view = served(1, &contract_with(&windows), "2027-06-02T11:00:00Z");
+    let view = backed_up(1, &contract_with(&windows), "2027-06-02T11:00:00Z");
     assert!(start_of(&view, noon()).is_some());
     assert_eq!(start_of(&view, later(noon(), HOUR_MS)), None);
     assert!(start_of(&view, later(noon(), 2 * HOUR_MS)).is_some());
     let once = json!({"blackouts": [{"once": {"from": "2027-06-02T12:00:00Z", "until": "2027-06-02T12:30:00Z"}}]});
-    let view = served(1, &contract_with(&once), "2027-06-02T11:00:00Z");
+    let view = backed_up(1, &contract_with(&once), "2027-06-02T11:00:00Z");
     assert_eq!(start_of(&view, noon()), None);
     assert_eq!(start_of(&view, later(noon(), HOUR_MS / 2 - 1)), None);
     assert!(start_of(&view, later(noon(), HOUR_MS / 2)).is_some());
 }
 
 #[test]
-fn a_run_by_hand_needs_no_slot_and_no_window_but_no_blackout_either() {
+fn a_manual_run_ignores_slots_and_windows_but_not_blackouts() {
     let changes = json!({
         "rpo_s": 90_000,
         "windows": [{"from": "20:00", "to": "10:00"}],
         "blackouts": [{"weekly": {"from": "13:00", "to": "14:00"}}]
     });
-    let mut view = served(1, &contract_with(&changes), "2027-06-02T09:00:00Z");
+    let mut view = backed_up(1, &contract_with(&changes), "2027-06-02T09:00:00Z");
     view.request = Some(RunRequest { is_forced: false });
     let start = start_of(&view, noon()).unwrap();
     assert_eq!((start.reason, start.period), (StartReason::Manual, period("2027-06-02T12:00:00Z")));
@@ -156,8 +156,8 @@ fn a_run_by_hand_needs_no_slot_and_no_window_but_no_blackout_either() {
 }
 
 #[test]
-fn two_runs_by_hand_in_one_minute_have_two_periods() {
-    let mut view = served(1, &contract(), "2027-06-02T12:00:00Z");
+fn manual_runs_in_one_minute_have_different_periods() {
+    let mut view = backed_up(1, &contract(), "2027-06-02T12:00:00Z");
     let mut periods = Vec::new();
     for _ in 0..3 {
         view.request = Some(RunRequest { is_forced: false });
@@ -168,8 +168,8 @@ fn two_runs_by_hand_in_one_minute_have_two_periods() {
 }
 
 #[test]
-fn paused_and_disabled_sources_wait_and_only_the_paused_owe() {
-    let mut view = served(1, &contract(), "2027-06-01T12:00:00Z");
+fn paused_and_disabled_sources_wait_and_only_paused_ones_become_overdue() {
+    let mut view = backed_up(1, &contract(), "2027-06-01T12:00:00Z");
     view.standing = Standing::Paused;
     let plan = plan_one(&view, noon());
     assert!(plan.start.is_empty() && plan.missed.is_empty());
@@ -179,8 +179,8 @@ fn paused_and_disabled_sources_wait_and_only_the_paused_owe() {
 }
 
 #[test]
-fn caps_bind_by_cluster_and_by_host_group_and_force_goes_before_both() {
-    let mut views: Vec<SourceView> = (1..=4).map(|id| served(id, &contract(), "2027-06-02T11:00:00Z")).collect();
+fn cluster_and_host_group_limits_apply_unless_a_run_is_forced() {
+    let mut views: Vec<SourceView> = (1..=4).map(|id| backed_up(id, &contract(), "2027-06-02T11:00:00Z")).collect();
     views[3].host_group = HostGroup([1; 16]);
     let planned = plan(noon(), views.iter(), &caps(9, 1));
     let started: Vec<SourceId> = planned.start.iter().map(|start| start.source).collect();
@@ -199,59 +199,59 @@ fn caps_bind_by_cluster_and_by_host_group_and_force_goes_before_both() {
     assert_eq!((planned.start.len(), planned.start[0].source), (1, views[2].source));
 }
 
-/// The order in which sources are let in.
+/// The order in which the sources start.
 fn order(views: &[SourceView]) -> Vec<u8> {
     let planned = plan(noon(), views.iter().rev(), &caps(9, 9));
     planned.start.iter().map(|start| start.source.0[0]).collect()
 }
 
 #[test]
-fn the_highest_debt_in_proportion_goes_first_then_priority_then_the_longest_wait() {
+fn sources_are_ordered_by_relative_overdue_time_then_priority_then_wait() {
     let short = contract_with(&json!({"rpo_s": 3600}));
     let long = contract_with(&json!({"rpo_s": 36_000}));
     let high = contract_with(&json!({"priority": 90}));
     let views = [
-        served(1, &contract(), "2027-06-02T11:00:00Z"),
-        served(2, &contract(), "2027-06-02T11:00:00Z"),
-        served(3, &contract(), "2027-06-02T10:00:00Z"),
-        served(4, &high, "2027-06-02T11:00:00Z"),
-        served(5, &long, "2027-06-02T00:00:00Z"),
-        served(6, &short, "2027-06-02T10:00:00Z"),
+        backed_up(1, &contract(), "2027-06-02T11:00:00Z"),
+        backed_up(2, &contract(), "2027-06-02T11:00:00Z"),
+        backed_up(3, &contract(), "2027-06-02T10:00:00Z"),
+        backed_up(4, &high, "2027-06-02T11:00:00Z"),
+        backed_up(5, &long, "2027-06-02T00:00:00Z"),
+        backed_up(6, &short, "2027-06-02T10:00:00Z"),
     ];
     assert_eq!(order(&views), [6, 5, 4, 3, 1, 2]);
 }
 
 #[test]
-fn a_source_that_only_fails_does_not_go_before_those_that_can_succeed() {
+fn a_source_that_always_fails_does_not_get_ahead_of_healthy_ones() {
     let failing = |id: u8| {
-        let mut view = served(id, &contract(), "2027-06-02T10:00:00Z");
+        let mut view = backed_up(id, &contract(), "2027-06-02T10:00:00Z");
         view.last_success = None;
         let run = view.last_run.as_mut().unwrap();
         run.state = RunState::Failed { ended: run.started.after(60_000) };
         view
     };
-    assert_eq!(order(&[failing(1), served(2, &contract(), "2027-06-02T04:00:00Z")]), [2, 1]);
+    assert_eq!(order(&[failing(1), backed_up(2, &contract(), "2027-06-02T04:00:00Z")]), [2, 1]);
     let planned = plan(noon(), [failing(1)].iter(), &caps(9, 9));
     assert_eq!(planned.debts[0].rpo_debt_s, 500 * 3600 - 14_400);
 }
 
 #[test]
-fn a_starving_source_goes_before_everything() {
+fn a_starving_source_starts_first() {
     let patient = contract_with(&json!({"rpo_s": 600_000, "priority": 0}));
-    let mut starving = served(1, &patient, "2027-06-02T12:00:00Z");
+    let mut starving = backed_up(1, &patient, "2027-06-02T12:00:00Z");
     let run = starving.last_run.as_mut().unwrap();
     run.started = AccruedMs(noon().accrued.0 - 600_000_000 - STARVING_MS - 1);
     run.period = Period(1);
-    let mut asked = served(2, &contract(), "2027-06-02T11:00:00Z");
+    let mut asked = backed_up(2, &contract(), "2027-06-02T11:00:00Z");
     asked.request = Some(RunRequest { is_forced: false });
-    let indebted = served(3, &contract(), "2027-06-01T20:00:00Z");
+    let indebted = backed_up(3, &contract(), "2027-06-01T20:00:00Z");
     assert_eq!(order(&[indebted, asked, starving]), [1, 2, 3]);
 }
 
 #[test]
-fn a_run_that_takes_too_long_is_told_and_left_alone() {
+fn an_overrun_is_reported_but_not_stopped() {
     let contract = contract_with(&json!({"run_minutes_max": 30}));
-    let mut view = served(1, &contract, "2027-06-02T11:00:00Z");
+    let mut view = backed_up(1, &contract, "2027-06-02T11:00:00Z");
     let start = start_of(&view, noon()).unwrap();
     begin(&mut view, start, noon());
     let plan = plan_one(&view, later(noon(), 30 * 60_000 - 500));
@@ -264,13 +264,13 @@ fn a_run_that_takes_too_long_is_told_and_left_alone() {
 }
 
 #[test]
-fn debts_are_listed_by_their_share_of_the_promise() {
+fn overdue_sources_are_sorted_relative_to_their_rpo() {
     let long = contract_with(&json!({"rpo_s": 86_400}));
     let views = [
-        served(1, &long, "2027-05-31T12:00:00Z"),
-        served(2, &contract(), "2027-06-02T04:00:00Z"),
-        served(3, &contract(), "2027-06-02T02:00:00Z"),
-        served(4, &contract(), "2027-06-02T08:00:00Z"),
+        backed_up(1, &long, "2027-05-31T12:00:00Z"),
+        backed_up(2, &contract(), "2027-06-02T04:00:00Z"),
+        backed_up(3, &contract(), "2027-06-02T02:00:00Z"),
+        backed_up(4, &contract(), "2027-06-02T08:00:00Z"),
     ];
     let debts = plan(noon(), views.iter(), &caps(0, 0)).debts;
     let listed: Vec<(u8, u64)> = debts.iter().map(|debt| (debt.source.0[0], debt.rpo_debt_s)).collect();
@@ -278,7 +278,7 @@ fn debts_are_listed_by_their_share_of_the_promise() {
 }
 
 #[test]
-fn of_two_views_of_one_source_only_one_starts() {
+fn duplicate_views_of_a_source_start_one_run() {
     let view = fresh(1, &contract());
     assert_eq!(plan(noon(), [&view, &view].into_iter(), &caps(9, 9)).start.len(), 1);
 }

@@ -7,7 +7,7 @@ use super::*;
 #[test]
 fn a_due_member_starts_the_others_beyond_the_caps_unless_they_are_paused() {
     let member = |order: u32| contract_with(&json!({ "set": { "name": "catalog", "order": order } }));
-    let idle = |id: u8, contract: &Contract| served(id, contract, "2027-06-02T12:00:00Z");
+    let idle = |id: u8, contract: &Contract| backed_up(id, contract, "2027-06-02T12:00:00Z");
     let paused = SourceView { standing: Standing::Paused, ..idle(3, &member(3)) };
     let views = [fresh(1, &member(1)), idle(2, &member(2)), paused, idle(4, &contract())];
     let started = |views: &[SourceView]| -> Vec<u8> {

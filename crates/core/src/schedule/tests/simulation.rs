@@ -1,10 +1,10 @@
-//! Weeks of everything at once: failures, outages, clocks that are set, people who ask and pause. Then all heals, and
-//! every source must come back within its promise.
+//! Simulates weeks of failures, outages, clock jumps, manual runs and pauses. Then the faults stop, and every source
+//! must return to within its RPO.
 
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::world::{Dice, Fortune, World};
+use super::world::{Dice, RunModel, World};
 use super::*;
 use crate::schedule::{RunRequest, STARVING_MS};
 
@@ -19,7 +19,7 @@ fn world(seed: u64) -> World {
     World::new(dice.below(u64::MAX), views, caps(runs_max, 1 + u32::try_from(dice.below(2)).unwrap()))
 }
 
-/// Something goes wrong, or somebody does something.
+/// Injects a random fault or operator action.
 fn disturb(world: &mut World) {
     let dice = &mut world.dice;
     match dice.below(400) {
@@ -49,35 +49,35 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 
     #[test]
-    fn slow_the_rules_hold_whatever_happens_and_debts_are_paid_when_all_heals(seed: u64) {
+    fn slow_the_rules_hold_under_faults_and_all_sources_catch_up_afterwards(seed: u64) {
         let mut world = world(seed);
-        world.fortune = Fortune { failure_one_in: 3, run_minutes_max: 150 };
+        world.run_model = RunModel { failure_one_in: 3, run_minutes_max: 150 };
         for _ in 0..7 * 480 {
             world.pass(STEP_MS);
             disturb(&mut world);
             world.plan();
         }
-        world.fortune = Fortune { failure_one_in: 0, run_minutes_max: 20 };
+        world.run_model = RunModel { failure_one_in: 0, run_minutes_max: 20 };
         for view in &mut world.views {
             view.standing = Standing::Active;
             view.request = None;
         }
         let healed = world.now.accrued;
-        let patience_ms = |view: &SourceView| 2 * view.terms.rpo_ms() + 3 * DAY_MS;
-        let mut owing: Vec<SourceView> = world.views.clone();
-        while !owing.is_empty() {
+        let deadline_ms = |view: &SourceView| 2 * view.terms.rpo_ms() + 3 * DAY_MS;
+        let mut overdue: Vec<SourceView> = world.views.clone();
+        while !overdue.is_empty() {
             world.pass(STEP_MS);
             world.plan();
             let after = plan(world.now, world.views.iter(), &world.caps);
-            owing.retain(|view| after.debts.iter().any(|debt| debt.source == view.source));
-            for view in &owing {
-                prop_assert!(world.now.accrued.since(healed) < patience_ms(view), "{} owes for ever", view.source);
+            overdue.retain(|view| after.debts.iter().any(|debt| debt.source == view.source));
+            for view in &overdue {
+                prop_assert!(world.now.accrued.since(healed) < deadline_ms(view), "{} owes for ever", view.source);
             }
         }
     }
 
     #[test]
-    fn slow_no_source_starves_however_much_the_others_owe(seed: u64) {
+    fn slow_no_source_starves_however_overdue_the_others_are(seed: u64) {
         let greedy = |dice: &mut Dice| contract_with(&json!({
             "rpo_s": 60, "cadence": {"every": {"minutes": 1}}, "priority": dice.below(101),
             "retries": {"attempts_max": 20, "backoff_base_s": 10, "backoff_max_s": 10}
@@ -94,7 +94,7 @@ proptest! {
             .map(|view| view.terms.rpo_ms() + STARVING_MS + 10 * 45 * 60_000)
             .collect();
         let mut world = World::new(seed, views, caps(1, 1));
-        world.fortune = Fortune { failure_one_in: 1 + seed % 3, run_minutes_max: 45 };
+        world.run_model = RunModel { failure_one_in: 1 + seed % 3, run_minutes_max: 45 };
         for _ in 0..9 * 480 {
             world.pass(STEP_MS);
             world.plan();
@@ -109,10 +109,10 @@ proptest! {
 }
 
 #[test]
-fn a_simulation_follows_from_its_seed() {
+fn a_simulation_is_determined_by_its_seed() {
     let run = || {
         let mut world = world(7);
-        world.fortune = Fortune { failure_one_in: 3, run_minutes_max: 150 };
+        world.run_model = RunModel { failure_one_in: 3, run_minutes_max: 150 };
         let mut plans = Vec::new();
         for _ in 0..480 {
             world.pass(STEP_MS);

@@ -1,4 +1,4 @@
-//! A small world: sources with contracts that fit together, runs that take their time, and clocks, all from one seed.
+//! A seeded simulation of sources with valid policies, runs that take time, and clocks.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +16,14 @@ impl Dice {
         format!("{:02}:{:02}", self.below(24), self.below(60))
     }
 
-    /// A stretch of the day of so many hours.
+    /// A random daily window that lasts `hours`.
     fn window(&mut self, hours: u64) -> Value {
         let (hour, minute) = (self.below(24), self.below(60));
         let (from, to) = (format!("{hour:02}:{minute:02}"), format!("{:02}:{minute:02}", (hour + hours) % 24));
         json!({"from": from, "to": to, "zone": self.pick(&["UTC", "+05:30", "-08:00"])})
     }
 
-    /// A contract with the tightest RPO that its cadence and windows allow.
+    /// A random policy with the tightest RPO that its schedule and windows allow.
     pub(super) fn contract(&mut self) -> Contract {
         let cadence = if self.is_one_in(2) {
             json!({"every": {"minutes": self.pick(&[15, 60, 95, 240, 720])}})
@@ -63,17 +63,17 @@ impl Dice {
         contract()
     }
 
-    /// A source that was never run, on one of two host groups.
+    /// A source that has never run, in one of two host groups.
     pub(super) fn view(&mut self, id: u8) -> SourceView {
         let host_group = HostGroup([u8::try_from(self.below(2)).unwrap(); 16]);
         SourceView { host_group, ..fresh(id, &self.contract()) }
     }
 }
 
-/// How runs end.
+/// The failure rate and duration of simulated runs.
 #[derive(Clone, Copy)]
-pub(super) struct Fortune {
-    /// Of so many starts one fails; of 0, none.
+pub(super) struct RunModel {
+    /// One in this many runs fails; 0 means that none does.
     pub(super) failure_one_in: u64,
     pub(super) run_minutes_max: u64,
 }
@@ -84,22 +84,22 @@ pub(super) struct World {
     pub(super) now: Now,
     pub(super) views: Vec<SourceView>,
     pub(super) caps: Caps,
-    pub(super) fortune: Fortune,
-    /// Runs under way: when they end, and whether well.
+    pub(super) run_model: RunModel,
+    /// The runs in progress: when each ends, and whether it succeeds.
     ends: BTreeMap<SourceId, (AccruedMs, bool)>,
-    /// Starts of each period, and whether one succeeded.
-    ledger: BTreeMap<(SourceId, Period), (u32, bool)>,
+    /// The number of starts in each period, and whether one succeeded.
+    attempts: BTreeMap<(SourceId, Period), (u32, bool)>,
     pub(super) starts: BTreeMap<SourceId, Vec<AccruedMs>>,
 }
 
 impl World {
     pub(super) fn new(seed: u64, views: Vec<SourceView>, caps: Caps) -> Self {
-        let fortune = Fortune { failure_one_in: 0, run_minutes_max: 20 };
-        let (ends, ledger, starts) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Self { dice: Dice::new(seed), now: noon(), views, caps, fortune, ends, ledger, starts }
+        let run_model = RunModel { failure_one_in: 0, run_minutes_max: 20 };
+        let (ends, attempts, starts) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        Self { dice: Dice::new(seed), now: noon(), views, caps, run_model, ends, attempts, starts }
     }
 
-    /// Lets time pass, and runs end.
+    /// Advances time, and ends the runs that finish.
     pub(super) fn pass(&mut self, ms: u64) {
         self.now = later(self.now, ms);
         for view in &mut self.views {
@@ -107,13 +107,13 @@ impl World {
             if at <= self.now.accrued {
                 self.ends.remove(&view.source);
                 let period = view.last_run.unwrap().period;
-                self.ledger.get_mut(&(view.source, period)).unwrap().1 |= is_success;
+                self.attempts.get_mut(&(view.source, period)).unwrap().1 |= is_success;
                 end(view, is_success, self.now);
             }
         }
     }
 
-    /// Plans, checks the plan against the rules, and starts what it says.
+    /// Computes a plan, checks it against the rules, and starts its runs.
     pub(super) fn plan(&mut self) -> Plan {
         let planned = plan(self.now, self.views.iter(), &self.caps);
         assert_eq!(planned, plan(self.now, self.views.iter().rev(), &self.caps), "the order of views matters");
@@ -123,8 +123,8 @@ impl World {
             self.check(start);
             let at = self.views.iter().position(|view| view.source == start.source).unwrap();
             begin(&mut self.views[at], *start, self.now);
-            let minutes = 1 + self.dice.below(self.fortune.run_minutes_max);
-            let is_failure = self.fortune.failure_one_in > 0 && self.dice.is_one_in(self.fortune.failure_one_in);
+            let minutes = 1 + self.dice.below(self.run_model.run_minutes_max);
+            let is_failure = self.run_model.failure_one_in > 0 && self.dice.is_one_in(self.run_model.failure_one_in);
             self.ends.insert(start.source, (self.now.accrued.after(minutes * 60_000), !is_failure));
             self.starts.entry(start.source).or_default().push(self.now.accrued);
         }
@@ -134,13 +134,13 @@ impl World {
         planned
     }
 
-    /// The rules, told once more in the simplest words.
+    /// Checks a start against a simple, independent statement of the rules.
     fn check(&mut self, start: &StartRun) {
         let view = self.views.iter().find(|view| view.source == start.source).unwrap();
         let contract = view.terms.contract();
         assert!(view.running().is_none(), "two runs at once");
         assert!(view.last_run.is_none_or(|run| start.period >= run.period), "a period came again");
-        let (starts, is_done) = self.ledger.entry((start.source, start.period)).or_default();
+        let (starts, is_done) = self.attempts.entry((start.source, start.period)).or_default();
         *starts += 1;
         assert!(!*is_done, "a period was run after its success");
         assert!(*starts <= contract.retries.attempts_max, "too many attempts");
@@ -150,7 +150,7 @@ impl World {
             return;
         }
         let at = self.now.wall.0.div_euclid(1_000_000);
-        assert!(!contract.blackouts.iter().any(|blackout| is_black(blackout, at)), "a start in a blackout");
+        assert!(!contract.blackouts.iter().any(|blackout| is_in_blackout(blackout, at)), "a start in a blackout");
         let is_open = contract.windows.is_empty() || contract.windows.iter().any(|window| is_within(window, at));
         assert!(is_open || start.reason == StartReason::Manual, "a start outside of the windows");
         let running = |view: &&SourceView| view.running().is_some();
@@ -169,7 +169,7 @@ fn is_within(window: &Window, at: i64) -> bool {
     is_in(window, &TimeZone::fixed(jiff::tz::Offset::from_seconds(offset * 60).unwrap()), at)
 }
 
-fn is_black(blackout: &Blackout, at: i64) -> bool {
+fn is_in_blackout(blackout: &Blackout, at: i64) -> bool {
     match blackout {
         Blackout::Weekly(window) => is_within(window, at),
         Blackout::Once(span) => (span.from.0..span.until.0).contains(&(at * 1_000_000)),

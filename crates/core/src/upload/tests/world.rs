@@ -1,40 +1,40 @@
-//! An agent, a depot and lanes between them, all from one seed. The depot's disk is slow, lanes break with what they carry,
-//! and depots die, with parts of packs left behind. After a while nothing fails any more, and the upload must come to its
-//! end.
+//! A seeded simulation of an agent, a depot and their connections. The depot's disk is slow, connections break and lose
+//! data in flight, and the depot crashes and leaves partial packs. After a while the faults stop, and the upload must
+//! finish.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{OPENING, heard};
+use super::{OPENING, decode_to_depot};
 use crate::entropy::testing::Dice;
 use crate::id::{MerkleRoot, PackId};
 use crate::upload::frame::DATA_BYTES_MAX;
 use crate::upload::receiver::Intake;
 use crate::upload::{Effect, Event, Found, FrameHead, LaneId, Load, News, Next, Object, Receiver, Sender, ToAgent};
 
-/// The root that every pack is taken to end with.
+/// The Merkle root that is assumed for every pack.
 const ROOT: MerkleRoot = MerkleRoot([1; 32]);
-/// Steps in which things break.
-const STORMY: u64 = 400;
-/// Steps after which it must be done.
+/// Number of steps during which faults are injected.
+const FAULT_STEPS: u64 = 400;
+/// Number of steps within which the upload must finish.
 const STEPS_MAX: u64 = 20_000;
-/// Frames that a lane holds.
+/// Number of frames that a connection buffers.
 const LANE_FRAMES_MAX: usize = 6;
-/// What is left of a pack after a death is a whole number of these.
+/// The partial pack that survives a crash has a multiple of this length.
 const PART_BYTES: usize = 1_000;
 
 #[derive(Default)]
 struct Lane {
     to_depot: VecDeque<Vec<u8>>,
     to_agent: VecDeque<Vec<u8>>,
-    /// The depot knows of it.
+    /// Whether the depot has seen the connection.
     is_joined: bool,
-    /// The agent has given it up, and the depot does not know yet.
+    /// Whether the agent has abandoned the connection without the depot knowing yet.
     is_left: bool,
 }
 
-/// What a run came to.
+/// The counters of one run.
 #[derive(Debug, Default)]
-pub(super) struct Told {
+pub(super) struct Stats {
     pub(super) breaks: u64,
     pub(super) deaths: u64,
     pub(super) resumed: u64,
@@ -52,12 +52,12 @@ pub(super) struct World {
     lanes_opened: u64,
     disk: BTreeMap<Object, Vec<u8>>,
     intakes: BTreeMap<Intake, (Object, Vec<u8>)>,
-    /// What died with its depot, or was given up.
+    /// Partial packs left by a depot crash or an abandoned transfer.
     parts: BTreeMap<PackId, Vec<u8>>,
-    /// What the disk is to make durable.
+    /// The transfers that wait for the disk to make them durable.
     to_keep: VecDeque<Intake>,
     receipts: Vec<PackId>,
-    told: Told,
+    stats: Stats,
 }
 
 impl World {
@@ -96,24 +96,24 @@ impl World {
             parts: BTreeMap::new(),
             to_keep: VecDeque::new(),
             receipts: Vec::new(),
-            told: Told::default(),
+            stats: Stats::default(),
         }
     }
 
-    pub(super) fn run(mut self) -> Told {
+    pub(super) fn run(mut self) -> Stats {
         for step in 0..STEPS_MAX {
             if self.to_come.is_empty() && self.sender.is_done() {
-                return self.judge();
+                return self.check_result();
             }
-            if step < STORMY && self.dice.is_one_in(40) {
-                self.harm();
+            if step < FAULT_STEPS && self.dice.is_one_in(40) {
+                self.inject_fault();
             }
             self.step();
         }
         panic!("seed {}: it does not come to an end", self.seed);
     }
 
-    fn judge(self) -> Told {
+    fn check_result(self) -> Stats {
         assert_eq!(self.disk, self.contents, "seed {}", self.seed);
         let mut signed = self.receipts;
         signed.sort_unstable();
@@ -124,27 +124,27 @@ impl World {
         assert_eq!(signed, packs.collect::<Vec<_>>(), "seed {}", self.seed);
         let all: u64 = self.contents.values().map(|bytes| bytes.len() as u64).sum();
         let in_flight = LANE_FRAMES_MAX as u64 * DATA_BYTES_MAX as u64;
-        // What is no pack is sent again from its start.
+        // Objects other than packs are sent again from the start.
         let manifests = self.contents.iter().filter(|(object, _)| !matches!(object, Object::Pack(_)));
         let manifests: u64 = manifests.map(|(_, bytes)| bytes.len() as u64).sum();
         let parts = (self.contents.len() * PART_BYTES) as u64;
-        let again = self.told.breaks * (in_flight + manifests) + self.told.deaths * (2 * in_flight + manifests + parts);
-        assert!(self.told.sent <= all + again, "seed {}: {:?} for {all} bytes", self.seed, self.told);
-        self.told
+        let again = self.stats.breaks * (in_flight + manifests) + self.stats.deaths * (2 * in_flight + manifests + parts);
+        assert!(self.stats.sent <= all + again, "seed {}: {:?} for {all} bytes", self.seed, self.stats);
+        self.stats
     }
 
     fn step(&mut self) {
         match self.dice.below(8) {
-            0 => self.hand_in(),
+            0 => self.add_object(),
             1 if self.lanes.values().filter(|lane| !lane.is_left).count() < 2 => self.open_lane(),
-            1 | 2 => self.disk_works(),
+            1 | 2 => self.commit_one(),
             3 | 4 => self.agent_sends(),
-            5 | 6 => self.depot_hears(),
-            _ => self.agent_hears(),
+            5 | 6 => self.depot_receives(),
+            _ => self.agent_receives(),
         }
     }
 
-    fn hand_in(&mut self) {
+    fn add_object(&mut self) {
         if let Some(object) = self.to_come.pop_front() {
             let is_in_doubt = self.dice.is_one_in(5);
             let load = match object {
@@ -181,20 +181,20 @@ impl World {
         match self.sender.next(id) {
             None => return,
             Some(Next::Frame(frame)) => {
-                self.told.resumed += u64::from(matches!(frame, crate::upload::ToDepot::Begin { offset: 1.., .. }));
+                self.stats.resumed += u64::from(matches!(frame, crate::upload::ToDepot::Begin { offset: 1.., .. }));
                 frame.encode(&mut bytes);
             }
             Some(Next::Piece { object, offset, len }) => {
                 let offset = usize::try_from(offset).unwrap();
                 bytes.extend(FrameHead::of_data(len).to_bytes());
                 bytes.extend(&self.contents[&object][offset..offset + len]);
-                self.told.sent += len as u64;
+                self.stats.sent += len as u64;
             }
         }
         lane.to_depot.push_back(bytes);
     }
 
-    fn depot_hears(&mut self) {
+    fn depot_receives(&mut self) {
         let Some(id) = self.some_lane() else { return };
         let lane = self.lanes.get_mut(&id).unwrap();
         let Some(bytes) = lane.to_depot.pop_front() else {
@@ -202,25 +202,25 @@ impl World {
                 let is_joined = lane.is_joined;
                 self.lanes.remove(&id);
                 if is_joined {
-                    self.tell_depot(Event::Lost(id));
+                    self.deliver_to_depot(Event::Lost(id));
                 }
             }
             return;
         };
-        let frame = heard(&bytes).unwrap();
+        let frame = decode_to_depot(&bytes).unwrap();
         let event = if lane.is_joined { Event::Heard(id, frame) } else { Event::Joined(id) };
         lane.is_joined = true;
-        self.tell_depot(event);
+        self.deliver_to_depot(event);
     }
 
-    fn tell_depot(&mut self, event: Event) {
+    fn deliver_to_depot(&mut self, event: Event) {
         let mut receiver = std::mem::replace(&mut self.receiver, Receiver::new(OPENING, true));
         receiver.drive(event, |effect| self.act(effect));
         assert!(!receiver.is_over(), "seed {}", self.seed);
         self.receiver = receiver;
     }
 
-    /// The depot's shell does what is to be done.
+    /// Performs an effect, as the depot's driver would.
     fn act(&mut self, effect: Effect) -> Option<Event> {
         match effect {
             Effect::Look(pack, _) => {
@@ -242,7 +242,7 @@ impl World {
             }
             Effect::Write(intake, bytes) => self.intakes.get_mut(&intake).unwrap().1.extend(&bytes),
             Effect::Commit(intake) => self.to_keep.push_back(intake),
-            Effect::Drop(intake) => self.give_up(intake),
+            Effect::Drop(intake) => self.abandon_transfer(intake),
             Effect::Sign(lane, packs) => {
                 let is_there = |(pack, _): &(PackId, MerkleRoot)| self.disk.contains_key(&Object::Pack(*pack));
                 assert!(packs.iter().all(is_there), "seed {}", self.seed);
@@ -260,25 +260,25 @@ impl World {
         None
     }
 
-    /// What there is of a pack stays, as far as it is whole pieces and not all of it.
-    fn give_up(&mut self, intake: Intake) {
+    /// Abandons a transfer. A partial pack remains, truncated to whole parts and shorter than the received data.
+    fn abandon_transfer(&mut self, intake: Intake) {
         if let Some((Object::Pack(pack), mut bytes)) = self.intakes.remove(&intake) {
             bytes.truncate(bytes.len().saturating_sub(1) / PART_BYTES * PART_BYTES);
             self.parts.insert(pack, bytes);
         }
     }
 
-    /// The disk makes something durable.
-    fn disk_works(&mut self) {
+    /// Makes the next pending object durable.
+    fn commit_one(&mut self) {
         let Some(intake) = self.to_keep.pop_front() else { return };
         let Some((object, bytes)) = self.intakes.remove(&intake) else { return };
         assert_eq!(bytes, self.contents[&object], "seed {}", self.seed);
         self.disk.insert(object, bytes);
         let root = matches!(object, Object::Pack(_)).then_some(ROOT);
-        self.tell_depot(Event::Kept(intake, root));
+        self.deliver_to_depot(Event::Kept(intake, root));
     }
 
-    fn agent_hears(&mut self) {
+    fn agent_receives(&mut self) {
         let Some(id) = self.some_lane() else { return };
         let lane = self.lanes.get_mut(&id).unwrap();
         let Some(bytes) = lane.to_agent.pop_front().filter(|_| !lane.is_left) else { return };
@@ -294,9 +294,9 @@ impl World {
         }
     }
 
-    fn harm(&mut self) {
+    fn inject_fault(&mut self) {
         if self.dice.is_one_in(4) {
-            self.told.deaths += 1;
+            self.stats.deaths += 1;
             let lanes: Vec<LaneId> = self.lanes.keys().copied().collect();
             for lane in lanes {
                 self.break_lane(lane, true);
@@ -304,27 +304,28 @@ impl World {
             self.receiver = Receiver::new(OPENING, true);
             self.to_keep.clear();
             for intake in self.intakes.keys().copied().collect::<Vec<_>>() {
-                self.give_up(intake);
+                self.abandon_transfer(intake);
             }
         } else if let Some(lane) = self.some_lane() {
-            self.told.breaks += 1;
+            self.stats.breaks += 1;
             let depot_knows = self.dice.is_one_in(2);
             self.break_lane(lane, depot_knows);
         }
     }
 
-    /// Breaks a lane. The agent knows at once; the depot may go on for a while with what it has of it.
+    /// Breaks a connection. The agent notices at once, but the depot may first process the frames that it still has
+    /// buffered.
     fn break_lane(&mut self, id: LaneId, depot_knows: bool) {
         if depot_knows {
             if self.end_lane(id) {
-                self.tell_depot(Event::Lost(id));
+                self.deliver_to_depot(Event::Lost(id));
             }
         } else {
             self.leave_lane(id);
         }
     }
 
-    /// Ends a lane for both; says whether the depot knew of it.
+    /// Closes a connection at both ends. Returns whether the depot had seen it.
     fn end_lane(&mut self, id: LaneId) -> bool {
         self.leave_lane(id);
         self.lanes.remove(&id).is_some_and(|lane| lane.is_joined)
