@@ -49,7 +49,7 @@ readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow pos
 readonly USAGE="usage: scripts/check.sh [--no-install] [--rotate=SECONDS | --full [--again] [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
-readonly KILLS='test(/^sites::kills::/)'
+readonly KILLS='test(/^cluster::kills::/)'
 readonly SIMULATIONS='package(strongroom-chaos-tests) & test(/^(simulation|reach)::/)'
 readonly MUTANTS='test(/^mutants::/)'
 readonly UNATTENDED='test(unattended)'
@@ -464,14 +464,15 @@ find_other_servers() {
 
 test_other_server() {
     PATH="$PATH:$STRONGROOM_PG_BIN" \
-        run_tests 'test(postgres) - test(/^continuous::/) | test(/^restore_outcomes::/) | test(a_released_room_restores)
+        run_tests 'test(postgres) - test(/^(continuous|postgres::differential)::/) | test(a_released_room_restores)
+            | test(/^(restore|console|drills|query|reports|partial::(side_effects|type_changes))::/)
             | package(strongroom-connectors) & kind(test) & test(/^partial::/)'
 }
 
 # The differential tests on all versions at once, the gate's included. Each server's own `pg_dump` has to be found.
 test_upgrades() {
     local servers=$other_servers${STRONGROOM_PG_BIN:+:${STRONGROOM_PG_BIN%/bin}}
-    PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$servers run_tests 'test(/^differential::/)'
+    PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$servers run_tests 'test(/^postgres::differential::/)'
 }
 
 # Takes the name of a directory in deploy/.

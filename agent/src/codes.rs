@@ -1,6 +1,6 @@
 //! Gives the errors of this crate their stable codes.
 
-use strongroom_host::program::Ending as _;
+use strongroom_host::program::ExitError as _;
 
 use crate::daemon::DaemonError;
 use crate::daemon::job::JobError;

@@ -10,7 +10,7 @@
 //! The agent only dials out; its one listener is the optional health endpoint. Uploads from the spool continue when the
 //! order stream fails, and snapshots are still taken when the network is down.
 
-mod alone;
+mod offline;
 mod arguments;
 mod continuous;
 mod error;
@@ -19,14 +19,14 @@ mod import;
 pub mod job;
 pub(crate) mod memory;
 mod queries;
-mod reach;
+mod dialers;
 mod requests;
 mod restores;
 mod run_log;
 mod runs;
 mod settings;
-mod site;
-mod tally;
+mod agent_state;
+mod backup_counters;
 mod tasks;
 
 use std::path::Path;
@@ -36,7 +36,7 @@ pub use arguments::{Arguments, Enrol, Run, Verb};
 pub use error::DaemonError;
 pub use memory::keep_little_memory;
 pub use settings::Settings;
-use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host, enrol_again, has_expired};
+use strongroom_host::enrol::{Enrolling, EnrollingParty, enrol as enrol_host, enrol_again, has_expired};
 use strongroom_host::health::listen;
 use strongroom_host::joining::read_role_token;
 use strongroom_host::layout::role_directory;
@@ -48,14 +48,14 @@ use tokio::sync::watch;
 
 use crate::folder::{AgentFolder, FolderError};
 use crate::hooks::thaw_what_is_left;
-use crate::orders::{Follower, Host, Memory};
+use crate::orders::{Follower, Host, RunStore};
 use crate::spool::Spool;
-use alone::run_offline_scheduler;
+use agent_state::AgentState;
+use dialers::{DepotConnections, MemberDialer};
 use health::{AgentProblems, HealthEndpoints};
 use job::JobContext;
-use reach::{DepotConnections, MemberDialer};
+use offline::run_offline_scheduler;
 use runs::Runs;
-use site::AgentState;
 
 /// The file with the order state that survives a restart.
 const ORDERS: &str = "orders";
@@ -93,7 +93,7 @@ pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &
         return renew(path, token, settings.members, machine).await;
     }
     if !home.has_identity("")? {
-        let newcomer = Newcomer::Agent { name: settings.name.clone() };
+        let newcomer = EnrollingParty::Agent { name: settings.name.clone() };
         enrol_host(path, Enrolling { token, endpoints: settings.members.clone(), newcomer }, machine).await?;
     }
     Ok(home.write_settings(&settings)?)
@@ -107,7 +107,7 @@ pub async fn renew(
     machine: &Machine,
 ) -> Result<(), DaemonError> {
     let settings: Settings = Home::open(path)?.settings()?.ok_or(HostError::NoFolder { path: path.to_owned() })?;
-    enrol_again(path, Enrolling { token, endpoints, newcomer: Newcomer::Agent { name: settings.name } }, machine)
+    enrol_again(path, Enrolling { token, endpoints, newcomer: EnrollingParty::Agent { name: settings.name } }, machine)
         .await?;
     Ok(())
 }
@@ -141,11 +141,12 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     let members = Arc::new(Members::new(Arc::clone(&transport), settings.members.clone()));
     thaw_what_is_left(folder.disk()).map_err(|source| FolderError::Disk { file: "frozen".into(), source })?;
     let spool = Spool::open(Arc::clone(folder.disk()), settings.spool_limits())?;
-    let (memory, book) = Memory::open(Arc::clone(folder.disk()), ORDERS)?;
+    let (memory, book) = RunStore::open(Arc::clone(folder.disk()), ORDERS)?;
     let dialer = DepotDialer::new(&transport, Arc::clone(&machine.clock))?;
     let reach = Arc::new(DepotConnections(if settings.bbr { dialer.with_bbr() } else { dialer }));
     let probe = ClockProbe::new(&transport, &transport.members.with(&settings.members))?;
-    let agent = Arc::new(AgentState::new(JobContext { corrected: Some(probe.corrected()), ..context }, spool, members, reach));
+    let agent =
+        Arc::new(AgentState::new(JobContext { corrected: Some(probe.corrected()), ..context }, spool, members, reach));
     agent.resume()?;
 
     let host = Host {
@@ -159,7 +160,11 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     let following = following.with_jobs(Arc::new(requests::Requests(Arc::clone(&agent))));
     let (halt, is_halted) = watch::channel(false);
     let presence = following.presence();
-    let pages = HealthEndpoints { agent: Arc::clone(&agent), transport: Arc::clone(&transport), is_connected: presence.clone() };
+    let pages = HealthEndpoints {
+        agent: Arc::clone(&agent),
+        transport: Arc::clone(&transport),
+        is_connected: presence.clone(),
+    };
     let asked = listen(notify.health().own_address(settings.health.as_deref())).await.map_err(DaemonError::Listen)?;
     let following = following.with_problems(Arc::new(AgentProblems::new(pages.clone())));
     let reporting = Arc::clone(&agent);
@@ -190,5 +195,5 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
 /// Continues a lost agent directory's start counter in a new directory. The coordinator refuses a lower number.
 #[doc(hidden)]
 pub fn continue_starts(disk: Arc<dyn strongroom_platform::disk::Disk>, last_start: u64) -> Result<(), DaemonError> {
-    Ok(Memory::create_after(disk, ORDERS, last_start)?)
+    Ok(RunStore::create_after(disk, ORDERS, last_start)?)
 }

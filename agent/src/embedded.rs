@@ -1,6 +1,6 @@
 //! The agent of a room, hosted in the process of a command.
 //!
-//! It commits as the daemon does: a backup writes to the spool, and the [`Courier`] uploads the packs, commits the
+//! It commits as the daemon does: a backup writes to the spool, and the [`Uploader`] uploads the packs, commits the
 //! snapshot at the coordinator, and then uploads the manifest. The daemon retries indefinitely; here the first failure
 //! ends the command, and the snapshot stays in the spool until the next command.
 
@@ -8,17 +8,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use strongroom_backup::backup::BackupOutcome;
-use strongroom_backup::capture::Progress;
+use strongroom_backup::capture::backup::BackupOutcome;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::id::RunId;
 use strongroom_platform::clock::pause;
 use tokio::runtime::Handle;
 
-use crate::courier::Courier;
 use crate::daemon::job::JobError;
-use crate::group::SourceGroup;
-use crate::spool::{RunUnderWay, SourceSpool};
+use crate::group::SourceClient;
+use crate::spool::{ActiveRun, SourceSpool};
+use crate::uploader::Uploader;
 
 /// The interval between checks whether the user has interrupted the command.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -44,7 +44,7 @@ pub struct EmbeddedUpload {
     /// The spool.
     pub spool: SourceSpool,
     /// The uploader of that spool.
-    pub courier: Courier<SourceGroup>,
+    pub courier: Uploader<SourceClient>,
     /// A multi-threaded runtime, on which the upload runs.
     pub runtime: Handle,
 }
@@ -63,7 +63,7 @@ impl EmbeddedUpload {
         take: impl FnOnce() -> Result<BackupOutcome, JobError>,
     ) -> Result<BackupOutcome, EmbeddedError> {
         let Self { spool, courier, runtime } = self;
-        spool.set_run(Some(RunUnderWay { run: Some(run) }));
+        spool.set_run(Some(ActiveRun { run: Some(run) }));
         let uploading = runtime.spawn(upload(courier, spool.clone(), Arc::clone(progress)));
         let taken = take();
         // A failed upload stops the capture, and is then the cause to report.
@@ -86,7 +86,7 @@ impl EmbeddedUpload {
 
 /// Uploads until the spool is empty, and stops the capture if that fails.
 async fn upload(
-    courier: Courier<SourceGroup>,
+    courier: Uploader<SourceClient>,
     spool: SourceSpool,
     progress: Arc<Progress>,
 ) -> Result<(), (Code, String)> {

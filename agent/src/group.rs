@@ -13,13 +13,13 @@ use strongroom_residency::messages::{HostReport, PolicyUpdate};
 use strongroom_retention::erasures::ErasureList;
 use strongroom_retention::suspects::{ComparisonContext, ComparisonReport};
 
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, RunId, SourceId, UploadId};
 use strongroom_core::incident::Incident;
 use strongroom_core::seal::VerifyingKey;
-use strongroom_host::members::Said;
+use strongroom_host::members::AttemptResult;
 use strongroom_host::{Members, Unanswered, incidents};
 use strongroom_model::agent_tasks::{AgentTasks, LocalSources};
 pub use strongroom_proto::agents::v1::BaseState;
@@ -32,6 +32,10 @@ use strongroom_proto::agents::v1::{
 };
 use strongroom_proto::common::v1::Failure;
 use tonic::transport::Channel;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::SourceClient as SourceGroup;
 
 /// The timeout of a request, including all retries.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -73,7 +77,7 @@ pub struct Protected {
     /// The source.
     pub source: SourceId,
     /// The backup policy.
-    pub contract: Contract,
+    pub contract: BackupPolicy,
     /// Whether runs may start.
     pub is_active: bool,
 }
@@ -222,7 +226,7 @@ pub(crate) async fn reach_set_step(members: &Members, request: SetStepRequest) -
 }
 
 /// The coordinator client of one source.
-pub struct SourceGroup {
+pub struct SourceClient {
     members: Arc<Members>,
     entropy: Arc<dyn Entropy>,
     source: SourceId,
@@ -233,7 +237,7 @@ pub struct SourceGroup {
     only_depot: Option<DepotId>,
 }
 
-impl SourceGroup {
+impl SourceClient {
     /// Creates a client. Its session is opened with the first change.
     pub const fn new(members: Arc<Members>, entropy: Arc<dyn Entropy>, source: SourceId) -> Self {
         Self { members, entropy, source, session: None, resumed: None, only_depot: None }
@@ -366,7 +370,7 @@ impl SourceGroup {
         ask_for: impl Fn(AgentsClient<Channel>, Option<Session>) -> F + Send + Sync,
     ) -> Result<Done, GroupError>
     where
-        F: Future<Output = Said<Done>> + Send,
+        F: Future<Output = AttemptResult<Done>> + Send,
     {
         let (id, sequence) = match self.session {
             Some((id, sequence)) => (id, sequence + 1),
@@ -400,7 +404,7 @@ impl SourceGroup {
 
 async fn ask<T, F>(members: &Members, ask: impl Fn(AgentsClient<Channel>) -> F + Send + Sync) -> Result<T, GroupError>
 where
-    F: Future<Output = Said<T>> + Send,
+    F: Future<Output = AttemptResult<T>> + Send,
     T: Send,
 {
     Ok(members.ask(REQUEST_TIMEOUT, |channel| ask(AgentsClient::new(channel))).await?)

@@ -27,6 +27,10 @@ pub use program::HookError;
 pub use restore::{AfterRestoreHook, RestoreHooks};
 pub use table::HookTable;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::SnapshotHooks as Around;
+
 /// Programs that run around the snapshots of a source. Each is a list of the program and its arguments; an empty list
 /// disables the hook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +91,7 @@ impl Hooks {
 }
 
 /// Runs one source's hooks around one snapshot.
-pub struct Around {
+pub struct SnapshotHooks {
     hooks: Hooks,
     source: SourceId,
     name: String,
@@ -108,7 +112,7 @@ struct HookInput<'a> {
     code: Option<String>,
 }
 
-impl Around {
+impl SnapshotHooks {
     /// Wraps a source's hooks. The freeze marker is written to `disk`.
     pub const fn new(hooks: Hooks, source: SourceId, name: String, disk: Arc<dyn Disk>) -> Self {
         Self { hooks, source, name, disk }

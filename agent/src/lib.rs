@@ -14,16 +14,14 @@ pub mod shipper;
 pub mod spool;
 pub mod sets;
 pub mod group;
-pub mod courier;
+pub mod uploader;
 pub mod orders;
-pub mod promises;
+pub mod cached_policies;
 pub mod daemon;
 pub mod embedded;
-mod moved;
+mod compat;
 mod codes;
 
-pub use moved::{
-    backup, cache, capture, comparison, engine, files, fingerprint, integrity, ledger, live, pace, partial, postgres,
-    profile, repository, restore, sample, shipment, source, sqlite, target, view,
-};
+#[doc(hidden)]
+pub use compat::*;
 pub use strongroom_agent_state::{folder, history, host_key, registered, report, standby};

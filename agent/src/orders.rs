@@ -13,16 +13,20 @@
 //! - A result is sent on every stream until the leader has acknowledged it.
 //! - Nothing waits for the network: runs continue while there is no leader.
 //!
-//! [`Runner`] performs the runs. [`Book`] is a pure state machine; only `link` uses a socket.
+//! [`Runner`] performs the runs. [`RunTable`] is a pure state machine; only `link` uses a socket.
 
-mod book;
-mod link;
-mod memory;
+mod run_table;
+mod order_stream;
+mod run_store;
 mod wire;
 
 #[cfg(test)]
 mod tests;
 
-pub use book::{Book, Effect, RUNS_MAX, RunCause, RunEnd, RunOrder, Said};
-pub use link::{Dial, Follower, Host, JobHandler, RunHandle, Runner};
-pub use memory::{Memory, OrdersError};
+pub use order_stream::{Dial, Follower, Host, JobHandler, RunHandle, Runner};
+pub use run_store::{OrdersError, RunStore};
+pub use run_table::{Effect, LeaderMessage, RUNS_MAX, RunCause, RunEnd, RunOrder, RunTable};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{LeaderMessage as Said, RunStore as Memory, RunTable as Book};

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 pub(crate) use cluster::ClusterBarrier;
 pub use local::LocalBarrier;
-use strongroom_backup::recovery_set::SetCapture;
+use strongroom_backup::snapshot::recovery_set::SetCapture;
 use strongroom_connector::changes::ChangeTracker;
 use strongroom_connector::profile::AppliedProfile;
 use strongroom_connector::source::{

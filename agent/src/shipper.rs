@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_backup::backup::disk_code;
-use strongroom_backup::rate_limit::RateLimiter;
+use strongroom_backup::snapshot::cache::disk_code;
+use strongroom_backup::snapshot::rate_limit::RateLimiter;
 use strongroom_core::error::Code;
 use strongroom_core::id::DepotId;
 use strongroom_host::chain_of;
@@ -20,10 +20,10 @@ use strongroom_platform::threads;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::courier::residency::check_route;
-use crate::courier::{Office, Reach};
 use crate::group::Destination;
 use crate::spool::SegmentSpool;
+use crate::uploader::residency::check_route;
+use crate::uploader::{CoordinatorClient, DepotConnector};
 
 /// Interval between requests for the source's depots.
 const ROUTE_INTERVAL: Duration = Duration::from_secs(5);
@@ -40,14 +40,14 @@ pub struct Shipper<O> {
     /// The coordinator client.
     pub office: O,
     /// Connects to depots.
-    pub reach: Arc<dyn Reach>,
+    pub reach: Arc<dyn DepotConnector>,
     /// The agent's copies of residency policies.
     pub policies: Arc<PolicyStore>,
     /// The bandwidth limit, which is shared with packs.
     pub rate_limit: Option<Arc<RateLimiter>>,
 }
 
-impl<O: Office> Shipper<O> {
+impl<O: CoordinatorClient> Shipper<O> {
     /// Runs until the future is dropped.
     pub async fn run(mut self) {
         let mut tasks = JoinSet::new();
@@ -119,7 +119,7 @@ impl ShipError {
 /// Uploads to one depot.
 struct DepotUploader {
     spool: SegmentSpool,
-    reach: Arc<dyn Reach>,
+    reach: Arc<dyn DepotConnector>,
     rate_limit: Option<Arc<RateLimiter>>,
     destination: Destination,
     needs_listing: bool,

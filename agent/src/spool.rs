@@ -15,7 +15,7 @@
 mod comparisons;
 mod offline;
 mod segments;
-mod shelf;
+mod source_index;
 #[cfg(test)]
 mod tests;
 
@@ -31,12 +31,12 @@ pub use offline::{
 };
 use segments::SpooledJournal;
 pub use segments::{SegmentSpool, ShippingProgress};
-use shelf::{PACKS, SourceIndex, manifest_path, pack_path};
-pub use shelf::{RunUnderWay, WaitingManifest, WaitingPack};
-use strongroom_backup::anomaly::Comparison;
-use strongroom_backup::backup::disk_code;
-use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
-use strongroom_core::contract::Contract;
+pub use source_index::{ActiveRun, WaitingManifest, WaitingPack};
+use source_index::{PACKS, SourceIndex, manifest_path, pack_path};
+use strongroom_backup::capture::comparison::Comparison;
+use strongroom_backup::capture::repository::{PackSink, Repository, RepositoryError};
+use strongroom_backup::snapshot::cache::disk_code;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId, SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestError, UnverifiedManifest};
@@ -45,6 +45,10 @@ use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, DiskError, DurableFile, durable_write};
 use strongroom_retention::suspects::ComparisonReport;
 use tokio::sync::watch;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ActiveRun as RunUnderWay;
 
 /// The spool's directory.
 const SPOOL: &str = "spool";
@@ -301,13 +305,13 @@ impl Spool {
 pub struct SourceSpool {
     spool: Arc<Spool>,
     source: SourceId,
-    policy: Option<Arc<Contract>>,
+    policy: Option<Arc<BackupPolicy>>,
 }
 
 impl SourceSpool {
     /// A handle for a backup under this policy, which decides whether the coordinator learns the snapshot's tags.
     #[must_use]
-    pub fn with_policy(&self, policy: Option<&Contract>) -> Self {
+    pub fn with_policy(&self, policy: Option<&BackupPolicy>) -> Self {
         Self { policy: policy.cloned().map(Arc::new), ..self.clone() }
     }
 
@@ -341,12 +345,12 @@ impl SourceSpool {
     }
 
     /// Records that a backup has started writing to the spool, or with `None` that it has ended.
-    pub fn set_run(&self, run: Option<RunUnderWay>) {
+    pub fn set_run(&self, run: Option<ActiveRun>) {
         self.with(|shelf| shelf.set_run(run));
     }
 
     /// The backup that is writing to the spool.
-    pub fn run(&self) -> Option<RunUnderWay> {
+    pub fn run(&self) -> Option<ActiveRun> {
         self.with(|shelf| shelf.run()).flatten()
     }
 
@@ -544,5 +548,5 @@ impl Drop for SpoolPackSink {
 /// Creates the spool directories of a source.
 fn create_directories(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), DiskError> {
     disk.create_dir_all(&format!("{SPOOL}/{source}/{PACKS}"))?;
-    disk.create_dir_all(&format!("{SPOOL}/{source}/{}", shelf::MANIFESTS))
+    disk.create_dir_all(&format!("{SPOOL}/{source}/{}", source_index::MANIFESTS))
 }

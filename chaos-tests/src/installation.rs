@@ -9,11 +9,11 @@ use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
 use strongroom_coordinator::state::registry::agents::NewAgent;
-use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::contracts::BackupPolicyDocument;
 use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
 use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use strongroom_coordinator::state::registry::sources::{Engine, RegisterSource, SourceFacts};
-use strongroom_core::contract::{Cadence, Contract, Every, Retention, Retries};
+use strongroom_core::contract::{BackupPolicy, Cadence, Every, Retention, Retries};
 use strongroom_core::id::{AgentId, DepotId, DomainId, HostGroup, SourceId, TokenId};
 use strongroom_core::manifest::ClassTags;
 
@@ -122,8 +122,8 @@ pub(crate) fn install(depots: &[(DepotId, &[u8])], (signer, copies): (&[u8], u8)
 }
 
 /// Returns a backup policy that requires `copies` copies across two regions and keeps `daily` daily snapshots.
-pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
-    let contract = Contract {
+pub(crate) fn contract(daily: u32, copies: u8) -> Option<BackupPolicyDocument> {
+    let contract = BackupPolicy {
         rpo_s: 14_400,
         rto_s: 7_200,
         retention: Retention { daily, ..Retention::default() },
@@ -148,5 +148,5 @@ pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
         defaults: Vec::new(),
         tags: Vec::new(),
     };
-    ContractDocument::new(contract).ok()
+    BackupPolicyDocument::new(contract).ok()
 }

@@ -11,9 +11,9 @@ mod fences;
 mod hand_overs;
 mod leaders;
 mod logs;
-mod promises;
+mod durability;
 mod protection;
-mod spread;
+mod cross_region;
 mod states;
 mod time;
 mod tokens;
@@ -23,49 +23,53 @@ use std::fmt;
 
 use strongroom_coordinator::id::{GroupIdentity, MemberId, Position};
 use strongroom_coordinator::member::Member;
-use strongroom_coordinator::raft::Standing;
+use strongroom_coordinator::raft::RaftStatus;
 use strongroom_core::id::SourceId;
 use strongroom_proto::peers::v1::Envelope;
 
 use audit::Audit;
+use cross_region::CrossRegion;
 use digests::Digests;
+use durability::Durability;
 pub(crate) use effects::Effects;
 use elections::Elections;
 use fences::Fences;
 use hand_overs::HandOvers;
 use leaders::Leaders;
 use logs::Logs;
-use promises::Durability;
 use protection::Protection;
-use spread::CrossRegion;
 use states::States;
 use time::Time;
 use tokens::Tokens;
 use votes::Votes;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::InvariantViolation as Broken;
+
 /// An invariant violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Broken {
+pub struct InvariantViolation {
     /// The name of the invariant.
     pub invariant: &'static str,
     /// A description of the observed violation.
     pub seen: String,
 }
 
-impl Broken {
+impl InvariantViolation {
     /// Creates a violation.
     pub fn new(invariant: &'static str, seen: String) -> Self {
         Self { invariant, seen }
     }
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for InvariantViolation {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}: {}", self.invariant, self.seen)
     }
 }
 
-impl std::error::Error for Broken {}
+impl std::error::Error for InvariantViolation {}
 
 /// Checks the responses to the actors, which send commands other than register operations.
 #[derive(Default)]
@@ -79,7 +83,7 @@ pub(crate) struct ActorChecks {
 }
 
 impl ActorChecks {
-    fn check_final(&self, member: &Member) -> Result<(), Broken> {
+    fn check_final(&self, member: &Member) -> Result<(), InvariantViolation> {
         let rows = member.machine().rows();
         self.tokens.check_final(rows)?;
         self.fences.check_final(rows, SourceId([1; 16]))?;
@@ -112,11 +116,11 @@ pub(crate) struct Invariants {
 }
 
 impl Invariants {
-    pub(crate) fn standing(&mut self, id: Option<MemberId>, standing: Standing) -> Result<(), Broken> {
+    pub(crate) fn standing(&mut self, id: Option<MemberId>, standing: RaftStatus) -> Result<(), InvariantViolation> {
         self.elections.standing(id, standing)
     }
 
-    pub(crate) fn applied(&mut self, host: usize, at: Position, outcome: u64) -> Result<(), Broken> {
+    pub(crate) fn applied(&mut self, host: usize, at: Position, outcome: u64) -> Result<(), InvariantViolation> {
         self.leaders.applied(at);
         if self.is_divergent(host) { Ok(()) } else { self.states.applied(host, at, outcome) }
     }
@@ -131,7 +135,7 @@ impl Invariants {
         self.divergent_host == Some(host)
     }
 
-    pub(crate) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(crate) fn observe(&mut self, host: usize, member: &Member) -> Result<(), InvariantViolation> {
         if !self.is_divergent(host) {
             self.digests.observe(host, member)?;
             // A divergent member's audit events have different timestamps.
@@ -145,7 +149,13 @@ impl Invariants {
     }
 
     /// Checks a member's leadership transfers. A leader term must last at least `least` before a transfer.
-    pub(crate) fn check_transfers(&mut self, member: &Member, now: u64, least: u64, is_healing: bool) -> Result<(), Broken> {
+    pub(crate) fn check_transfers(
+        &mut self,
+        member: &Member,
+        now: u64,
+        least: u64,
+        is_healing: bool,
+    ) -> Result<(), InvariantViolation> {
         self.hand_overs.observe(member, now, least, is_healing)
     }
 
@@ -155,11 +165,11 @@ impl Invariants {
     }
 
     /// Checks an entry that a member has acknowledged as applied.
-    pub(crate) fn acknowledged(&self, member: &Member, at: Position) -> Result<(), Broken> {
+    pub(crate) fn acknowledged(&self, member: &Member, at: Position) -> Result<(), InvariantViolation> {
         self.cross_region.acknowledged(member, at)
     }
 
-    pub(crate) fn check_message(&mut self, envelope: &Envelope) -> Result<(), Broken> {
+    pub(crate) fn check_message(&mut self, envelope: &Envelope) -> Result<(), InvariantViolation> {
         self.votes.check_message(envelope)
     }
 
@@ -175,7 +185,7 @@ impl Invariants {
     }
 
     /// Runs the checks that require all members to have caught up.
-    pub(crate) fn check_final(&self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(crate) fn check_final(&self, host: usize, member: &Member) -> Result<(), InvariantViolation> {
         Digests::check_final(host, member)?;
         self.effects.check_final(member)?;
         if host > 0 {

@@ -5,10 +5,14 @@
 //! linearizability ([`oracle`]), checks [`invariants`] throughout a run, and runs clusters of real processes
 //! ([`processes`]). Its `tidy` test enforces the project's source tree conventions.
 
-pub mod dice;
+pub mod random;
 mod installation;
 pub mod invariants;
 pub mod oracle;
 pub mod processes;
 pub mod sites;
 pub mod world;
+mod compat;
+
+#[doc(hidden)]
+pub use compat::*;

@@ -13,9 +13,13 @@
 pub mod clients;
 pub mod clocks;
 pub mod cluster;
-pub mod doorway;
+pub mod dialer;
 pub mod link;
 pub mod plan;
 pub mod program;
 pub mod wait;
 pub mod wall_clock;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::dialer as doorway;

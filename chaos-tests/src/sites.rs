@@ -15,11 +15,11 @@
 
 mod agent;
 mod depot;
-mod desk;
-mod diary;
+mod stub_coordinator;
+mod event_log;
 mod domain;
 mod faults;
-mod judge;
+mod checks;
 mod links;
 mod plan;
 pub mod regions;
@@ -35,15 +35,19 @@ use strongroom_platform::disk::Unsynced;
 use strongroom_platform::threads::OneThread;
 
 use crate::installation::{AGENT, REGIONS};
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 use agent::AgentHost;
 use depot::DepotHost;
-use desk::StubCoordinator;
-use diary::EventLog;
 use domain::Domain;
+use event_log::EventLog;
 use faults::Nemesis;
 use links::Links;
-pub use plan::{Ordeal, Plan};
+pub use plan::{PersistentFault, Plan};
+use stub_coordinator::StubCoordinator;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::PersistentFault as Ordeal;
 
 /// Interval between checks for whether every snapshot has reached its depots.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -79,12 +83,14 @@ struct Site {
 }
 
 /// Runs a plan to its end, and returns its report or the first invariant violation.
-pub fn run(plan: Plan) -> Result<Report, Broken> {
+pub fn run(plan: Plan) -> Result<Report, InvariantViolation> {
     on_virtual_time(async { Site::set_up(plan)?.run_to_end().await })
 }
 
 /// Runs a simulation on this thread. A panic in one of its tasks fails it.
-fn on_virtual_time<T>(simulation: impl Future<Output = Result<T, Broken>>) -> Result<T, Broken> {
+fn on_virtual_time<T>(
+    simulation: impl Future<Output = Result<T, InvariantViolation>>,
+) -> Result<T, InvariantViolation> {
     count_panics();
     PANICS.set(0);
     let _one = OneThread::here();
@@ -93,7 +99,7 @@ fn on_virtual_time<T>(simulation: impl Future<Output = Result<T, Broken>>) -> Re
     let report = runtime.block_on(simulation);
     match PANICS.get() {
         0 => report,
-        panics => Err(Broken::new("panic", format!("{panics} tasks panicked"))),
+        panics => Err(InvariantViolation::new("panic", format!("{panics} tasks panicked"))),
     }
 }
 
@@ -122,7 +128,7 @@ impl Drop for Site {
 }
 
 impl Site {
-    fn set_up(plan: Plan) -> Result<Self, Broken> {
+    fn set_up(plan: Plan) -> Result<Self, InvariantViolation> {
         let log = Arc::new(EventLog::new(plan.seed));
         let domain = Arc::new(Domain::new(plan.seed).map_err(|error| simulator_error(error.as_ref()))?);
         let depots: Vec<Arc<DepotHost>> =
@@ -134,7 +140,7 @@ impl Site {
         Ok(Self { plan, log, domain, coordinator, links, agent, depots })
     }
 
-    async fn run_to_end(self) -> Result<Report, Broken> {
+    async fn run_to_end(self) -> Result<Report, InvariantViolation> {
         for depot in &self.depots {
             depot.start(&self.coordinator, &self.depots, None)?;
         }
@@ -153,7 +159,10 @@ impl Site {
         while let Err(missing) = self.check_recovered() {
             self.log.check_violation()?;
             if self.log.elapsed() > deadline {
-                return Err(Broken::new("liveness", format!("not everything came to its place: {missing}")));
+                return Err(InvariantViolation::new(
+                    "liveness",
+                    format!("not everything came to its place: {missing}"),
+                ));
             }
             pause(CHECK_INTERVAL).await;
         }
@@ -174,6 +183,6 @@ impl Site {
 }
 
 /// Reports a failure of the simulator itself.
-fn simulator_error(error: &(dyn std::error::Error + 'static)) -> Broken {
-    Broken::new("simulator", error.to_string())
+fn simulator_error(error: &(dyn std::error::Error + 'static)) -> InvariantViolation {
+    InvariantViolation::new("simulator", error.to_string())
 }

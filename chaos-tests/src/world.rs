@@ -13,19 +13,19 @@
 mod clients;
 mod effects;
 mod faults;
-mod harm;
+mod permanent_faults;
 mod host;
 mod network;
 mod operator;
-mod outlived;
-mod places;
+mod aborts;
+mod regions;
 mod plan;
-mod reach;
-mod staff;
-mod struck;
+mod partitions;
+mod actors;
+mod replacement;
 mod transfers;
-mod turns;
-mod unsound;
+mod event_loop;
+mod divergence;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -33,16 +33,16 @@ use std::collections::{BTreeMap, BinaryHeap};
 use strongroom_coordinator::member::{Event as MemberEvent, Job};
 use strongroom_coordinator::raft::Role;
 
-use crate::dice::Dice;
-use crate::invariants::{Broken, Invariants};
-use clients::{InFlightRequest, Clients, Reply};
+use crate::invariants::{InvariantViolation, Invariants};
+use crate::random::SeededRng;
+pub use aborts::stands_still;
+use clients::{Clients, InFlightRequest, Reply};
 use faults::Fault;
 use host::Host;
 use network::Network;
-pub use outlived::stands_still;
-use places::OperatorSession;
 pub use plan::Plan;
-pub use struck::Step;
+use regions::OperatorSession;
+pub use replacement::Step;
 
 /// Virtual time in nanoseconds since the run began.
 pub type Nanos = u64;
@@ -127,7 +127,7 @@ pub struct World {
     network: Network,
     clients: Clients,
     operator_session: OperatorSession,
-    nemesis: Dice,
+    nemesis: SeededRng,
     is_healing: bool,
     invariants: Invariants,
     batch_largest: usize,
@@ -149,7 +149,7 @@ impl World {
             network: Network::new(&plan),
             clients: Clients::new(&plan),
             operator_session: OperatorSession::default(),
-            nemesis: Dice::new(seed, "nemesis"),
+            nemesis: SeededRng::new(seed, "nemesis"),
             is_healing: false,
             invariants: Invariants::default(),
             batch_largest: 0,
@@ -161,12 +161,12 @@ impl World {
     }
 
     /// Runs to the end, and returns the report or the first invariant violation.
-    pub fn run(mut self) -> Result<Report, Broken> {
+    pub fn run(mut self) -> Result<Report, InvariantViolation> {
         self.play()?;
         Ok(self.report())
     }
 
-    fn play(&mut self) -> Result<(), Broken> {
+    fn play(&mut self) -> Result<(), InvariantViolation> {
         let safety_end = self.plan.safety;
         self.run_until(safety_end)?;
         self.heal();
@@ -176,7 +176,7 @@ impl World {
             self.run_until(step)?;
         }
         if !self.has_recovered() {
-            return Err(Broken::new("liveness", format!("the group did not heal: {}", self.describe())));
+            return Err(InvariantViolation::new("liveness", format!("the group did not heal: {}", self.describe())));
         }
         for (number, host) in self.hosts.iter().enumerate() {
             if let Some(member) = &host.member {
@@ -204,7 +204,7 @@ impl World {
         self.schedule_next_fault();
     }
 
-    fn run_until(&mut self, until: Nanos) -> Result<(), Broken> {
+    fn run_until(&mut self, until: Nanos) -> Result<(), InvariantViolation> {
         while let Some(Reverse(next)) = self.queue.peek() {
             if next.at > until {
                 break;
@@ -218,7 +218,7 @@ impl World {
         Ok(())
     }
 
-    fn dispatch(&mut self, event: SimEvent) -> Result<(), Broken> {
+    fn dispatch(&mut self, event: SimEvent) -> Result<(), InvariantViolation> {
         match event {
             SimEvent::Tick { host, life } => self.tick(host, life),
             SimEvent::Deliver { host, bytes } => self.deliver(host, &bytes),

@@ -48,6 +48,13 @@ impl Deref for App {
 }
 
 impl App {
+    /// In a stopped room, says that something happens only while `up` is running.
+    pub(crate) fn note_if_stopped(&self, what_happens: &str) {
+        if !self.has_scheduler() {
+            self.output.say(format!("{what_happens} only while `strongroom up` is running."));
+        }
+    }
+
     /// Reads the configuration and the global options.
     pub(crate) fn new(global: &Global, output: Output) -> Result<Self, Failure> {
         let config = Config::load(global.config.as_deref())?;
@@ -90,7 +97,7 @@ impl App {
 
     /// The selector for a snapshot in a command that only reads, where a source's name means its newest one.
     pub(crate) fn snapshot(&self, argument: &str) -> String {
-        strongroom_operations::reader::newest_of_source(self, argument).unwrap_or_else(|| argument.to_owned())
+        strongroom_operations::read::reader::newest_of_source(self, argument).unwrap_or_else(|| argument.to_owned())
     }
 
     /// The same run, against the cluster that a command's options name.
@@ -190,7 +197,7 @@ impl App {
     }
 
     /// The same, with backups that read in this mode.
-    pub(crate) const fn with_scan(mut self, scan: strongroom_backup::scan::ScanMode) -> Self {
+    pub(crate) const fn with_scan(mut self, scan: strongroom_backup::capture::scan::ScanMode) -> Self {
         self.client.scan = scan;
         self
     }

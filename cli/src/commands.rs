@@ -74,8 +74,8 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
     let is_open_ended = verb.is_daemon()
         || matches!(verb, Verb::Init(_) | Verb::Join(_) | Verb::Up(_) | Verb::Demo(_) | Verb::Console(_));
     let app = if is_open_ended { app.clone() } else { app.for_one_command() };
-    let exit =
-        dispatch(verb, &app).map_err(|failure| strongroom_operations::access::requests::announce(&app, failure))?;
+    let exit = dispatch(verb, &app)
+        .map_err(|failure| strongroom_operations::govern::access::requests::announce(&app, failure))?;
     if !verb.is_daemon()
         && !matches!(verb, Verb::Demo(_) | Verb::Rescue(_) | Verb::Version | Verb::Completion(_) | Verb::Manual(_))
     {

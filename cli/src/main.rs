@@ -25,7 +25,7 @@ fn main() -> ExitCode {
     };
     let output = Output::new(&arguments.global, &arguments.verb);
     let ended = App::new(&arguments.global, output.clone()).and_then(|app| commands::run(&arguments.verb, &app));
-    if let Some(warning) = strongroom_operations::secret::aws_profile_warning() {
+    if let Some(warning) = strongroom_operations::installation::secret::aws_profile_warning() {
         output.warn(warning);
     }
     match ended {

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::secret::{Passphrase, Secret, first_line, passphrase_in_file};
+use strongroom_operations::installation::secret::{Passphrase, Secret, first_line, passphrase_in_file};
 use zeroize::Zeroizing;
 
 /// The variable that may hold the passphrase itself.

@@ -19,7 +19,7 @@ use strongroom_connector::source::{
 };
 use strongroom_connector::target::{Load, LoadPlan, RecordFeed, RestoreOptions, Target};
 use strongroom_connector::{ConnectOptions, Connector, Registry};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::record::{Cells, ClassSchema, Codec, Column, ColumnId, DynamicValue, KeySpec};
 use strongroom_host::Machine;
 use strongroom_platform::clock::SystemClock;
@@ -198,7 +198,7 @@ fn a_toy_connector_is_backed_up_and_restored() {
     let mut client = Client::new(location, machine, Arc::new(Silent), Arc::new(Silent));
     client.connectors = Arc::new(Registry::default().with(toy.clone()));
 
-    init::create_room(&client, "local", None, Profile::Blake3).unwrap();
+    init::create_room(&client, "local", None, CipherSuite::Blake3).unwrap();
     let taken = backup(&client, &BackupRequest { source: "toy:hosts", ..BackupRequest::default() }).unwrap();
     assert_eq!((taken.source.as_str(), taken.totals.records, taken.protected), ("hosts", 500, true));
     assert!(verify(&client, &VerifyRequest { read_data: true, ..VerifyRequest::default() }).unwrap().ok);

@@ -6,7 +6,7 @@ use axum::body::Body;
 use strongroom_core::error::Code;
 use strongroom_host::console::WORKER_NAME;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::browse::listing::WriteRow;
+use strongroom_operations::read::browse::listing::WriteRow;
 use strongroom_report::csv;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;

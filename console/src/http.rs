@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use strongroom_operations::access::pending::JobForm;
+use strongroom_operations::govern::access::pending::JobForm;
 use url::form_urlencoded;
 
 /// Only the console's own script runs, nothing is loaded from elsewhere, and no other site can frame a page.

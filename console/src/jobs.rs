@@ -10,13 +10,13 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use maud::Markup;
-use strongroom_backup::capture::Progress;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::id::RestoreId;
 use strongroom_host::console::WORKER_NAME;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::access::pending::{self, JobForm, PendingJob};
-use strongroom_operations::observer::{Activity, LogObserver, Tracker};
+use strongroom_operations::govern::access::pending::{self, JobForm, PendingJob};
+use strongroom_operations::installation::observer::{Activity, LogObserver, Tracker};
 use strongroom_operations::{Client, Observer};
 
 use crate::locked;

@@ -22,6 +22,9 @@ mod settings;
 mod shared;
 mod ticks;
 mod tls;
+mod util;
+mod login_state;
 
 pub use server::{Options, Server, run};
-use shared::{Console, is_same_secret, locked, new_secret};
+use shared::Console;
+use util::{is_same_secret, locked, new_secret};

@@ -4,7 +4,6 @@ mod ldap;
 mod oidc;
 
 use std::sync::Arc;
-use std::sync::Mutex;
 use std::time::Duration;
 use strongroom_model::constants::LOCAL;
 use strongroom_operations::Client;
@@ -15,11 +14,9 @@ use qrcode::QrCode;
 use qrcode::render::svg;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::access::people::{self, Account};
-use strongroom_operations::access::totp::{self, Enrolment};
-use strongroom_platform::clock::MonotonicTime;
+use strongroom_operations::govern::access::people::{self, Account};
+use strongroom_operations::govern::access::totp::{self, Enrolment};
 
-use crate::attempts::Attempts;
 use crate::http::{Request, Response};
 use crate::pages::unlock::Unattended;
 use crate::pages::{Context, layout};
@@ -29,25 +26,6 @@ use crate::{Console, is_same_secret, locked, new_secret};
 const USER_BYTES_MAX: usize = 256;
 const GROUPS_SHOWN: usize = 10;
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The state of logins that are in progress.
-pub(crate) struct Logins {
-    announce: Box<dyn Fn(&str) + Send + Sync>,
-    /// The secret of the one-time link that has not been used yet.
-    link: Mutex<Option<String>>,
-    attempts: Mutex<Attempts>,
-    began: MonotonicTime,
-    pending: oidc::Pending,
-    /// Two logins of one person must not enrol at once.
-    admission: Mutex<()>,
-}
-
-impl Logins {
-    pub(crate) fn new(announce: Box<dyn Fn(&str) + Send + Sync>, began: MonotonicTime) -> Self {
-        let (link, attempts, admission) = Default::default();
-        Self { announce, link, attempts, began, pending: oidc::Pending::default(), admission }
-    }
-}
 
 /// A person whom a provider has authenticated.
 struct Authenticated {

@@ -3,13 +3,15 @@
 use std::cell::RefCell;
 
 use aws_lc_rs::digest;
-use strongroom_backup::partial::Plan;
+use strongroom_backup::repair::partial::Plan;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::incident::selection::Selection;
+use strongroom_operations::read::incident::selection::Selection;
+use strongroom_operations::restore::AdaptationRequest;
+use strongroom_operations::restore::partial::Narrowing;
 use strongroom_operations::restore::partial::{self, PartialRequest};
 use strongroom_operations::restore::revert::{self, SelectedRevert};
 use strongroom_operations::restore::undo::{self, UndoRequest};
@@ -102,7 +104,7 @@ impl Order {
                     on_conflict,
                     is_plan_only,
                 };
-                partial::restore(client, &request, &is_own)
+                partial::restore_narrowed(client, &request, AdaptationRequest::default(), Narrowing::default(), &is_own)
             }
             Work::Revert(selection) => {
                 revert::revert_selected(client, &SelectedRevert { selection, to, on_conflict, is_plan_only }, &is_own)

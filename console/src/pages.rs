@@ -37,8 +37,9 @@ use std::sync::Arc;
 use maud::{Markup, html};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::reader::SelectedSnapshot;
-use strongroom_operations::{Client, dashboard};
+use strongroom_operations::Client;
+use strongroom_operations::protect::dashboard;
+use strongroom_operations::read::reader::SelectedSnapshot;
 
 use crate::Console;
 use crate::http::Request;
@@ -141,7 +142,7 @@ impl<'a> Context<'a> {
     /// Explains why record contents can't be shown, before a depot refuses them.
     fn require_records(&self) -> Result<(), Failure> {
         self.require_restore_role()?;
-        if self.console.has_key || strongroom_operations::browse::open_key(self.client()).is_ok() {
+        if self.console.has_key || strongroom_operations::read::browse::open_key(self.client()).is_ok() {
             return Ok(());
         }
         if unlock::is_locked(self.client()) {

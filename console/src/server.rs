@@ -13,7 +13,9 @@ use strongroom_core::error::Code;
 use strongroom_host::console::{WORKER_NAME, set_failure};
 use strongroom_host::notify::told_to_stop;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::{Client, access, browse};
+use strongroom_operations::Client;
+use strongroom_operations::govern::access;
+use strongroom_operations::read::browse;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
@@ -167,7 +169,7 @@ fn serve(server: Server, announce: impl Fn(&str) + Send + Sync + 'static) -> Res
         has_key: key.is_ok(),
         is_single_host: (!client.installation().exists).into(),
         sessions: sessions::Sessions::default(),
-        logins: login::Logins::new(Box::new(announce), client.clock.monotonic()),
+        logins: crate::login_state::Logins::new(Box::new(announce), client.clock.monotonic()),
         ticks: ticks::Ticks::default(),
         jobs,
         settings,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::http::header;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::access::totp::Enrolment;
+use strongroom_operations::govern::access::totp::Enrolment;
 use strongroom_platform::clock::MonotonicTime;
 
 use crate::http::{Request, Response};

@@ -1,4 +1,4 @@
-// Drives the console in Chromium. The tests in cli/tests/cli/restore_outcomes/console.rs start it:
+// Drives the console in Chromium. The tests in cli/tests/cli/console.rs start it:
 //   node browser.mjs CONSOLE_URL SCENARIO [ARGUMENT...]
 // With STRONGROOM_SCREENSHOTS=DIR, it also saves pictures of the pages there.
 

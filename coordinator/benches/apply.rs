@@ -24,7 +24,7 @@ use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
 use strongroom_coordinator::state::registry::agents::{NewAgent, ReportAgent};
-use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::contracts::BackupPolicyDocument;
 use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
 use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use strongroom_coordinator::state::registry::sources::{Engine, PauseSource, RegisterSource, SourceFacts};
@@ -172,7 +172,7 @@ fn install(bench: &mut Bench) -> Result<(), Failure> {
     bench.enrol(1, &name, &name, Enrolment::Agent(agent))?;
     bench.enrol(2, &name, &name, Enrolment::Depot(depot))?;
     let facts = source_facts()?;
-    let contract = ContractDocument::decode(CONTRACT.as_bytes())?;
+    let contract = BackupPolicyDocument::decode(CONTRACT.as_bytes())?;
     bench.apply(RegisterSource { source: SOURCE, facts, contract }.into())?;
     let upload = UploadId([1; 16]);
     bench.apply(OpenUpload { upload, source: SOURCE, agent: AgentId([1; 16]), run: None }.into())

@@ -21,7 +21,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_coordinator::daemon::found::{Beginning, found};
+use strongroom_coordinator::daemon::bootstrap::{BootstrapOptions, found};
 use strongroom_coordinator::daemon::recover::Successor;
 use strongroom_coordinator::daemon::run::run;
 use strongroom_coordinator::daemon::{Home, Machine, Settings, home};
@@ -79,7 +79,7 @@ async fn prepare(folder: &Path, snapshots: u64) -> (std::path::PathBuf, u64) {
     let (first, successor_home) = (folder.join("first"), folder.join("anew"));
     let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address").port();
     let address = format!("127.0.0.1:{port}");
-    let beginning = Beginning {
+    let beginning = BootstrapOptions {
         site: None,
         trust_domain: "bench.example".to_owned(),
         jurisdiction: "DE".to_owned(),

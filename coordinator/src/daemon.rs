@@ -21,12 +21,12 @@
 
 pub mod adopt;
 pub mod arguments;
-mod beginning;
+mod initial_setup;
 pub mod ceremony;
 pub mod clock;
-pub mod doors;
+pub mod listeners;
 pub mod error;
-pub mod found;
+pub mod bootstrap;
 pub mod growth;
 pub mod health;
 pub mod home;
@@ -43,3 +43,7 @@ pub use arguments::{Arguments, Verb};
 pub use error::DaemonError;
 pub use settings::Settings;
 pub use strongroom_host::{Home, Machine};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{bootstrap as found, listeners as doors};

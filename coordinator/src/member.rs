@@ -13,33 +13,33 @@
 //! ```
 //!
 //! **Everything acknowledged survives a crash.** The identity file identifies the member, the log records its progress,
-//! and the log's compaction record (`Floor`) names the matching generation of the state.
+//! and the log's compaction record (`CompactionPoint`) names the matching generation of the state.
 //!
 //! **Any error is fatal**: the member must be dropped and reopened from disk. Some errors also write a quarantine
 //! marker, which prevents it from ever being opened under the same id.
 
-mod accrual;
+mod cluster_time;
 mod config;
 mod divergence;
 mod error;
 mod event;
 mod flush;
-mod hindrance;
+mod open_error;
 mod identity;
 mod incoming;
 mod job;
 mod lock;
 mod open;
 mod packing;
-mod passing;
+mod temporary_file;
 mod preference;
 mod proposals;
 mod quarantine;
 mod reads;
-mod refound;
-mod rot;
+mod force_new_cluster;
+mod corruption;
 mod snapshots;
-mod spread;
+mod region_rules;
 mod turn;
 
 use crate::state::cluster::features;
@@ -47,43 +47,50 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use strongroom_core::features::FeatureLevel;
 
-use accrual::ClusterClock;
+use cluster_time::ClusterClock;
 pub use config::MemberConfig;
+use corruption::Integrity;
 use divergence::Divergence;
 pub use error::{MemberError, OpenError};
 pub use event::{Answer, Event, Outbox, SnapshotJob, Ticket};
 use flush::Flushing;
-use hindrance::is_volume_failure;
-pub(crate) use hindrance::is_environment_error;
-pub use identity::{Founding, MemberIdentity};
+pub use force_new_cluster::{ForceNewClusterError, RecoveredState};
+pub use identity::{MemberIdentity, MemberOrigin};
 #[cfg(test)]
 pub(crate) use incoming::SPARE_BYTES;
 pub use incoming::{Incoming, StageError, Staged};
 pub use job::{CopyJob, CountJob, FlushJob, Job};
 pub use lock::{FolderLock, FolderShares};
+pub(crate) use open_error::is_environment_error;
+use open_error::is_volume_failure;
 pub use packing::{PackError, PackJob, Packed};
-pub use passing::PassingFile;
 use preference::Preference;
 use proposals::Proposals;
 pub(crate) use quarantine::read as quarantine_of;
 use reads::Reads;
-pub use refound::{Heritage, RefoundError};
-use rot::Integrity;
+use region_rules::RegionRules;
 use snapshots::Snapshots;
-use spread::RegionRules;
 use strongroom_platform::disk::Disk;
 use strongroom_platform::mutant::{self, Mutant};
 use strongroom_proto::peers::v1::envelope::Content;
 use strongroom_proto::peers::v1::{DigestReport, Envelope, LogMessage};
+pub use temporary_file::TemporaryFile;
 use turn::Turn;
 
 use crate::id::{LogIndex, MemberId, Position};
-use crate::raft::{Change, Group, Progress, Role, Standing, Unproposed};
+use crate::raft::{Change, Group, Progress, ProposeError, RaftStatus, Role};
 use crate::state::pending_rule::Waiting;
 use crate::state::registry::members::{MemberState, Members};
 use crate::state::request::RequestTooLong;
-use crate::state::{Configuration, Machine, Outcome, Refusal, Request, StateDigest, Thing};
+use crate::state::{Configuration, Machine, Outcome, Refusal, Request, ResourceKind, StateDigest};
 use crate::store::Store;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{
+    ForceNewClusterError as RefoundError, MemberOrigin as Founding, RecoveredState as Heritage,
+    TemporaryFile as PassingFile,
+};
 
 /// Maximum number of entries by which a learner may lag when it is promoted to voter.
 const LAG_MAX: u64 = 1_000;
@@ -97,11 +104,11 @@ pub struct Member {
     core: Core,
     region_rules: RegionRules,
     preference: Preference,
-    standing: Standing,
+    standing: RaftStatus,
     flush_ticks: u32,
     joint_ticks: u32,
     count_ticks: u32,
-    scan_phase: rot::ScanPhase,
+    scan_phase: corruption::ScanPhase,
 }
 
 /// The parts of a member that the Raft Ready loop modifies.
@@ -145,7 +152,7 @@ impl Member {
     }
 
     /// The member's current Raft status.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> RaftStatus {
         self.group.standing()
     }
 
@@ -397,7 +404,7 @@ impl Member {
         if let Change::AddLearner(id) = change
             && self.has_left(*id)?
         {
-            return Ok(Err(Answer::Refused(Refusal::Retired(Thing::Member))));
+            return Ok(Err(Answer::Refused(Refusal::Retired(ResourceKind::Member))));
         }
         let Some(request) = request else { return Ok(Ok(Vec::new())) };
         let bytes = match self.stamped(request) {
@@ -454,7 +461,7 @@ impl Member {
         self.joint_ticks = if is_ours { self.joint_ticks + 1 } else { 0 };
         if self.joint_ticks >= self.config.joint_ticks_max && !mutant::is_active(Mutant::JointForgotten) {
             self.joint_ticks = 0;
-            let left: Result<Position, Unproposed> = self.group.change(&Change::Leave, Vec::new());
+            let left: Result<Position, ProposeError> = self.group.change(&Change::Leave, Vec::new());
             tracing::info!(?left, "a joint configuration lasts; its end is proposed again");
         }
     }

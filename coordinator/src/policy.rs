@@ -22,8 +22,8 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use cedar_policy::{
-    Authorizer, Context, Decision as CedarDecision, Entities, Entity, EntityUid, PolicySet, Request, Schema, ValidationMode,
-    Validator,
+    Authorizer, Context, Decision as CedarDecision, Entities, Entity, EntityUid, PolicySet, Request, Schema,
+    ValidationMode, Validator,
 };
 use strongroom_core::id::PolicyHash;
 
@@ -133,7 +133,8 @@ impl Policy {
     pub fn decide(&self, caller: &Caller, action: &'static str) -> Decision {
         let question = (caller.clone(), action);
         let mut answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
-        let verdict = *answers.entry(question).or_insert_with_key(|(caller, action)| self.decide_uncached(caller, action));
+        let verdict =
+            *answers.entry(question).or_insert_with_key(|(caller, action)| self.decide_uncached(caller, action));
         Decision { verdict, policy_hash: self.hash }
     }
 

@@ -14,7 +14,7 @@ use std::io::{self, BufReader, Read, Write};
 use strongroom_core::kept_state::WINDOW_LOG_MAX;
 
 use crate::state::base::rows::RawRows;
-use crate::state::base::transfer::Carried;
+use crate::state::base::transfer::TransferDigests;
 
 /// Maximum key size. A key is a tag and two ids, or a tag and a text of at most 255 bytes.
 const KEY_BYTES_MAX: usize = 1_024;
@@ -61,7 +61,7 @@ impl From<io::Error> for PortableError {
 /// Writes rows in the portable format.
 pub struct RowsWriter<W: Write> {
     packed: zstd::Encoder<'static, W>,
-    counted: Carried,
+    counted: TransferDigests,
 }
 
 impl<W: Write> RowsWriter<W> {
@@ -69,7 +69,7 @@ impl<W: Write> RowsWriter<W> {
     pub fn new(out: W) -> Result<Self, PortableError> {
         let mut packed = zstd::Encoder::new(out, LEVEL)?;
         packed.include_checksum(true)?;
-        Ok(Self { packed, counted: Carried::default() })
+        Ok(Self { packed, counted: TransferDigests::default() })
     }
 
     /// Writes a page of rows, which must follow the previous ones in key order.
@@ -89,7 +89,7 @@ impl<W: Write> RowsWriter<W> {
     }
 
     /// The digests of the rows written so far.
-    pub const fn counted(&self) -> &Carried {
+    pub const fn counted(&self) -> &TransferDigests {
         &self.counted
     }
 
@@ -107,7 +107,7 @@ type Row = (Vec<u8>, Vec<u8>);
 pub struct RowsReader<R: Read> {
     rows: zstd::Decoder<'static, BufReader<R>>,
     last: Vec<u8>,
-    counted: Carried,
+    counted: TransferDigests,
     is_over: bool,
 }
 
@@ -116,7 +116,7 @@ impl<R: Read> RowsReader<R> {
     pub fn new(from: R) -> Result<Self, PortableError> {
         let mut rows = zstd::Decoder::new(from)?;
         rows.window_log_max(WINDOW_LOG_MAX)?;
-        Ok(Self { rows, last: Vec::new(), counted: Carried::default(), is_over: false })
+        Ok(Self { rows, last: Vec::new(), counted: TransferDigests::default(), is_over: false })
     }
 
     /// Returns the next rows in key order. Reading ends after the last row or the first error.
@@ -145,7 +145,7 @@ impl<R: Read> RowsReader<R> {
     }
 
     /// The digests of the rows read so far.
-    pub const fn counted(&self) -> &Carried {
+    pub const fn counted(&self) -> &TransferDigests {
         &self.counted
     }
 

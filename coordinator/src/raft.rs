@@ -29,17 +29,21 @@ mod ingress;
 mod opened;
 mod merge;
 mod ready;
-mod shelf;
-mod spread;
+mod log_cache;
+mod commit_rule;
 mod trace;
 mod wire;
 #[cfg(test)]
 mod tests;
 
-pub use group::{Group, GroupConfig, Handler, Progress, Role, Standing, Unproposed};
+pub use commit_rule::RegionNumbers;
+pub use group::{Group, GroupConfig, Handler, Progress, ProposeError, RaftStatus, Role};
 pub use ingress::Verdict;
 pub use membership::{Change, Unchanged};
 pub use opened::{Found, OpenedLog, ReadLog};
-pub use spread::RegionNumbers;
 pub use timing::Timing;
-pub use wire::{Meaningless, configuration_from_wire, configuration_to_wire, is_from_leader_or_candidate};
+pub use wire::{InvalidMessage, configuration_from_wire, configuration_to_wire, is_from_leader_or_candidate};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{InvalidMessage as Meaningless, ProposeError as Unproposed, RaftStatus as Standing};

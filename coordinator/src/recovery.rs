@@ -25,9 +25,13 @@ pub mod survivor;
 
 pub use plan::{Plan, PlanRefused};
 pub use survey::Survey;
-pub use survivor::{LookError, Survivor};
+pub use survivor::{InspectionError, Survivor};
 
 use std::error::Error;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::InspectionError as LookError;
 
 /// Formats an error and its sources on one line.
 fn chain(error: &dyn Error) -> String {

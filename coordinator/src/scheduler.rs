@@ -26,14 +26,20 @@ mod decide;
 mod journal;
 mod presence;
 mod replacement;
-mod roll;
+mod source_cache;
 mod time;
 
 #[cfg(test)]
 mod tests;
 
-pub use decide::{Decided, Forecast, Order, Outlook, RunOrder, Scheduler};
-pub use presence::{AGENT_AWAY_MS, AGENT_LOST_MS, ALIVE_EVERY_MS, Attendance, Attending};
-pub(crate) use roll::PAGE_SOURCES;
-pub use roll::Roll;
+pub use decide::{Forecast, Order, Outlook, RunOrder, Scheduler, SchedulingResult};
+pub use presence::{AGENT_AWAY_MS, AGENT_LOST_MS, ALIVE_EVERY_MS, ConnectedAgent, ConnectedAgents};
+pub(crate) use source_cache::PAGE_SOURCES;
+pub use source_cache::SourceCache;
 pub use time::{GroupTime, QUIET};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{
+    ConnectedAgent as Attending, ConnectedAgents as Attendance, SchedulingResult as Decided, SourceCache as Roll,
+};

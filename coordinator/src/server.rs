@@ -34,23 +34,27 @@ pub mod retention;
 pub mod run;
 pub mod scheduler;
 
-mod asking;
+mod requests;
 mod clocks;
 mod contact;
 mod denials;
 mod discovery;
 mod failure;
 mod features;
-mod goodbye;
+mod goaway;
 mod incidents;
 mod remedy;
-mod strangers;
-mod ending;
+mod unauthenticated;
+mod cancellable;
 
-pub(crate) use asking::of_the_group;
 pub use engine::{Engine, EngineError};
-pub use local::service::{LOCAL_ADDRESS, LocalDoor, LocalService};
+pub use local::service::{LOCAL_ADDRESS, LocalConnector, LocalService};
 pub use local::view::LocalView;
 pub use local::{LocalError, LocalMember};
+pub(crate) use requests::system_request;
 pub(crate) use run::run_with_services;
-pub use run::{Desk, Extras, RunError, Running, Settings, run, run_with};
+pub use run::{IssuanceSettings, NetworkSettings, RunError, Running, Settings, run, run_with};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{IssuanceSettings as Desk, LocalConnector as LocalDoor, NetworkSettings as Extras};

@@ -40,22 +40,19 @@ pub mod evidence;
 pub mod request;
 pub mod machine;
 pub mod pending_rule;
-mod moved;
+mod compat;
 
 pub use base::actor::{Actor, Decision, Sequence, Stamp, Verdict};
 pub use base::configuration::Configuration;
 pub use base::digest::StateDigest;
 pub use base::layer::Layer;
 pub use base::memory::MemoryBase;
-pub use base::outcome::{Answer, Outcome, Refusal, Thing};
+pub use base::outcome::{Answer, Outcome, Refusal, ResourceKind};
 pub use base::rows::{Base, Change, Key, RawRows, Rows, Table, Unreadable};
 pub use command::Command;
+#[doc(hidden)]
+pub use compat::*;
 pub use machine::{Frozen, Machine};
-pub use moved::{
-    agents, bytes, carried, certificates, configuration, contracts, counters, denials, depots, digest, foretold,
-    holders, incidents, layer, members, membership, memory, operators, outcome, packs, passing, pending, places,
-    receipts, refounding, retired, rows, rules, runs, session, signing, snapshots, sources, text, tokens, uploads,
-};
 pub use request::Request;
 
 #[cfg(test)]

@@ -16,7 +16,7 @@
 //! the last successful flush, and the layer can be flushed again later. A concurrent read waits for the reopening.
 
 mod backend;
-mod borne;
+mod panic_guard;
 mod building;
 pub(crate) mod copy;
 mod count;
@@ -32,14 +32,18 @@ use strongroom_platform::disk::{Disk, DiskError, DiskUpdate};
 
 use crate::state::{Base, Layer, RawRows, Unreadable};
 use backend::DiskBackend;
-pub(crate) use borne::with_panic_callback;
-pub use borne::{Contradiction, Panic, judge_panic};
-use borne::{Guarded, catch_panic};
-pub use building::Building;
+pub use building::StateBuilder;
 pub use copy::copy;
 use count::Count;
 pub use count::Counted;
 use page::{Budget, rows_in};
+pub(crate) use panic_guard::with_panic_callback;
+pub use panic_guard::{DatabasePanic, Panic, judge_panic};
+use panic_guard::{Guarded, catch_panic};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{DatabasePanic as Contradiction, StateBuilder as Building};
 
 /// The directory of the state's files.
 pub const DIR: &str = "state";
@@ -69,7 +73,7 @@ pub enum StoreError {
     OtherForm(#[source] EarlierBuild),
     /// The file is corrupt and made `redb` panic.
     #[error(transparent)]
-    Contradictory(#[from] Contradiction),
+    Contradictory(#[from] DatabasePanic),
 }
 
 impl StoreError {
@@ -188,7 +192,7 @@ impl Open {
 impl Store {
     /// Durably creates a state with these rows at `path`, which must not exist.
     pub fn create(disk: &Arc<dyn Disk>, path: &str, rows: &Layer) -> Result<(), StoreError> {
-        Building::begin(disk, staged_path("new"), rows)?.finish(path)
+        StateBuilder::begin(disk, staged_path("new"), rows)?.finish(path)
     }
 
     /// Opens an existing state.
@@ -323,7 +327,10 @@ fn write(database: &Guarded<Database>, layer: &Layer, count: &mut Count) -> Resu
 }
 
 /// Calls `redb` under the panic guard, and marks the database as corrupt if the result shows that.
-fn guarded_call<T>(database: &Guarded<Database>, call: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+fn guarded_call<T>(
+    database: &Guarded<Database>,
+    call: impl FnOnce() -> Result<T, StoreError>,
+) -> Result<T, StoreError> {
     let answer = catch_panic(call).unwrap_or_else(|contradiction| Err(contradiction.into()));
     answer.inspect_err(|error| database.mark_corrupt_if(error.is_corruption()))
 }

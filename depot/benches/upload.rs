@@ -16,10 +16,10 @@
 
 #![expect(clippy::expect_used, clippy::print_stdout, reason = "a bench prints, and one that can't go on ends")]
 
-#[path = "upload/ends.rs"]
-mod ends;
-#[path = "upload/far.rs"]
-mod far;
+#[path = "upload/setup.rs"]
+mod setup;
+#[path = "upload/lossy_link.rs"]
+mod lossy_link;
 #[path = "upload/presence.rs"]
 mod presence;
 
@@ -30,12 +30,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DepotId, DomainId, HeadHash, PackId, SourceId, UploadId};
 use strongroom_core::incident::Incident;
 use strongroom_core::seal::{SigningKey, VerifyingKey};
-use strongroom_core::upload::{Load, News, Opening};
-use strongroom_depot::server::{Charge, Group, Limits, Refusal, Server, SignedReceipt, Site, Welcome};
+use strongroom_core::upload::{Opening, SenderEvent, UploadItem};
+use strongroom_depot::server::{Assignment, Group, Limits, Refusal, Server, ServerContext, SignedReceipt, SourceInfo};
 use strongroom_host::uploads::Shipping;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::tls::PeerIdentity;
@@ -43,7 +43,7 @@ use strongroom_platform::transport::{Dialer, Listener, ResetSecret};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 
-use ends::{Host, Spool, Tls, depot};
+use setup::{Host, Spool, Tls, depot};
 
 const LOOPBACK: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const ALPN: &[&[u8]] = &[b"strongroom-upload/1"];
@@ -65,7 +65,7 @@ fn main() {
     let folder = tempfile::tempdir().expect("a folder");
     if let Some(at) = arguments.iter().position(|it| it == "--far") {
         let ends = arguments.get(at + 1..at + 3).and_then(|two| two.as_array()).expect("two addresses");
-        let samples = far::measure(&Tls::new(), &Host::far(ends), folder.path(), rounds);
+        let samples = lossy_link::measure(&Tls::new(), &Host::far(ends), folder.path(), rounds);
         return write(given("--json"), &serde_json::json!({ "kb_per_second": samples }));
     }
     if let Some(packs) = given("--presence") {
@@ -80,7 +80,8 @@ fn main() {
     let rate = |took| rate(bytes, took);
     let (mut samples, mut crowds) = (Vec::new(), Vec::new());
     for round in 0..rounds {
-        let (quinn, ours) = if is_profile { (0, 0) } else { (rate(time_plain_quinn(&tls, bytes)), rate(time_connection(&tls, bytes))) };
+        let (quinn, ours) =
+            if is_profile { (0, 0) } else { (rate(time_plain_quinn(&tls, bytes)), rate(time_connection(&tls, bytes))) };
         let shipped = rate(ship(&tls, &spool, (&Host::here(), 1), &folder.path().join(format!("depot-{round}"))));
         println!("quinn {quinn} MB/s, a connection of ours {ours} MB/s, agent to depot {shipped} MB/s");
         samples.push(serde_json::json!({ "quinn": quinn, "connection": ours, "strongroom": shipped }));
@@ -121,8 +122,8 @@ struct AcceptAll(VerifyingKey);
 
 #[async_trait]
 impl Group for AcceptAll {
-    async fn judge(&self, _: &PeerIdentity, _: &Opening) -> Result<Welcome, Refusal> {
-        Ok(Welcome {
+    async fn judge(&self, _: &PeerIdentity, _: &Opening) -> Result<SourceInfo, Refusal> {
+        Ok(SourceInfo {
             signer: self.0.clone(),
             domain: DOMAIN,
             run: None,
@@ -133,8 +134,8 @@ impl Group for AcceptAll {
         })
     }
 
-    async fn judge_reading(&self, _: &PeerIdentity, _: SourceId, _: bool) -> Result<Welcome, Refusal> {
-        Ok(Welcome {
+    async fn judge_reading(&self, _: &PeerIdentity, _: SourceId, _: bool) -> Result<SourceInfo, Refusal> {
+        Ok(SourceInfo {
             signer: self.0.clone(),
             domain: DOMAIN,
             run: None,
@@ -145,7 +146,7 @@ impl Group for AcceptAll {
         })
     }
 
-    async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
+    async fn charges(&self) -> Result<Vec<Assignment>, Refusal> {
         Ok(Vec::new())
     }
 
@@ -278,14 +279,14 @@ async fn send((dialer, lanes): (Dialer, usize), spool: &Arc<Spool>, to: &str, mu
     let opening = Opening { source: spool.source, upload: UploadId([1; 16]), epoch: 1, base: 0 };
     let shipping = Shipping::new(opening, Arc::clone(spool));
     for (pack, (_, bytes, root)) in &spool.files {
-        shipping.add(Load::Pack { pack: *pack, root: *root, is_in_doubt: false }, *bytes);
+        shipping.add(UploadItem::Pack { pack: *pack, root: *root, is_in_doubt: false }, *bytes);
     }
     shipping.settle();
     shipping.close();
-    let (news, mut told) = mpsc::channel::<Vec<News>>(64);
+    let (news, mut told) = mpsc::channel::<Vec<SenderEvent>>(64);
     let listening = async {
         while let Some(heard) = told.recv().await {
-            let kept = heard.iter().filter(|it| matches!(it, News::Kept(_))).count();
+            let kept = heard.iter().filter(|it| matches!(it, SenderEvent::Kept(_))).count();
             count(u32::try_from(kept).expect("few packs"));
         }
     };
@@ -315,9 +316,9 @@ fn with_depot<T>(tls: &Tls, host: &Host, folder: &Path, visit: impl AsyncFnOnce(
     let got = std::thread::scope(|threads| {
         threads.spawn(move || {
             runtime().block_on(async move {
-                let key = SigningKey::from_seed(Profile::Blake3, &[9; 32]).expect("a key");
+                let key = SigningKey::from_seed(CipherSuite::Blake3, &[9; 32]).expect("a key");
                 let group = Arc::new(AcceptAll(key.verifying_key().clone()));
-                let server = Arc::new(Server::new(Arc::new(Site {
+                let server = Arc::new(Server::new(Arc::new(ServerContext {
                     capacity: Arc::default(),
                     limits: Limits::default(),
                     stores: Arc::new(depot),
@@ -341,7 +342,8 @@ fn with_depot<T>(tls: &Tls, host: &Host, folder: &Path, visit: impl AsyncFnOnce(
                 }
             });
         });
-        let got = runtime().block_on(async { visit(&host.reachable_address(at.await.expect("a depot")).to_string()).await });
+        let got =
+            runtime().block_on(async { visit(&host.reachable_address(at.await.expect("a depot")).to_string()).await });
         drop(over);
         got
     });

@@ -1,6 +1,6 @@
 //! Maps this crate's errors to their stable codes.
 
-use strongroom_host::program::Ending as _;
+use strongroom_host::program::ExitError as _;
 
 use crate::daemon::DaemonError;
 

@@ -16,13 +16,13 @@
 //! This module starts a [`Server`] and its background tasks in the right order. The daemon listens only once its
 //! directory is complete, and accepts only uploads that the coordinator has authorised.
 
-mod apart;
+mod split;
 mod arguments;
 mod error;
-pub(crate) mod group;
+pub(crate) mod coordinator_client;
 mod health;
 mod heartbeat;
-mod neighbours;
+mod peers;
 mod problems;
 mod repositories;
 pub(crate) mod scrubbing;
@@ -37,22 +37,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use arguments::{Arguments, Enrol, Run, Verb};
+use coordinator_client::CoordinatorClient;
 pub use error::DaemonError;
-use group::CoordinatorClient;
 use health::HealthPages;
 use heartbeat::Heartbeats;
-use neighbours::RemotePeers;
+use peers::RemotePeers;
 pub use repositories::Repositories;
 use scrubbing::Scrubber;
 pub use scrubbing::{Round, Scrub};
 pub use settings::{Layout, Settings};
 use states::back_up_cluster_state;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::random_array;
 use strongroom_core::id::DepotId;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::seal::{SigningKey, VerifyingKey, is_fips_module};
-use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host, enrol_again, has_expired};
+use strongroom_host::enrol::{Enrolling, EnrollingParty, enrol as enrol_host, enrol_again, has_expired};
 use strongroom_host::health::listen as listen_for_health;
 use strongroom_host::joining::read_role_token;
 use strongroom_host::layout::role_directory;
@@ -68,7 +68,11 @@ use strongroom_platform::transport::{Listener, ResetSecret, SOCKET_BUFFER_BYTES,
 use tokio::task::JoinSet;
 use zeroize::Zeroizing;
 
-use crate::server::{Capacity, Server, Site, Upkeep};
+use crate::server::{Capacity, Maintenance, Server, ServerContext};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::RegisteredDepot as Known;
 
 const RECEIPT_KEY: &str = "receipt-key";
 /// Delay before a failed announcement of the depot's address is retried.
@@ -134,9 +138,9 @@ pub async fn renew(
     Ok(())
 }
 
-fn newcomer(home: &Home, settings: &Settings) -> Result<Newcomer, DaemonError> {
+fn newcomer(home: &Home, settings: &Settings) -> Result<EnrollingParty, DaemonError> {
     let key = signing_key(settings.profile(), &receipt_seed(home.read(RECEIPT_KEY)?)?)?;
-    Ok(Newcomer::Depot {
+    Ok(EnrollingParty::Depot {
         name: settings.name.clone(),
         address: settings.advertise.clone(),
         capacity_bytes: settings.capacity_bytes,
@@ -145,7 +149,7 @@ fn newcomer(home: &Home, settings: &Settings) -> Result<Newcomer, DaemonError> {
 }
 
 /// A depot that is already registered in a cluster, such as a room's depot.
-pub struct Known<'a> {
+pub struct RegisteredDepot<'a> {
     /// The depot's settings, including its listen address and the coordinator addresses.
     pub settings: &'a Settings,
     /// The depot's TLS identity.
@@ -160,7 +164,7 @@ pub struct Known<'a> {
 }
 
 /// Creates the directory of a depot that is already registered in a cluster.
-pub fn furnish(path: &Path, known: &Known<'_>) -> Result<(), DaemonError> {
+pub fn furnish(path: &Path, known: &RegisteredDepot<'_>) -> Result<(), DaemonError> {
     let settings = known.settings;
     check(settings)?;
     if settings.store.is_some() && settings.layout == Layout::PerSource {
@@ -170,7 +174,7 @@ pub fn furnish(path: &Path, known: &Known<'_>) -> Result<(), DaemonError> {
     let home = Home::create(path)?;
     home.data()?;
     if settings.layout == Layout::PerSource {
-        apart::split_by_source(known.packs, &settings.data_directory(path)).map_err(DaemonError::Packs)?;
+        split::split_by_source(known.packs, &settings.data_directory(path)).map_err(DaemonError::Packs)?;
     }
     home.write(RECEIPT_KEY, &Zeroizing::new(hex::encode(known.receipt_seed)))?;
     home.write_roots("", known.roots)?;
@@ -198,7 +202,7 @@ pub async fn run(
     let own = key.verifying_key().clone();
     announcing.spawn(announce(Arc::clone(&group), settings.clone(), own, machine.clone()));
     let capacity = Arc::new(Capacity::new(settings.capacity_bytes));
-    let site = Site {
+    let site = ServerContext {
         limits: settings.limits(),
         capacity: Arc::clone(&capacity),
         stores: Arc::clone(&stores) as _,
@@ -211,7 +215,7 @@ pub async fn run(
     let dialer = DepotDialer::new(&transport, Arc::clone(&machine.clock))?;
     let neighbours = Arc::new(RemotePeers(Arc::new(dialer)));
     let entropy = Arc::clone(&machine.entropy);
-    let upkeep = Upkeep { server: Arc::clone(&server), group: Arc::clone(&group) as _, neighbours, entropy };
+    let upkeep = Maintenance { server: Arc::clone(&server), group: Arc::clone(&group) as _, neighbours, entropy };
 
     let mut listener = listen(&settings.listen, &transport, &reset, machine).await?;
     let probe = ClockProbe::new(&transport, &transport.members.with(&settings.members))?;
@@ -294,8 +298,8 @@ fn receipt_seed(text: String) -> Result<Zeroizing<[u8; 32]>, DaemonError> {
     Ok(seed)
 }
 
-fn signing_key(profile: Profile, seed: &Zeroizing<[u8; 32]>) -> Result<SigningKey, DaemonError> {
-    if profile == Profile::Fips && !is_fips_module() {
+fn signing_key(profile: CipherSuite, seed: &Zeroizing<[u8; 32]>) -> Result<SigningKey, DaemonError> {
+    if profile == CipherSuite::Fips && !is_fips_module() {
         tracing::warn!(
             "the depot uses FIPS-approved algorithms, but this build lacks the FIPS module: see docs/operations/fips.md"
         );

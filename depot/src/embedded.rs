@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use merged::MergedRepositories;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DepotId, DomainId, SourceId};
 use strongroom_core::seal::{Keyring, SigningKey};
 use strongroom_host::Members;
@@ -17,9 +17,9 @@ use strongroom_platform::clock::Clock;
 
 use crate::backend::Backend;
 use crate::daemon::Repositories;
-use crate::daemon::group::CoordinatorClient;
+use crate::daemon::coordinator_client::CoordinatorClient;
 use crate::server::keyrings::store_keyring;
-use crate::server::{KeyRevision, Limits, Refusal, Server, Site, Stores};
+use crate::server::{KeyRevision, Limits, Refusal, Server, ServerContext, Stores};
 use crate::shared::SharedRepository;
 use crate::storage::Storage;
 use crate::{Depot, DepotError, DepotFormat};
@@ -86,7 +86,7 @@ impl RoomRepositories {
     /// quota.
     pub fn server(&self, id: DepotId, key: SigningKey, coordinator: Members, clock: Arc<dyn Clock>) -> Server {
         let (stores, group) = (Arc::clone(&self.stores), Arc::new(CoordinatorClient::new(coordinator)));
-        Server::new(Arc::new(Site {
+        Server::new(Arc::new(ServerContext {
             capacity: Arc::default(),
             limits: Limits::default(),
             stores,
@@ -107,11 +107,11 @@ fn merge_all(keyrings: &[(SourceId, Keyring)]) -> Option<Keyring> {
 }
 
 impl Stores for Arc<SharedRepository> {
-    fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError> {
+    fn of(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Depot, DepotError> {
         Stores::of(&self.view(source), source, domain, profile)
     }
 
-    fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError> {
+    fn find(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Option<Depot>, DepotError> {
         Stores::of(self, source, domain, profile).map(Some)
     }
 }

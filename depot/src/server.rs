@@ -15,25 +15,25 @@
 
 mod arrivals;
 mod capacity;
-mod challenging;
+mod challenges;
 mod checks;
 mod collection;
 mod confirmation;
 mod erasures;
-mod filling;
+mod replication;
 pub(crate) mod key_updates;
 pub(crate) mod keyrings;
-mod lane;
+mod connection;
 mod presence;
 mod reading;
-mod reminding;
+mod reregistration;
 mod residency;
 mod retention;
 mod segments;
-mod tally;
+mod counters;
 #[cfg(test)]
 mod tests;
-mod upkeep;
+mod maintenance;
 mod upload;
 mod verification;
 
@@ -45,18 +45,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arrivals::has_manifest;
 use async_trait::async_trait;
 pub use capacity::Capacity;
-pub use challenging::Possession;
+pub use challenges::ChallengeResult;
 use checks::Checks;
 pub use checks::SourceCheck;
 use collection::Collections;
 pub use collection::{ExtendedSourceOrder, ReadGuard, SourceOrder};
-pub use filling::Damage;
+use counters::Counters;
+pub use counters::ServerCounters;
 pub use key_updates::KeyRevision;
-use reminding::ReceiptThrottle;
+pub use maintenance::{Maintenance, Neighbours};
+pub use replication::Damage;
+use reregistration::ReceiptThrottle;
 use residency::Examined;
 pub use residency::SourcePolicy;
 use strongroom_access::messages::{KeyReport, KeyUpdate};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, DomainId, HeadHash, MerkleRoot, PackId, RunId, SourceId, UploadId};
 use strongroom_core::incident::{Incident, IncidentKind};
@@ -73,17 +76,21 @@ use strongroom_residency::messages::{HostReport, PolicyUpdate};
 use strongroom_retention::erasures::ErasureEntry;
 use strongroom_retention::integrity::{ConfirmedPage, DamageReport, Extent};
 use strongroom_retention::order::Report;
-pub use tally::Done;
-use tally::Counters;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tracing::Instrument as _;
-pub use upkeep::{Neighbours, Upkeep};
-use upload::{UploadMessage, Upload};
+use upload::{Upload, UploadMessage};
 
 use crate::backend::{BackendError, Deletion};
 use crate::depot::{Depot, DepotError};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{
+    Assignment as Charge, ChallengeResult as Possession, Maintenance as Upkeep, ServerContext as Site,
+    ServerCounters as Done, SourceInfo as Welcome,
+};
 
 /// Maximum number of concurrent uploads, each of which has a thread.
 const UPLOADS_MAX: usize = 256;
@@ -120,11 +127,11 @@ const fn is_transient(code: Code) -> bool {
 
 /// The assignment of a source to this depot.
 #[derive(Clone, Debug)]
-pub struct Charge {
+pub struct Assignment {
     /// The source.
     pub source: SourceId,
     /// The source's keys and domain.
-    pub welcome: Welcome,
+    pub welcome: SourceInfo,
     /// The sequence number of the source's newest snapshot; 0 if the coordinator knows none.
     pub newest: u64,
     /// The newest epoch of the source's uploads.
@@ -161,13 +168,14 @@ pub struct Holder {
 #[async_trait]
 pub trait Group: Send + Sync {
     /// Checks whether an agent is currently authorised for this upload. Called again periodically during the upload.
-    async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal>;
+    async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<SourceInfo, Refusal>;
 
     /// Checks whether a peer may read a source from this depot. If `begins` is set, the coordinator records the read.
-    async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, begins: bool) -> Result<Welcome, Refusal>;
+    async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, begins: bool)
+    -> Result<SourceInfo, Refusal>;
 
     /// Lists the sources that are assigned to this depot.
-    async fn charges(&self) -> Result<Vec<Charge>, Refusal>;
+    async fn charges(&self) -> Result<Vec<Assignment>, Refusal>;
 
     /// Whether the manifest committed at `sequence` has this head. Fails if the coordinator has no snapshot there.
     async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal>;
@@ -252,7 +260,7 @@ pub trait Group: Send + Sync {
 
 /// The coordinator's information about a source, returned when it authorises a request.
 #[derive(Clone, Debug)]
-pub struct Welcome {
+pub struct SourceInfo {
     /// The key that verifies the source's heads.
     pub signer: VerifyingKey,
     /// The key domain that encrypts the source's data.
@@ -270,7 +278,7 @@ pub struct Welcome {
     pub keys: Option<KeyUpdate>,
 }
 
-impl Welcome {
+impl SourceInfo {
     /// All keys that have signed heads of the source.
     fn signers(&self) -> Vec<VerifyingKey> {
         std::iter::once(&self.signer).chain(&self.former_signers).cloned().collect()
@@ -280,10 +288,10 @@ impl Welcome {
 /// Maps each source to its repository.
 pub trait Stores: Send + Sync {
     /// Returns the repository of a source whose domain uses the cipher suite `profile`, and creates it if necessary.
-    fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError>;
+    fn of(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Depot, DepotError>;
 
     /// Returns the repository of a source, if it has one.
-    fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError>;
+    fn find(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Option<Depot>, DepotError>;
 
     /// Deletes the hidden object versions of an erased source for which [`Self::find`] finds no repository.
     fn erase_hidden(&self, _source: SourceId, _domain: DomainId) -> Result<Deletion, BackendError> {
@@ -297,12 +305,12 @@ pub trait Stores: Send + Sync {
 }
 
 impl Stores for Depot {
-    fn of(&self, _: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError> {
+    fn of(&self, _: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Depot, DepotError> {
         let is_ours = domain == self.domain() && profile == self.profile();
         if is_ours { Ok(self.clone()) } else { Err(DepotError::ForeignDomain { found: domain }) }
     }
 
-    fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError> {
+    fn find(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Option<Depot>, DepotError> {
         Stores::of(self, source, domain, profile).map(Some)
     }
 }
@@ -330,7 +338,7 @@ pub struct Limits {
 }
 
 /// The configuration and dependencies of a depot's server.
-pub struct Site {
+pub struct ServerContext {
     /// Limits on incoming data.
     pub limits: Limits,
     /// The depot's total capacity and its usage.
@@ -347,7 +355,7 @@ pub struct Site {
     pub clock: Arc<dyn Clock>,
 }
 
-impl Site {
+impl ServerContext {
     /// Reports a refused request as an incident, unless the error is transient. A lack of space is reported, because
     /// the peer may have caused it.
     async fn report(&self, kind: IncidentKind, peer: &PeerIdentity, source: Option<SourceId>, code: Code) {
@@ -389,7 +397,7 @@ impl Site {
 
 /// Receives uploads and serves readers.
 pub struct Server {
-    site: Arc<Site>,
+    site: Arc<ServerContext>,
     uploads: Mutex<Uploads>,
     lanes: AtomicU64,
     readers: Arc<Semaphore>,
@@ -420,7 +428,7 @@ struct ActiveUpload {
 
 impl Server {
     /// Creates a server, which must be the only writer of the depot's storage.
-    pub fn new(site: Arc<Site>) -> Self {
+    pub fn new(site: Arc<ServerContext>) -> Self {
         Self {
             site,
             uploads: Mutex::new(BTreeMap::new()),
@@ -444,7 +452,7 @@ impl Server {
     }
 
     /// Returns the server's counters since it started.
-    pub fn done(&self) -> Done {
+    pub fn done(&self) -> ServerCounters {
         let live = self.uploads().values().filter(|live| !live.events.is_closed()).count();
         self.counters.read(live)
     }
@@ -463,7 +471,12 @@ impl Server {
 
     /// Returns the event sender of the upload for `opening`: the running upload, or a new one that replaces the
     /// previous.
-    fn upload(&self, agent: PeerIdentity, opening: &Opening, welcome: Welcome) -> Result<mpsc::Sender<UploadMessage>, Refusal> {
+    fn upload(
+        &self,
+        agent: PeerIdentity,
+        opening: &Opening,
+        welcome: SourceInfo,
+    ) -> Result<mpsc::Sender<UploadMessage>, Refusal> {
         let depot = self.site.stores.of(opening.source, welcome.domain, welcome.signer.profile())?;
         // Read before the lock is taken: an object store may take long to answer.
         let has_base = has_manifest(&depot, opening.source, opening.base)?;

@@ -1,14 +1,14 @@
 //! The targets by name.
 
-use strongroom_backup::cache::{LeafEntry, NodeEntry};
-use strongroom_backup::profile::parse_profile;
+use strongroom_backup::snapshot::cache::{LeafEntry, NodeEntry};
+use strongroom_backup::snapshot::profile::parse_profile;
 use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector_files::{parse_pieces, parse_xattrs, put_piece};
 use strongroom_connector_mysql::fuzzing as binlog;
 use strongroom_connector_postgres::{ddl_entries, parse_test_decoding};
 use strongroom_core::blob::{BlobForm, BlobLength, ChunkList};
 use strongroom_core::codec::{Reader, put_bytes};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::frame::{Decompressor, Object, ObjectKind};
 use strongroom_core::id::BlobId;
 use strongroom_core::limits::{FRAME_BYTES_TARGET, FRAME_PLAIN_BYTES_MAX, LEAF_RECORDS_MAX};
@@ -82,7 +82,7 @@ pub const ALL: [(&str, Target); 42] = [
 ];
 
 fn ids() -> IdFunctions {
-    IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]))
+    IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]))
 }
 
 fn schema(keyed: bool) -> ClassSchema {
@@ -122,8 +122,8 @@ fn pack(data: &[u8]) {
     if let Ok(header) = PackHeader::parse(data) {
         assert!(data.starts_with(&header.to_bytes()));
     }
-    let _ = check_root(Profile::Blake3, data);
-    let _ = check_root(Profile::Fips, data);
+    let _ = check_root(CipherSuite::Blake3, data);
+    let _ = check_root(CipherSuite::Fips, data);
 }
 
 fn frame(data: &[u8]) {

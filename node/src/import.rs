@@ -9,15 +9,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_backup::capture::Progress;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::id::PackId;
 use strongroom_core::manifest::{PackRef, Predecessor, UnverifiedManifest};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::bundle::verify::needed_packs;
-use strongroom_operations::observer::Operation;
+use strongroom_operations::installation::observer::Operation;
+use strongroom_operations::protect::bundle::verify::needed_packs;
 use strongroom_repository::Depot;
 use strongroom_repository::backend::BackendError;
 use strongroom_repository::bundle::backend::BundledSource;

@@ -2,15 +2,15 @@
 
 use crate::room::Room;
 use serde::Serialize;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
 use strongroom_core::seal::is_fips_module;
 use strongroom_model::constants::LOCAL;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::sites::require_name;
-use strongroom_operations::keys::{self, FIPS_REMEDY, NO_FIPS_MODULE, jurisdiction};
+use strongroom_operations::govern::keys::{self, FIPS_REMEDY, NO_FIPS_MODULE, jurisdiction};
+use strongroom_operations::installation::coordinator::sites::require_name;
 
 use crate::layout::{self, paths};
 use crate::room::create::NewRoom;
@@ -23,7 +23,7 @@ pub struct RoomDocument {
     pub depot: String,
     pub site: String,
     pub jurisdiction: String,
-    pub profile: Profile,
+    pub profile: CipherSuite,
     /// Whether AWS-LC's FIPS module does the cryptography.
     pub fips_module: bool,
     pub domain: DomainId,
@@ -47,7 +47,7 @@ pub fn create_room(
     client: &Client,
     country: &str,
     depot: Option<&str>,
-    profile: Profile,
+    profile: CipherSuite,
 ) -> Result<RoomDocument, Failure> {
     create_room_at(client, RoomSite::default(), country, depot, profile)
 }
@@ -58,7 +58,7 @@ pub fn create_room_at(
     site: RoomSite<'_>,
     country: &str,
     depot: Option<&str>,
-    profile: Profile,
+    profile: CipherSuite,
 ) -> Result<RoomDocument, Failure> {
     let jurisdiction = jurisdiction(country)?;
     let name = site.name.unwrap_or(LOCAL);
@@ -78,7 +78,7 @@ pub fn create_room_at(
         provider,
     };
     let room = new.create(&path, client)?;
-    if profile == Profile::Fips && !is_fips_module() {
+    if profile == CipherSuite::Fips && !is_fips_module() {
         client.warn(format!("{NO_FIPS_MODULE}. {FIPS_REMEDY}"));
     }
     Ok(document(&room, is_protected))

@@ -4,6 +4,7 @@
 
 mod renewal;
 mod daemon_token;
+mod compat;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
@@ -15,7 +16,7 @@ use strongroom_agent::daemon as agent;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_coordinator::daemon::join::{Joining, join as join_coordinator};
 use strongroom_coordinator::daemon::{self as coordinator, home};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_core::seal::Keyring;
 use strongroom_depot::daemon as depot;
@@ -32,6 +33,8 @@ use crate::invitation::Invitation;
 use crate::layout::joined::{self, HostSettings, JoinedHost};
 use crate::layout::{HostLayout, HostRole};
 use crate::room::daemons::{Addresses, STORE_CAPACITY};
+#[doc(hidden)]
+pub use compat::join;
 
 /// How to join.
 pub struct JoinRequest<'a> {
@@ -64,12 +67,7 @@ pub struct JoinDocument {
     pub issuer: bool,
 }
 
-/// Joins the cluster of a token, in the client's room directory.
-pub fn join(client: &Client, request: &JoinRequest<'_>) -> Result<JoinDocument, Failure> {
-    join_with(client, request, TokenContext::default())
-}
-
-/// The same for a token of either format.
+/// Joins the cluster of a token of either format, in the client's room directory.
 pub fn join_with(
     client: &Client,
     request: &JoinRequest<'_>,
@@ -224,7 +222,7 @@ impl Enrolment<'_> {
         }
         let (name, machine) = (self.invitation.name.clone(), &self.client.machine());
         let keyring = self.invitation.keyring.as_ref().and_then(|json| Keyring::from_json(json.as_bytes()).ok());
-        let is_fips = keyring.is_some_and(|keyring| keyring.profile() == Profile::Fips);
+        let is_fips = keyring.is_some_and(|keyring| keyring.profile() == CipherSuite::Fips);
         let enrolled = match role {
             HostRole::Depot => {
                 let free = || RealDisk::open(path).and_then(|disk| disk.free_space()).attempt(what);

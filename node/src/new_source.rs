@@ -1,15 +1,19 @@
-//! Adds a source together with the settings that its host keeps: thresholds, time zone, login for writing and drill.
+//! Adds or changes a source together with the settings that its host keeps: thresholds, time zone, login for writing and drill.
 
+use strongroom_connector::WriteAccess;
 use strongroom_drill::schedule::{self, DefaultDrill, key_problem};
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::policy::Terms;
-use strongroom_operations::policy::stored::KeyChange;
-use strongroom_operations::source::add::Addition;
-use strongroom_operations::source::thresholds::ThresholdChange;
-use strongroom_operations::source::time_zone::TimeZoneChange;
-use strongroom_operations::source::write_login::{self, WriteLoginChange, WriteLoginUpdate};
-use strongroom_operations::source::{NewSource, Registration};
+use strongroom_operations::govern::policy::Terms;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::stored_policy::KeyChange;
+use strongroom_operations::installation::write_login;
+use strongroom_operations::sources::add::Addition;
+use strongroom_operations::sources::set::{self, SourceChange, SourcePlan, SourceUpdate};
+use strongroom_operations::sources::thresholds::ThresholdChange;
+use strongroom_operations::sources::time_zone::TimeZoneChange;
+use strongroom_operations::sources::write_login_change::{WriteLoginChange, WriteLoginUpdate};
+use strongroom_operations::sources::{NewSource, Registration};
 
 /// The settings of a new source besides its connection.
 #[derive(Default)]
@@ -74,8 +78,43 @@ impl<'a> SourceAddition<'a> {
         let registration = self.addition.apply(client, self.new)?;
         self.drill.as_ref().map(|it| it.save(client)).transpose()?;
         // The plan has warned of a login that does not work.
-        let check = || write_login::verify(client, self.new.name?).ok().flatten();
+        let check = || match write_login::verify(client, self.new.name?) {
+            Ok(WriteAccess::ReadOnly(grants)) => Some(grants),
+            _ => None,
+        };
         Ok((registration, self.addition.is_reachable.then(check).flatten()))
+    }
+}
+
+/// The changes to a source.
+pub struct SourceChanges<'a> {
+    /// Those to its connection, policy and detection.
+    pub update: SourceUpdate<'a>,
+    /// Its new login for writing.
+    pub write: WriteLoginUpdate<'a>,
+    /// The new interval of its default drill.
+    pub drill: Option<&'a str>,
+}
+
+impl SourceChanges<'_> {
+    /// Validates all changes, and applies them if `confirm` returns true.
+    pub fn apply(
+        &self,
+        client: &Client,
+        name: &str,
+        confirm: &dyn Fn(&SourcePlan<'_>) -> Result<bool, Failure>,
+    ) -> Result<SourceChange, Failure> {
+        let drill = self.drill.map(|interval| DrillChange::plan(client, name, interval)).transpose()?;
+        let mut change = if drill.is_some() && self.update.is_empty() && self.write == WriteLoginUpdate::default() {
+            Coordinator::look(client)?.source_rows(Some(name))?;
+            let done = confirm(&SourcePlan { residency: &[], retention: &[] })?;
+            SourceChange { source: name.to_owned(), changes: Vec::new(), residency: None, done, has_connection: false }
+        } else {
+            set::change(client, name, &self.update, self.write, confirm)?
+        };
+        drill.as_ref().filter(|_| change.done).map(|it| it.save(client)).transpose()?;
+        change.changes.extend(drill.as_ref().map(DrillChange::change));
+        Ok(change)
     }
 }
 

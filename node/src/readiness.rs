@@ -11,11 +11,12 @@ use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_notify::routes::Routes;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::keys::listing;
-use strongroom_operations::source::write_login;
-use strongroom_operations::status::model::{Overview, SourceSeen};
-use strongroom_operations::{Client, secret};
+use strongroom_operations::Client;
+use strongroom_operations::govern::keys::listing;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::secret;
+use strongroom_operations::installation::write_login;
+use strongroom_operations::protect::status::model::{Overview, SourceSeen};
 
 use crate::layout::{default_key, paths};
 use crate::room::settings::Settings;
@@ -159,7 +160,7 @@ pub fn has_key_copy(client: &Client) -> bool {
     let Some((root, key)) = own_room(client).zip(key_file(client)) else { return true };
     !is_same_volume(&key, &root)
         || Remembered::read(&root).has_key_copy
-        || listing::list(client, None).is_ok_and(|domains| domains.iter().any(|it| it.keys.len() > 1))
+        || listing::list(client, None).is_ok_and(|domains| domains.iter().any(|it| it.keys.keys.len() > 1))
 }
 
 fn described(client: &Client, (kind, mut sources): Weakness) -> Advice {

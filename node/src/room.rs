@@ -54,7 +54,7 @@ use std::sync::Arc;
 use settings::{Found, Settings};
 use storage::DepotStorage;
 use strongroom_agent_state::folder::AgentFolder;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -63,7 +63,7 @@ use strongroom_depot::embedded::RoomRepositories;
 use strongroom_host::Machine;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::file_lock::FileLock;
+use strongroom_operations::installation::file_lock::FileLock;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::{Disk, RealDisk};
 use strongroom_platform::tls::Role;
@@ -273,7 +273,7 @@ pub fn existing(root: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// A room's disk, host key and algorithms. They can be used while `up` is running.
-pub fn open_host_key(root: &Path) -> Result<(Arc<dyn Disk>, HostKey, Profile), Failure> {
+pub fn open_host_key(root: &Path) -> Result<(Arc<dyn Disk>, HostKey, CipherSuite), Failure> {
     let disk = open_disk(root).attempt(|| format!("can't open the room {}", root.display()))?;
     let profile = Settings::read(disk.as_ref())?.profile();
     let host = HostKey::new(profile, *keys::read_key(disk.as_ref(), layout::paths::HOST_KEY, "this host's key")?);

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use strongroom_host::Home;
-use strongroom_operations::{Client, secret};
+use strongroom_operations::Client;
+use strongroom_operations::installation::secret;
 
 use crate::layout::daemons::RoomDaemons;
 use crate::layout::joined::JoinedHost;

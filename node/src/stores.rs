@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::{Coordinator, depots};
+use strongroom_operations::installation::coordinator::{Coordinator, depots};
 
 use crate::layout::paths;
 use crate::room::rebuild::remove_folder;

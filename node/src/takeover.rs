@@ -10,10 +10,10 @@ pub mod recovery_file;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::govern::retention::forget::resume_after_takeover;
 use strongroom_operations::installation::client::new_run;
-use strongroom_operations::retention::forget::resume_after_takeover;
-use strongroom_operations::schedule::Schedule;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::schedule::Schedule;
 
 use format::{Description, SavedSource};
 use serde::Serialize;
@@ -26,8 +26,10 @@ use strongroom_core::seal::{Authenticity, HostKey, Keyring, OpenKeyring};
 use strongroom_model::constants::LOCAL;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
-use strongroom_operations::coordinator::sites::require_name;
-use strongroom_operations::{Client, keys, secret};
+use strongroom_operations::Client;
+use strongroom_operations::govern::keys;
+use strongroom_operations::installation::coordinator::sites::require_name;
+use strongroom_operations::installation::secret;
 use strongroom_platform::disk::{Disk, durable_write};
 use strongroom_repository::Depot;
 use strongroom_repository::decryptor::Decryptor;
@@ -105,7 +107,7 @@ impl Takeover {
         let root = crate::init::new_room_path(client)?;
         let store = Store::open(request.store)?;
         let (depot, keyring) = open_repository(&store)?;
-        let keys = keys::open_keyring(client, request.key, &keyring)?;
+        let keys = strongroom_operations::installation::keyring::open_keyring(client, request.key, &keyring)?;
         if let Authenticity::Modified(how) = keyring.authenticity(&keys) {
             return Err(Failure::new(
                 Code::KeyringModified,

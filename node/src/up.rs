@@ -6,6 +6,7 @@
 
 mod supervisor;
 mod health;
+mod compat;
 
 use crate::stores::FurtherStore;
 use crate::takeover;
@@ -23,8 +24,8 @@ use strongroom_drill::schedule;
 use strongroom_host::{Home, Machine};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::connection::RENEW_ISSUERS;
-use strongroom_operations::file_lock::{self, FileLock};
+use strongroom_operations::installation::connection::RENEW_ISSUERS;
+use strongroom_operations::installation::file_lock::{self, FileLock};
 use strongroom_platform::disk::RealDisk;
 use supervisor::{Roles, Supervisor, is_out_of_space};
 use tokio::runtime::Runtime;
@@ -35,18 +36,12 @@ use crate::layout::HostRole;
 use crate::layout::daemons::RoomDaemons;
 use crate::layout::joined::JoinedHost;
 use crate::room::{self, Room, locks};
+#[doc(hidden)]
+pub use compat::{run, run_with_health};
 
-/// Runs the host until the process receives a stop signal.
-pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
-    run_with_health(client, options, None)
-}
-
-/// The same, and serves the health and the metrics of all roles at an address.
-pub fn run_with_health(client: &Client, options: &Listen, address: Option<&str>) -> Result<(), Failure> {
-    run_with(client, options, address, || Ok(()), || false)
-}
-
-/// The same, and calls `start_service` once clients find the host `up`. It must not wait for the roles, which start next.
+/// Runs the host until the process receives a stop signal, and serves the health and metrics of all roles at `address`.
+///
+/// Calls `start_service` once clients find the host `up`. It must not wait for the roles, which start next.
 /// After a stop signal, the roles run for as long as the service `is_busy`, or until a second signal.
 pub fn run_with(
     client: &Client,

@@ -1,9 +1,9 @@
 //! Errors in creating or running an agent, with their stable codes.
 
-use strongroom_backup::backup::disk_code;
+use strongroom_backup::snapshot::cache::disk_code;
 use strongroom_core::error::Code;
 use strongroom_host::HostError;
-use strongroom_host::program::Ending;
+use strongroom_host::program::ExitError;
 use strongroom_platform::disk::DiskError;
 
 use crate::folder::FolderError;
@@ -45,7 +45,7 @@ pub enum DaemonError {
     Runtime(#[source] std::io::Error),
 }
 
-impl Ending for DaemonError {
+impl ExitError for DaemonError {
     fn code(&self) -> Code {
         match self {
             Self::Host(error) => error.code(),

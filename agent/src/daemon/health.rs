@@ -13,7 +13,7 @@ use strongroom_host::Transport;
 use strongroom_host::health::{Health, Page, certificate_left, put_certificate, put_clock};
 use tokio::sync::watch;
 
-use super::site::AgentState;
+use super::agent_state::AgentState;
 use metrics::{AgentStatus, Uploading};
 pub(super) use problems::AgentProblems;
 

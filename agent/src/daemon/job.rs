@@ -1,24 +1,27 @@
 //! Runs the backup engine on one source. The daemon and the embedded agent share it.
 
+mod compat;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use strongroom_agent_state::imports::no_database;
-use strongroom_backup::anomaly::{Detection, RestoreWatch};
-use strongroom_backup::backup::{
-    BackupError, BackupJob, BackupOutcome, NewChain, allow_delta_manifests, backup_with_journal, disk_code,
-};
-use strongroom_backup::capture::Progress;
-use strongroom_backup::drift::{ClassDrift, SourceDrift, source_drift};
-use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile, is_masking, with_masking};
-use strongroom_backup::repository::Repository;
-use strongroom_backup::scan::ScanMode;
-use strongroom_backup::upload::Encryption;
+use strongroom_backup::capture::anomaly::{Detection, RestoreWatch};
+use strongroom_backup::capture::backup::{BackupError, BackupJob, BackupOutcome, allow_delta_manifests, backup};
+use strongroom_backup::capture::chain::NewChain;
+use strongroom_backup::capture::drift::{ClassDrift, SourceDrift, source_drift};
+use strongroom_backup::capture::profiled_source::ProfiledSource;
+use strongroom_backup::capture::repository::Repository;
+use strongroom_backup::capture::scan::ScanMode;
+use strongroom_backup::capture::upload::Encryption;
+use strongroom_backup::snapshot::cache::disk_code;
+use strongroom_backup::snapshot::profile::{ProfileError, choose_profile, is_masking, with_masking};
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_connector::log::TransactionLog;
 use strongroom_connector::source::{Finding, Source, SourceError};
 use strongroom_connector::{ConnectOptions, Registry};
-use strongroom_core::contract::{Contract, FULL_EVERY_DAYS_DEFAULT};
+use strongroom_core::contract::{BackupPolicy, FULL_EVERY_DAYS_DEFAULT};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -33,7 +36,7 @@ use super::Settings;
 use super::continuous::{Control, SnapshotJournal};
 use super::import::{DumpClock, DumpSource};
 use crate::folder::{AgentFolder, FolderError};
-use crate::hooks::{Around, FrozenSource, HookError};
+use crate::hooks::{FrozenSource, HookError, SnapshotHooks};
 use crate::registered::{RegisteredSource, SourceDescription};
 use crate::report::Failed;
 use crate::sets::{Participation, SetBarrier};
@@ -115,7 +118,7 @@ pub struct JobOptions<'a> {
     /// The destination of the packs and the manifest.
     pub repository: &'a dyn Repository,
     /// The backup policy. A comparison stores nothing, and needs none.
-    pub policy: Option<&'a Contract>,
+    pub policy: Option<&'a BackupPolicy>,
     /// A profile instead of the source's own.
     pub profile: Option<&'a str>,
     /// Tags in addition to those of the policy.
@@ -140,29 +143,9 @@ impl JobContext {
     /// Takes a snapshot between the source's hooks. It blocks, possibly for hours.
     ///
     /// Freeze markers are written to `markers`. `on_findings` is called before the first row is read.
-    pub fn take(
-        &self,
-        options: &JobOptions<'_>,
-        markers: &Arc<dyn Disk>,
-        on_findings: &dyn Fn(&[Finding]),
-    ) -> Result<BackupOutcome, JobError> {
-        self.take_with(options, &ComparisonContext::default(), ScanMode::Auto, markers, on_findings)
-    }
-
-    /// Like [`Self::take`], with the coordinator's record of the source's findings and restores.
-    pub fn take_with(
-        &self,
-        options: &JobOptions<'_>,
-        known: &ComparisonContext,
-        scan: ScanMode,
-        markers: &Arc<dyn Disk>,
-        on_findings: &dyn Fn(&[Finding]),
-    ) -> Result<BackupOutcome, JobError> {
-        self.take_controlled(options, known, scan, markers, on_findings, None)
-    }
-
-    /// Like [`Self::take_with`], synchronised with the source's follower.
-    pub(super) fn take_controlled(
+    /// `known` is the coordinator's record of the source's findings and restores. `control` synchronises the snapshot
+    /// with the follower of the source's transaction log.
+    pub(super) fn take_snapshot(
         &self,
         options: &JobOptions<'_>,
         known: &ComparisonContext,
@@ -180,7 +163,7 @@ impl JobContext {
         let RegisteredSource { name, facts, .. } = options.source;
         let (detection, warning) = self.detection(name, known);
         let hooks = self.settings.hooks_of(name);
-        let around = Around::new(hooks.clone(), facts.id, name.clone(), Arc::clone(markers));
+        let around = SnapshotHooks::new(hooks.clone(), facts.id, name.clone(), Arc::clone(markers));
         let began = around.begin();
         // A member that has already failed joins too, so that the others need not wait for it.
         let member = options.set.map(|barrier| Participation::join(barrier, &hooks));
@@ -192,7 +175,7 @@ impl JobContext {
                 if let Some(is_allowed) = known.allows_delta_manifests {
                     allow_delta_manifests(job, is_allowed)?;
                 }
-                backup_with_journal(job, &detection, scan, journal.as_ref().map(|it| it as _), on_findings)
+                backup(job, &detection, scan, journal.as_ref().map(|it| it as _), on_findings)
             })
         });
         drop((member, journal));
@@ -218,7 +201,7 @@ impl JobContext {
             if let Some(is_allowed) = known.allows_delta_manifests {
                 allow_delta_manifests(job, is_allowed)?;
             }
-            backup_with_journal(job, &detection, ScanMode::Auto, None, &|_| {}).map(|(outcome, _)| outcome)
+            backup(job, &detection, ScanMode::Auto, None, &|_| {}).map(|(outcome, _)| outcome)
         })
     }
 
@@ -322,10 +305,15 @@ impl JobContext {
     }
 
     /// The scope to which the encryption of a source's packs is bound.
-    pub(super) fn scope(&self, keyring: &Keyring, policy: Option<&Contract>) -> Scope {
+    pub(super) fn scope(&self, keyring: &Keyring, policy: Option<&BackupPolicy>) -> Scope {
         let places: Vec<String> =
             policy.iter().flat_map(|policy| &policy.jurisdictions).map(ToString::to_string).collect();
-        Scope::new(self.folder.profile(), keyring.domain(), policy.map_or("", Contract::environment), &places.join(" "))
+        Scope::new(
+            self.folder.profile(),
+            keyring.domain(),
+            policy.map_or("", BackupPolicy::environment),
+            &places.join(" "),
+        )
     }
 
     /// Assembles the engine's job, and runs `work` on it.
@@ -361,7 +349,7 @@ impl JobContext {
             tags: &policy.map(|policy| policy.tags_with(options.tags)).unwrap_or_default(),
             new_chain: match policy {
                 _ if options.is_full => NewChain::Now,
-                policy => NewChain::AfterDays(policy.map_or(FULL_EVERY_DAYS_DEFAULT, Contract::chain_days)),
+                policy => NewChain::AfterDays(policy.map_or(FULL_EVERY_DAYS_DEFAULT, BackupPolicy::chain_days)),
             },
             progress: options.progress,
         })?)

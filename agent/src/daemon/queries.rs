@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use strongroom_backup::backup::{log_readiness, masked_refusal};
-use strongroom_backup::cache::recent::Recent;
-use strongroom_backup::capture::SpillArea;
-use strongroom_backup::checkpoint::CheckpointStore;
-use strongroom_backup::inspection::InspectionReport;
-use strongroom_backup::integrity::{CheckJob, ProductRules, check_cut};
-use strongroom_backup::profile::is_masking;
-use strongroom_backup::source_test::check_reads;
+use strongroom_backup::capture::backup::{log_readiness, masked_refusal};
+use strongroom_backup::capture::checkpoint::CheckpointStore;
+use strongroom_backup::capture::inspection::InspectionReport;
+use strongroom_backup::capture::source_test::check_reads;
+use strongroom_backup::snapshot::cache::recent::Recent;
+use strongroom_backup::snapshot::integrity::{CheckJob, ProductRules, check_cut};
+use strongroom_backup::snapshot::profile::is_masking;
+use strongroom_backup::snapshot::spill::SpillArea;
 use strongroom_connector::log::Readiness;
 use strongroom_connector::source::{CaptureOptions, Source as _};
 use strongroom_core::digest::IdFunctions;
@@ -22,9 +22,9 @@ use strongroom_core::manifest::UnverifiedManifest;
 use strongroom_platform::clock::pause;
 use strongroom_proto::common::v1::JobKind;
 
+use super::agent_state::AgentState;
 use super::job::{JobError, JobOptions};
 use super::requests::{Job, Report};
-use super::site::AgentState;
 use crate::folder::AgentFolder;
 use crate::report::Failed;
 
@@ -44,8 +44,11 @@ pub(super) async fn run(agent: Arc<AgentState>, job: Arc<Job>) {
         return job.finish(&agent, refreshed.and_then(|()| Report::new(&(), &(), 0)));
     }
     // The other jobs take the source's lock, because they use its cache directory as a backup does.
-    let _source_lock =
-        if matches!(kind, JobKind::Inspect | JobKind::Continuous) { None } else { Some(agent.source_lock(job.source).await) };
+    let _source_lock = if matches!(kind, JobKind::Inspect | JobKind::Continuous) {
+        None
+    } else {
+        Some(agent.source_lock(job.source).await)
+    };
     if kind == JobKind::Release {
         agent.release(job.source).await;
         return job.finish(&agent, Report::new(&(), &(), 0));

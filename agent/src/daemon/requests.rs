@@ -10,16 +10,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::Serialize;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::profile::is_profile_path;
+use strongroom_backup::snapshot::profile::is_profile_path;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RunId, SourceId};
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_proto::common::v1::{JobKind, JobRequest, JobResult, JobState, JobStep};
 use tokio::sync::watch;
 
+use super::agent_state::AgentState;
 use super::queries;
-use super::site::AgentState;
 use crate::history::{self, RunRecord};
 use crate::orders::JobHandler;
 use crate::report::{Failed, encrypt};

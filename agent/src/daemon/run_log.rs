@@ -1,11 +1,11 @@
 //! Logs the start and the end of each run, and adds it to the source's history.
 
-use strongroom_backup::backup::BackupOutcome;
+use strongroom_backup::capture::backup::BackupOutcome;
 use strongroom_core::id::{RunId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_host::program::BACKUP_TARGET;
 
-use super::site::AgentState;
+use super::agent_state::AgentState;
 use crate::history::{self, RunRecord};
 use crate::report::Failed;
 

@@ -12,10 +12,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use strongroom_connector::source::Severity;
 
-use strongroom_backup::backup::BackupOutcome;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::scan::ScanMode;
-use strongroom_core::contract::{Contract, Period};
+use strongroom_backup::capture::backup::BackupOutcome;
+use strongroom_backup::capture::scan::ScanMode;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_core::contract::{BackupPolicy, Period};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::StartRun;
@@ -24,15 +24,15 @@ use strongroom_retention::suspects::ComparisonContext;
 use tokio::sync::watch;
 use tracing::{Instrument as _, Span};
 
+use super::agent_state::AgentState;
 use super::job::{JobError, JobOptions};
 use super::run_log::RunLog;
-use super::site::AgentState;
-use crate::courier::Standing;
+use crate::cached_policies::CachedPolicies;
 use crate::group::{BaseState, find_source};
 use crate::orders::{RunCause, RunEnd, RunHandle, RunOrder, Runner};
-use crate::promises::Promises;
 use crate::sets::ClusterBarrier;
-use crate::spool::{RunUnderWay, SourceSpool};
+use crate::spool::{ActiveRun, SourceSpool};
+use crate::uploader::UploadStatus;
 
 /// Interval between progress reports and checks for cancellation.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
@@ -162,7 +162,7 @@ pub(super) async fn run_offline(agent: &Arc<AgentState>, start: &StartRun) {
     let (source, _source_lock) = (start.source, agent.source_lock(start.source).await);
     let Some(contract) = agent.policy_cache().contract(source).cloned() else { return };
     let log = RunLog::start(agent, source, None);
-    let taken = snapshot(agent, source, &contract, Promises::named(start), None).await;
+    let taken = snapshot(agent, source, &contract, CachedPolicies::named(start), None).await;
     log.finish(taken.as_ref().map(|(outcome, _)| outcome));
 }
 
@@ -182,10 +182,10 @@ pub(super) async fn close_gap_offline(agent: Arc<AgentState>, source: SourceId) 
 async fn snapshot(
     agent: &Arc<AgentState>,
     source: SourceId,
-    contract: &Contract,
+    contract: &BackupPolicy,
     named: (Period, u32),
     order: Option<OrderedRun<'_>>,
-) -> Result<(BackupOutcome, watch::Receiver<Standing>), Failed> {
+) -> Result<(BackupOutcome, watch::Receiver<UploadStatus>), Failed> {
     agent.record_run(|promises, now| promises.began(source, named, now));
     let cut = agent.machine().clock.wall();
     let taken = spooled(agent, source, contract, order).await;
@@ -197,12 +197,12 @@ async fn snapshot(
 async fn spooled(
     agent: &Arc<AgentState>,
     source: SourceId,
-    contract: &Contract,
+    contract: &BackupPolicy,
     order: Option<OrderedRun<'_>>,
-) -> Result<(BackupOutcome, watch::Receiver<Standing>), Failed> {
+) -> Result<(BackupOutcome, watch::Receiver<UploadStatus>), Failed> {
     let spool = agent.spool_of(source).map_err(|error| failed(&error))?;
     let standing = agent.ensure_uploader(&spool).map_err(|error| failed(&error))?;
-    spool.set_run(Some(RunUnderWay { run: order.map(|it| it.order.run) }));
+    spool.set_run(Some(ActiveRun { run: order.map(|it| it.order.run) }));
     let outcome = capture(agent, &spool, contract.clone(), order).await;
     spool.set_run(None);
     let outcome = outcome.map_err(|error| {
@@ -215,7 +215,7 @@ async fn spooled(
 }
 
 /// A source's current backup policy, or the cached one if the coordinator is unreachable.
-async fn contract(agent: &AgentState, source: SourceId) -> Result<Contract, Failed> {
+async fn contract(agent: &AgentState, source: SourceId) -> Result<BackupPolicy, Failed> {
     match find_source(agent.members(), source).await {
         Ok(known) => {
             let found = known.map(|it| it.contract);
@@ -227,7 +227,7 @@ async fn contract(agent: &AgentState, source: SourceId) -> Result<Contract, Fail
 
 /// The inputs of a run that come from the coordinator.
 struct RunInputs {
-    policy: Contract,
+    policy: BackupPolicy,
     known: ComparisonContext,
 }
 
@@ -241,7 +241,7 @@ async fn comparison_context(agent: &AgentState, source: SourceId) -> Option<Comp
 async fn capture(
     agent: &Arc<AgentState>,
     spool: &SourceSpool,
-    contract: Contract,
+    contract: BackupPolicy,
     order: Option<OrderedRun<'_>>,
 ) -> Result<BackupOutcome, JobError> {
     let (handle, job) = (order.map(|it| it.handle), order.and_then(|it| it.job).cloned());
@@ -272,7 +272,11 @@ async fn capture(
 }
 
 /// The barrier of a run that captures a recovery set, either on schedule or for `backup --set`.
-fn set_barrier(agent: &AgentState, policy: &Contract, OrderedRun { order, job, .. }: OrderedRun<'_>) -> Option<ClusterBarrier> {
+fn set_barrier(
+    agent: &AgentState,
+    policy: &BackupPolicy,
+    OrderedRun { order, job, .. }: OrderedRun<'_>,
+) -> Option<ClusterBarrier> {
     let is_scheduled = matches!(order.cause, RunCause::Schedule | RunCause::Retry);
     let set = policy.set.as_ref().filter(|_| is_scheduled || job.is_some_and(|job| job.request.with_set))?;
     let (members, runtime) = (Arc::clone(agent.members()), tokio::runtime::Handle::current());
@@ -303,7 +307,7 @@ fn take(
             set: barrier.map(|barrier| barrier as _),
         };
         let scan = if request.is_some_and(|job| job.request.is_full_scan) { ScanMode::Full } else { ScanMode::Auto };
-        context.take_controlled(
+        context.take_snapshot(
             &options,
             &context.with_own_restores(&source, known.clone()),
             scan,
@@ -318,13 +322,13 @@ fn take(
 
 /// Waits until a snapshot is committed and a depot has stored all of it. Returns `false` if the upload stalls or the
 /// run is cancelled.
-async fn is_committed(standing: &mut watch::Receiver<Standing>, sequence: u64, handle: &RunHandle) -> bool {
+async fn is_committed(standing: &mut watch::Receiver<UploadStatus>, sequence: u64, handle: &RunHandle) -> bool {
     let (mut stop, mut timeouts, mut reached, mut was_refused) = (handle.stop(), 0, None, false);
     let mut deadline = Box::pin(pause(COMMIT_TIMEOUT));
     loop {
         let (moved, has_error, is_refused) = {
             let status = standing.borrow_and_update();
-            let Standing { committed, kept, packs_kept, ref trouble, .. } = *status;
+            let UploadStatus { committed, kept, packs_kept, ref trouble, .. } = *status;
             if committed.min(kept) >= sequence {
                 return true;
             }
@@ -355,6 +359,6 @@ async fn is_committed(standing: &mut watch::Receiver<Standing>, sequence: u64, h
 }
 
 pub(super) fn failed(error: &super::DaemonError) -> Failed {
-    use strongroom_host::program::Ending as _;
+    use strongroom_host::program::ExitError as _;
     Failed::of(error.code(), error)
 }

@@ -13,7 +13,7 @@ use strongroom_platform::clock::pause;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use super::site::AgentState;
+use super::agent_state::AgentState;
 use crate::folder::FolderError;
 use crate::group::sync_sources;
 
@@ -78,7 +78,8 @@ fn local_sources(agent: &AgentState, only: Option<SourceId>) -> Result<LocalSour
     let sources = only.map_or_else(|| agent.folder().sources_with_files(), |source| Ok([source].into()))?;
     let epochs = sources.iter().map(|source| (*source, agent.folder().epoch_of(*source))).collect();
     // Checked after the epochs: a backup that starts later reads the same keyring or a newer one.
-    let busy = sources.into_iter().filter(|source| only.is_none() && agent.try_source_lock(*source).is_none()).collect();
+    let busy =
+        sources.into_iter().filter(|source| only.is_none() && agent.try_source_lock(*source).is_none()).collect();
     Ok(LocalSources { epochs, busy, erased: BTreeSet::new(), takes_erasures: only.is_none() })
 }
 

@@ -19,7 +19,7 @@ use strongroom_core::id::SourceId;
 use strongroom_host::chain_of;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
-use super::{Around, HookError, program};
+use super::{HookError, SnapshotHooks, program};
 
 /// The directory of the freeze markers.
 const MARKER_DIR: &str = "frozen";
@@ -75,9 +75,12 @@ pub fn thaw_what_is_left(disk: &Arc<dyn Disk>) -> Result<(), DiskError> {
             );
             continue;
         };
-        tracing::warn!(%source, "the application was left frozen and has now been thawed");
+        tracing::warn!(%source, "the application was left frozen; thawing it");
         let disk = Arc::clone(disk);
-        drop(std::thread::Builder::new().name("thaw".into()).spawn(move || marker.thaw_with_retries(&disk, source)));
+        let thaw = move || marker.thaw_with_retries(&disk, source);
+        if let Err(error) = std::thread::Builder::new().name("thaw".into()).spawn(thaw) {
+            tracing::error!(%source, %error, until_restart = true, "failed to start the thaw: thaw the application manually");
+        }
     }
     Ok(())
 }
@@ -91,7 +94,7 @@ struct FreezeGuard {
 }
 
 impl FreezeGuard {
-    fn begin(around: &Around) -> Result<Self, HookError> {
+    fn begin(around: &SnapshotHooks) -> Result<Self, HookError> {
         let hooks = &around.hooks;
         let told = String::from_utf8_lossy(&around.input_json("thaw", None, None)).into_owned();
         let marker = FreezeMarker { thaw: hooks.thaw.clone(), told, timeout_s: hooks.timeout_s };
@@ -135,17 +138,17 @@ impl Drop for FreezeGuard {
 /// A source whose application is frozen while a consistent view is opened.
 pub struct FrozenSource<'a> {
     inner: &'a dyn Source,
-    around: &'a Around,
+    around: &'a SnapshotHooks,
 }
 
 impl<'a> FrozenSource<'a> {
     /// Wraps a source with its freeze and thaw hooks, if it has any.
-    pub const fn new(inner: &'a dyn Source, around: &'a Around) -> Self {
+    pub const fn new(inner: &'a dyn Source, around: &'a SnapshotHooks) -> Self {
         Self { inner, around }
     }
 }
 
-fn refused(around: &Around, error: HookError) -> SourceError {
+fn refused(around: &SnapshotHooks, error: HookError) -> SourceError {
     let message = "failed to freeze its application".to_owned();
     SourceError::Engine { code: Code::HookFailed, subject: around.name.clone(), message, source: Some(Box::new(error)) }
 }

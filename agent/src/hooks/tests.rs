@@ -20,9 +20,9 @@ fn logged_words(folder: &Path) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-fn around(folder: &Path, hooks: Hooks) -> Around {
+fn around(folder: &Path, hooks: Hooks) -> SnapshotHooks {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(folder).unwrap());
-    Around::new(hooks, SourceId([3; 16]), "cmdb".into(), disk)
+    SnapshotHooks::new(hooks, SourceId([3; 16]), "cmdb".into(), disk)
 }
 
 /// A source that fails to open, and records whether its application was frozen at that time.
@@ -76,7 +76,8 @@ fn hook_failure_and_timeout_are_reported() {
 fn application_is_thawed_after_a_failed_open_or_a_crash() {
     let folder = tempfile::tempdir().unwrap();
     let at = folder.path();
-    let hooks = Hooks { freeze: logging_command(at, "freeze", ""), thaw: logging_command(at, "thaw", ""), ..Hooks::default() };
+    let hooks =
+        Hooks { freeze: logging_command(at, "freeze", ""), thaw: logging_command(at, "thaw", ""), ..Hooks::default() };
     let around = around(at, hooks);
     let broken = Broken { folder: at, was_frozen: AtomicBool::new(false) };
     assert!(FrozenSource::new(&broken, &around).open(&CaptureOptions::default()).is_err());

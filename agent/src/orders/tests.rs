@@ -29,18 +29,22 @@ const LOST: RunEnd = RunEnd::Failed(74);
 
 #[test]
 fn run_starts_once_despite_duplicate_orders() {
-    let mut book = Book::default();
+    let mut book = RunTable::default();
     book.connected();
-    assert_eq!(book.heard(Said::Start(order(1))), [Effect::Keep, Effect::Begin(order(1))]);
-    assert_eq!(book.heard(Said::Start(order(1))), []);
+    assert_eq!(book.heard(LeaderMessage::Start(order(1))), [Effect::Keep, Effect::Begin(order(1))]);
+    assert_eq!(book.heard(LeaderMessage::Start(order(1))), []);
     let end = RunEnd::Snapshot(SnapshotId([9; 16]));
     assert_eq!(book.ended(run(1), end), [Effect::Keep, Effect::Ended(run(1), end)]);
-    assert_eq!(book.heard(Said::Start(order(1))), [Effect::Ended(run(1), end)], "it is over, and was not noted");
-    assert_eq!(book.heard(Said::EndNoted(run(1))), [Effect::Keep]);
-    assert_eq!(book, Book::default().after_connecting());
+    assert_eq!(
+        book.heard(LeaderMessage::Start(order(1))),
+        [Effect::Ended(run(1), end)],
+        "it is over, and was not noted"
+    );
+    assert_eq!(book.heard(LeaderMessage::EndNoted(run(1))), [Effect::Keep]);
+    assert_eq!(book, RunTable::default().after_connecting());
 }
 
-impl Book {
+impl RunTable {
     fn after_connecting(mut self) -> Self {
         self.connected();
         self
@@ -49,9 +53,9 @@ impl Book {
 
 #[test]
 fn result_is_sent_on_every_stream_until_acknowledged() {
-    let mut book = Book::default();
+    let mut book = RunTable::default();
     book.connected();
-    book.heard(Said::Start(order(1)));
+    book.heard(LeaderMessage::Start(order(1)));
     book.disconnected();
     assert_eq!(book.ended(run(1), LOST), [Effect::Keep]);
     let said = [Effect::Hello(vec![run(1)]), Effect::Ended(run(1), LOST)];
@@ -61,97 +65,104 @@ fn result_is_sent_on_every_stream_until_acknowledged() {
 
 #[test]
 fn cancelled_run_ends_as_cancelled_unless_it_succeeded() {
-    let mut book = Book::default().after_connecting();
+    let mut book = RunTable::default().after_connecting();
     for number in [1, 2] {
-        book.heard(Said::Start(order(number)));
-        assert_eq!(book.heard(Said::CallOff(run(number))), [Effect::Stop(run(number))]);
-        assert_eq!(book.heard(Said::CallOff(run(number))), []);
+        book.heard(LeaderMessage::Start(order(number)));
+        assert_eq!(book.heard(LeaderMessage::CallOff(run(number))), [Effect::Stop(run(number))]);
+        assert_eq!(book.heard(LeaderMessage::CallOff(run(number))), []);
     }
     let done = RunEnd::Snapshot(SnapshotId([9; 16]));
     assert_eq!(book.ended(run(1), RunEnd::Failed(30)).last(), Some(&Effect::Ended(run(1), RunEnd::CalledOff)));
     assert_eq!(book.ended(run(2), done).last(), Some(&Effect::Ended(run(2), done)));
-    assert_eq!(book.heard(Said::CallOff(run(3))), [Effect::Ended(run(3), RunEnd::CalledOff)], "nobody has it");
+    assert_eq!(book.heard(LeaderMessage::CallOff(run(3))), [Effect::Ended(run(3), RunEnd::CalledOff)], "nobody has it");
 }
 
 #[test]
 fn a_newer_run_of_a_source_begins_when_the_older_one_has_ended() {
-    let mut book = Book::default().after_connecting();
-    book.heard(Said::Start(order_of(1, 7)));
-    assert_eq!(book.heard(Said::Start(order_of(3, 7))), [Effect::Keep, Effect::Stop(run(1))]);
+    let mut book = RunTable::default().after_connecting();
+    book.heard(LeaderMessage::Start(order_of(1, 7)));
+    assert_eq!(book.heard(LeaderMessage::Start(order_of(3, 7))), [Effect::Keep, Effect::Stop(run(1))]);
     assert!(book.is_at_work(&run(1)) && !book.is_at_work(&run(3)));
-    assert_eq!(book.heard(Said::Start(order_of(3, 7))), [], "it waits");
-    assert_eq!(book.heard(Said::Start(order_of(8, 8))), [Effect::Keep, Effect::Begin(order_of(8, 8))], "of another");
+    assert_eq!(book.heard(LeaderMessage::Start(order_of(3, 7))), [], "it waits");
+    assert_eq!(
+        book.heard(LeaderMessage::Start(order_of(8, 8))),
+        [Effect::Keep, Effect::Begin(order_of(8, 8))],
+        "of another"
+    );
     let ended = Effect::Ended(run(1), RunEnd::CalledOff);
     assert_eq!(book.ended(run(1), RunEnd::Failed(30)), [Effect::Keep, ended, Effect::Begin(order_of(3, 7))]);
 }
 
 #[test]
 fn order_older_than_the_active_run_is_rejected() {
-    let mut book = Book::default().after_connecting();
-    book.heard(Said::Start(order_of(3, 7)));
-    assert_eq!(book.heard(Said::Start(order_of(1, 7))), [Effect::Ended(run(1), RunEnd::CalledOff)]);
+    let mut book = RunTable::default().after_connecting();
+    book.heard(LeaderMessage::Start(order_of(3, 7)));
+    assert_eq!(book.heard(LeaderMessage::Start(order_of(1, 7))), [Effect::Ended(run(1), RunEnd::CalledOff)]);
     assert!(book.is_at_work(&run(3)));
 }
 
 #[test]
 fn newer_waiting_run_replaces_the_older_one() {
-    let mut book = Book::default().after_connecting();
+    let mut book = RunTable::default().after_connecting();
     for number in [1, 2] {
-        book.heard(Said::Start(order_of(number, 7)));
+        book.heard(LeaderMessage::Start(order_of(number, 7)));
     }
-    assert_eq!(book.heard(Said::Start(order_of(3, 7))), [Effect::Keep, Effect::Ended(run(2), RunEnd::CalledOff)]);
-    book.heard(Said::CallOff(run(3)));
+    assert_eq!(
+        book.heard(LeaderMessage::Start(order_of(3, 7))),
+        [Effect::Keep, Effect::Ended(run(2), RunEnd::CalledOff)]
+    );
+    book.heard(LeaderMessage::CallOff(run(3)));
     assert_eq!(book.ended(run(1), LOST).last(), Some(&Effect::Ended(run(1), RunEnd::CalledOff)), "nobody waits");
 }
 
 #[test]
 fn waiting_run_starts_while_disconnected() {
-    let mut book = Book::default().after_connecting();
-    book.heard(Said::Start(order_of(1, 7)));
-    book.heard(Said::Start(order_of(2, 7)));
+    let mut book = RunTable::default().after_connecting();
+    book.heard(LeaderMessage::Start(order_of(1, 7)));
+    book.heard(LeaderMessage::Start(order_of(2, 7)));
     book.disconnected();
     assert_eq!(book.ended(run(1), LOST), [Effect::Keep, Effect::Begin(order_of(2, 7))]);
 }
 
 #[test]
 fn rejected_result_is_resent_as_a_failure_or_forgotten() {
-    let mut book = Book::default().after_connecting();
+    let mut book = RunTable::default().after_connecting();
     let failed = RunEnd::Failed(71);
-    book.heard(Said::Start(order(1)));
+    book.heard(LeaderMessage::Start(order(1)));
     book.ended(run(1), RunEnd::Snapshot(SnapshotId([9; 16])));
-    let refused = Said::EndRefused { run: run(1), is_over: false };
+    let refused = LeaderMessage::EndRefused { run: run(1), is_over: false };
     assert_eq!(book.heard(refused), [Effect::Keep, Effect::Ended(run(1), failed)]);
     assert_eq!(book.heard(refused), [], "it is said again on the next stream, and not at once");
     assert_eq!(book.connected(), [Effect::Hello(vec![run(1)]), Effect::Ended(run(1), failed)]);
-    assert_eq!(book.heard(Said::EndRefused { run: run(1), is_over: true }), [Effect::Keep]);
-    assert_eq!(book, Book::default().after_connecting());
-    book.heard(Said::Start(order(2)));
-    assert_eq!(book.heard(Said::EndRefused { run: run(2), is_over: true }), [], "it has not ended");
+    assert_eq!(book.heard(LeaderMessage::EndRefused { run: run(1), is_over: true }), [Effect::Keep]);
+    assert_eq!(book, RunTable::default().after_connecting());
+    book.heard(LeaderMessage::Start(order(2)));
+    assert_eq!(book.heard(LeaderMessage::EndRefused { run: run(2), is_over: true }), [], "it has not ended");
 }
 
 #[test]
 fn orders_beyond_the_run_limit_are_refused() {
-    let mut book = Book::default().after_connecting();
+    let mut book = RunTable::default().after_connecting();
     let many = |number: usize| {
         let mut id = [0; 16];
         id[..8].copy_from_slice(&(number as u64).to_be_bytes());
         RunOrder { run: RunId(id), source: SourceId(id), ..order(1) }
     };
     for number in 0..RUNS_MAX {
-        book.heard(Said::Start(many(number)));
+        book.heard(LeaderMessage::Start(many(number)));
     }
-    let refused = book.heard(Said::Start(many(RUNS_MAX)));
+    let refused = book.heard(LeaderMessage::Start(many(RUNS_MAX)));
     assert_eq!(refused, [Effect::Ended(many(RUNS_MAX).run, RunEnd::Failed(12))]);
 }
 
 #[test]
 fn restarted_process_reports_unfinished_runs_as_lost() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    let (memory, mut book) = Memory::open(Arc::clone(&disk), "orders").unwrap();
+    let (memory, mut book) = RunStore::open(Arc::clone(&disk), "orders").unwrap();
     assert_eq!(memory.boot(), 1);
-    book.heard(Said::Start(order(1)));
+    book.heard(LeaderMessage::Start(order(1)));
     memory.keep(&book).unwrap();
-    let (memory, mut book) = Memory::open(disk, "orders").unwrap();
+    let (memory, mut book) = RunStore::open(disk, "orders").unwrap();
     assert_eq!(memory.boot(), 2);
     assert_eq!(book.connected(), [Effect::Hello(vec![run(1)]), Effect::Ended(run(1), LOST)]);
 }
@@ -162,7 +173,7 @@ fn invalid_orders_file_is_an_error() {
     for (bytes, why) in files {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
         strongroom_platform::disk::durable_write(&disk, "orders", bytes.as_bytes()).unwrap();
-        let refused = Memory::open(disk, "orders").err().unwrap();
+        let refused = RunStore::open(disk, "orders").err().unwrap();
         let is_version = matches!(refused, OrdersError::UnknownVersion { found: 2 });
         assert_eq!(is_version, why == "version", "{refused}");
     }
@@ -198,7 +209,7 @@ proptest! {
     fn no_run_starts_twice_and_no_result_is_lost(steps in steps()) {
         let disk = SimDisk::from_seed(3);
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-        let (mut memory, mut book) = Memory::open(Arc::clone(&shared), "orders").unwrap();
+        let (mut memory, mut book) = RunStore::open(Arc::clone(&shared), "orders").unwrap();
         let mut begun: BTreeMap<RunId, u32> = BTreeMap::new();
         let mut noted: Vec<RunId> = Vec::new();
         for step in steps {
@@ -206,13 +217,13 @@ proptest! {
                 // A leader never orders a run again after acknowledging its result.
                 Step::Order(number) if noted.contains(&run(number)) => Vec::new(),
                 // Odd-numbered runs belong to one source, even-numbered runs to another.
-                Step::Order(number) => book.heard(Said::Start(order_of(number, number % 2))),
-                Step::CallOff(number) => book.heard(Said::CallOff(run(number))),
+                Step::Order(number) => book.heard(LeaderMessage::Start(order_of(number, number % 2))),
+                Step::CallOff(number) => book.heard(LeaderMessage::CallOff(run(number))),
                 Step::End(number) => book.ended(run(number), RunEnd::Failed(30)),
                 Step::Acknowledge(number) => {
                     let is_over = begun.contains_key(&run(number)) && !book.is_at_work(&run(number));
                     noted.extend(is_over.then(|| run(number)));
-                    if is_over { book.heard(Said::EndNoted(run(number))) } else { Vec::new() }
+                    if is_over { book.heard(LeaderMessage::EndNoted(run(number))) } else { Vec::new() }
                 }
                 Step::Connect => book.connected(),
                 Step::Disconnect => {
@@ -221,7 +232,7 @@ proptest! {
                 }
                 Step::Crash => {
                     disk.crash();
-                    (memory, book) = Memory::open(Arc::clone(&shared), "orders").unwrap();
+                    (memory, book) = RunStore::open(Arc::clone(&shared), "orders").unwrap();
                     Vec::new()
                 }
             };

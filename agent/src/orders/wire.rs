@@ -14,7 +14,7 @@ use strongroom_proto::agents::v1::{JobAnswer, JobCall};
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::common::v1::{JobState, SourceReport};
 
-use super::book::{RunCause, RunEnd, RunOrder, Said};
+use super::run_table::{LeaderMessage, RunCause, RunEnd, RunOrder};
 
 /// A decoded message from the leader.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,7 +22,7 @@ pub(super) enum Incoming {
     /// The leader has accepted this agent, and requests heartbeats at this interval, in milliseconds.
     Welcome(u32),
     /// A message for the run state machine.
-    Said(Said),
+    Said(LeaderMessage),
     /// An operator's request.
     Job(JobCall),
     /// The member is ending the stream.
@@ -38,9 +38,9 @@ pub(super) fn read(message: Option<FromLeader>) -> Result<Incoming, InvalidMessa
     let run = |bytes: &[u8]| bytes.try_into().map(RunId).map_err(|_| InvalidMessage);
     Ok(match message.ok_or(InvalidMessage)? {
         FromLeader::Welcome(welcome) => Incoming::Welcome(welcome.alive_every_ms),
-        FromLeader::Start(start) => Incoming::Said(Said::Start(order(&start)?)),
-        FromLeader::CallOff(it) => Incoming::Said(Said::CallOff(run(&it.run)?)),
-        FromLeader::EndNoted(it) => Incoming::Said(Said::EndNoted(run(&it.run)?)),
+        FromLeader::Start(start) => Incoming::Said(LeaderMessage::Start(order(&start)?)),
+        FromLeader::CallOff(it) => Incoming::Said(LeaderMessage::CallOff(run(&it.run)?)),
+        FromLeader::EndNoted(it) => Incoming::Said(LeaderMessage::EndNoted(run(&it.run)?)),
         FromLeader::EndRefused(it) => {
             tracing::warn!(
                 run = %run(&it.run)?,
@@ -48,7 +48,7 @@ pub(super) fn read(message: Option<FromLeader>) -> Result<Incoming, InvalidMessa
                 "the cluster rejected the result of a run: {}",
                 it.message
             );
-            Incoming::Said(Said::EndRefused { run: run(&it.run)?, is_over: it.is_over })
+            Incoming::Said(LeaderMessage::EndRefused { run: run(&it.run)?, is_over: it.is_over })
         }
         FromLeader::Job(call) => Incoming::Job(call),
         FromLeader::Failure(failure) => Incoming::Failure(failure),

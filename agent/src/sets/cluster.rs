@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_backup::recovery_set::SetCapture;
+use strongroom_backup::snapshot::recovery_set::SetCapture;
 use strongroom_core::id::{RunId, SourceId};
 use strongroom_host::{Members, chain_of};
 use strongroom_proto::agents::v1::{SetProgress, SetStepRequest};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use strongroom_backup::recovery_set::SetCapture;
+use strongroom_backup::snapshot::recovery_set::SetCapture;
 use strongroom_core::id::SourceId;
 
 use super::{SetBarrier, SetStep};

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::anomaly::{AnomalyKind, Comparison};
-use strongroom_core::contract::Contract;
+use strongroom_backup::capture::comparison::{AnomalyKind, Comparison};
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
@@ -25,7 +25,7 @@ fn path(source: SourceId, sequence: u64) -> String {
 }
 
 /// Tags stay encrypted, unless the policy already names them or has a retention rule that needs them.
-fn may_report(tags: &[String], policy: Option<&Contract>) -> bool {
+fn may_report(tags: &[String], policy: Option<&BackupPolicy>) -> bool {
     let Some(policy) = policy else { return tags.is_empty() };
     !policy.tag_rules().is_empty() || tags.iter().all(|tag| policy.snapshot_tags().any(|it| it.as_str() == tag))
 }
@@ -35,7 +35,7 @@ pub(super) fn report(
     sequence: u64,
     snapshot: SnapshotId,
     comparison: &Comparison,
-    policy: Option<&Contract>,
+    policy: Option<&BackupPolicy>,
 ) -> ComparisonReport {
     use AnomalyKind::{
         Blanked, DamagedAgain, Deleted, Dropped, Emptied, Flood, Overwritten, Replaced, SoftDeleted, Stale,

@@ -7,7 +7,7 @@ use strongroom_core::manifest::UnverifiedManifest;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
 use super::segments::JOURNAL;
-use super::shelf::{self, PACKS, SourceIndex, manifest_path};
+use super::source_index::{self, PACKS, SourceIndex, manifest_path};
 use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, create_directories};
 
 /// The position of a source's spool in its chain of snapshots.
@@ -22,11 +22,11 @@ pub struct SpoolPosition {
 impl SpoolPosition {
     /// Reads the position without changing the spool.
     pub fn read(disk: &dyn Disk, source: SourceId) -> Result<Self, SpoolError> {
-        let names = match disk.file_names(&format!("{SPOOL}/{source}/{}", shelf::MANIFESTS)) {
+        let names = match disk.file_names(&format!("{SPOOL}/{source}/{}", source_index::MANIFESTS)) {
             Err(DiskError::NotFound { .. }) => Vec::new(),
             names => names?,
         };
-        let newest = names.iter().filter_map(|name| shelf::sequence_of(name)).max().unwrap_or_default();
+        let newest = names.iter().filter_map(|name| source_index::sequence_of(name)).max().unwrap_or_default();
         Ok(Self { delivered: SourceIndex::read_delivered(disk, source)?, newest })
     }
 
@@ -44,7 +44,7 @@ pub fn set_delivered(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64) -> R
 
 /// Adds a manifest whose packs a depot already has.
 pub fn add_manifest(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manifest: &[u8]) -> Result<(), SpoolError> {
-    disk.create_dir_all(&format!("{SPOOL}/{source}/{}", shelf::MANIFESTS))?;
+    disk.create_dir_all(&format!("{SPOOL}/{source}/{}", source_index::MANIFESTS))?;
     Ok(durable_replace(disk, &manifest_path(source, sequence), manifest)?)
 }
 
@@ -58,7 +58,7 @@ pub fn go_on_behind(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manif
 /// Empties the spool of a source. No process may have the spool open.
 pub fn discard(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), SpoolError> {
     create_directories(disk, source)?;
-    for dir in [shelf::MANIFESTS, PACKS, JOURNAL].map(|dir| format!("{SPOOL}/{source}/{dir}")) {
+    for dir in [source_index::MANIFESTS, PACKS, JOURNAL].map(|dir| format!("{SPOOL}/{source}/{dir}")) {
         if !disk.exists(&dir)? {
             continue;
         }

@@ -8,7 +8,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use strongroom_backup::repository::RepositoryError;
+use strongroom_backup::capture::repository::RepositoryError;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, SnapshotId, SourceId};
 use strongroom_host::segments::{SegmentName, StoredSegment};
@@ -18,7 +18,7 @@ use strongroom_platform::disk::durable::clear_temporaries;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 use tokio::sync::watch;
 
-use super::shelf::SourceIndex;
+use super::source_index::SourceIndex;
 use super::{SPOOL, SourceSpool, Spool, SpoolError, State, failed};
 
 pub(super) const JOURNAL: &str = "journal";

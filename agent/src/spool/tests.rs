@@ -5,7 +5,7 @@ mod segments;
 use std::collections::BTreeMap;
 use std::thread;
 
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::id::DomainId;
 use strongroom_core::manifest::{ManifestBody, ManifestDraft, PackRef, SnapshotTotals, snapshot_root};
 use strongroom_core::seal::{EpochNumber, EpochPrivateKey, Recipient, Scope, SigningKey};
@@ -34,7 +34,7 @@ fn put_pack(spool: &SourceSpool, number: u8, bytes: usize) -> Result<PackRef, Re
 
 /// A manifest that adds packs.
 fn manifest(sequence: u64, packs_added: Vec<PackRef>) -> Vec<u8> {
-    let (profile, entropy) = (Profile::Blake3, SimEntropy::from_seed(1));
+    let (profile, entropy) = (CipherSuite::Blake3, SimEntropy::from_seed(1));
     let key = EpochPrivateKey::generate(profile, EpochNumber(1), &entropy).unwrap();
     let ids = IdFunctions::new(profile, &IdKey::from_bytes([1; 32]));
     let draft = ManifestDraft {

@@ -9,7 +9,7 @@ use strongroom_coordinator::state::audit::{AuditEvents, head};
 use strongroom_coordinator::state::{Rows, Unreadable};
 use strongroom_core::audit::{Frontier, TreeHead, leaf_hash};
 
-use super::Broken;
+use super::InvariantViolation;
 
 /// Number of entries between samples of a member's tree head. A sample costs as much as applying several entries.
 const SAMPLE_INTERVAL: u64 = 16;
@@ -24,26 +24,27 @@ pub(super) struct Audit {
 }
 
 impl Audit {
-    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), InvariantViolation> {
         let at = member.machine().position().index;
         if !at.0.is_multiple_of(SAMPLE_INTERVAL) || self.last_sampled.insert(host, at) == Some(at) {
             return Ok(());
         }
-        let now = head(member.machine().rows()).map_err(|error| Broken::new("audit", format!("{error:?}")))?;
+        let now =
+            head(member.machine().rows()).map_err(|error| InvariantViolation::new("audit", format!("{error:?}")))?;
         let first = *self.heads.entry(now.size.0).or_insert(now);
         if first == now {
             Ok(())
         } else {
-            Err(Broken::new("audit", format!("host {host} has {now:?}, others {first:?}")))
+            Err(InvariantViolation::new("audit", format!("host {host} has {now:?}, others {first:?}")))
         }
     }
 
     /// Rebuilds the tree and compares it with every sampled head.
-    pub(super) fn check_final(&self, rows: &Rows) -> Result<(), Broken> {
-        let differing = self.differing(rows).map_err(|error| Broken::new("audit", format!("{error:?}")))?;
+    pub(super) fn check_final(&self, rows: &Rows) -> Result<(), InvariantViolation> {
+        let differing = self.differing(rows).map_err(|error| InvariantViolation::new("audit", format!("{error:?}")))?;
         match differing {
             None => Ok(()),
-            Some(head) => Err(Broken::new("audit", format!("{head:?} is that of no beginning of the log"))),
+            Some(head) => Err(InvariantViolation::new("audit", format!("{head:?} is that of no beginning of the log"))),
         }
     }
 

@@ -8,7 +8,7 @@ use strongroom_coordinator::id::LogIndex;
 use strongroom_coordinator::member::Member;
 use strongroom_coordinator::state::StateDigest;
 
-use super::Broken;
+use super::InvariantViolation;
 
 /// Number of rows hashed per batch.
 const ROWS_PER_BATCH: usize = 4_096;
@@ -19,23 +19,27 @@ pub(super) struct Digests {
 }
 
 impl Digests {
-    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), InvariantViolation> {
         let machine = member.machine();
         let (index, digest) = (machine.position().index, machine.digest());
         let first = *self.by_index.entry(index).or_insert(digest);
         if first == digest {
             return Ok(());
         }
-        Err(Broken::new("digests", format!("host {host} has {digest} at {index}, others {first}")))
+        Err(InvariantViolation::new("digests", format!("host {host} has {digest} at {index}, others {first}")))
     }
 
     /// Recomputes the digest from all rows and compares it with the maintained digest.
-    pub(super) fn check_final(host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn check_final(host: usize, member: &Member) -> Result<(), InvariantViolation> {
         let (kept, rows) = (member.machine().digest(), member.machine().rows());
         match rows.count_digest(ROWS_PER_BATCH) {
             Ok(counted) if counted == kept => Ok(()),
-            Ok(counted) => Err(Broken::new("digests", format!("the rows of host {host} have {counted}, not {kept}"))),
-            Err(error) => Err(Broken::new("digests", format!("the rows of host {host} can't be read: {error:?}"))),
+            Ok(counted) => {
+                Err(InvariantViolation::new("digests", format!("the rows of host {host} have {counted}, not {kept}")))
+            }
+            Err(error) => {
+                Err(InvariantViolation::new("digests", format!("the rows of host {host} can't be read: {error:?}")))
+            }
         }
     }
 }

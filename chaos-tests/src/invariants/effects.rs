@@ -8,7 +8,7 @@ use strongroom_coordinator::member::Member;
 use strongroom_coordinator::state::audit::AuditEvents;
 use strongroom_core::audit::AuditEvent;
 
-use super::Broken;
+use super::InvariantViolation;
 
 /// Number of events read per page.
 const EVENTS_PER_PAGE: usize = 4_096;
@@ -35,8 +35,8 @@ impl Effects {
     }
 
     /// Compares the writes with the audit log of a member that has applied every entry.
-    pub(crate) fn check_final(&self, member: &Member) -> Result<(), Broken> {
-        let broken = |seen| Broken::new("effects", seen);
+    pub(crate) fn check_final(&self, member: &Member) -> Result<(), InvariantViolation> {
+        let broken = |seen| InvariantViolation::new("effects", seen);
         let mut missing = self.acknowledged.clone();
         let mut done = BTreeSet::new();
         let mut after = None;
@@ -46,7 +46,8 @@ impl Effects {
             for (number, bytes) in &rows {
                 let event =
                     AuditEvent::decode(bytes).map_err(|_| broken(format!("event {} can't be read", number.0)))?;
-                let Some(value) = self.submitted.get(&event.request.0).filter(|_| event.result.as_str().is_empty()) else {
+                let Some(value) = self.submitted.get(&event.request.0).filter(|_| event.result.as_str().is_empty())
+                else {
                     continue;
                 };
                 missing.remove(value);

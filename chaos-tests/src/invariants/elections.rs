@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use strongroom_coordinator::id::{MemberId, Term};
-use strongroom_coordinator::raft::{Role, Standing};
+use strongroom_coordinator::raft::{RaftStatus, Role};
 
-use super::Broken;
+use super::InvariantViolation;
 
 #[derive(Default)]
 pub(super) struct Elections {
@@ -13,12 +13,12 @@ pub(super) struct Elections {
 }
 
 impl Elections {
-    pub(super) fn standing(&mut self, id: Option<MemberId>, standing: Standing) -> Result<(), Broken> {
+    pub(super) fn standing(&mut self, id: Option<MemberId>, standing: RaftStatus) -> Result<(), InvariantViolation> {
         let Some(id) = id.filter(|_| standing.role == Role::Leader) else { return Ok(()) };
         let first = *self.leaders.entry(standing.term).or_insert(id);
         if first == id {
             return Ok(());
         }
-        Err(Broken::new("elections", format!("{first} and {id} both lead in term {}", standing.term)))
+        Err(InvariantViolation::new("elections", format!("{first} and {id} both lead in term {}", standing.term)))
     }
 }

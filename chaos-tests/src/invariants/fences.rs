@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use strongroom_coordinator::state::{Rows, query};
 use strongroom_core::id::SourceId;
 
-use super::Broken;
+use super::InvariantViolation;
 
 /// Number of most recent heads checked at the end of a run.
 const HEADS: usize = 1_000;
@@ -30,34 +30,40 @@ impl Fences {
     }
 
     /// Records an acknowledged commit. `newest` is the value of [`Self::newest`] when the head was first sent.
-    pub(crate) fn committed(&mut self, sequence: u64, epoch: u64, newest: u64) -> Result<(), Broken> {
+    pub(crate) fn committed(&mut self, sequence: u64, epoch: u64, newest: u64) -> Result<(), InvariantViolation> {
         if epoch < newest {
             let seen = format!("head {sequence} came under epoch {epoch}, and {newest} had begun before it was sent");
-            return Err(Broken::new("fences", seen));
+            return Err(InvariantViolation::new("fences", seen));
         }
         match self.heads.insert(sequence, epoch) {
             None => Ok(()),
-            Some(other) => {
-                Err(Broken::new("fences", format!("two heads are number {sequence}, of epochs {other} and {epoch}")))
-            }
+            Some(other) => Err(InvariantViolation::new(
+                "fences",
+                format!("two heads are number {sequence}, of epochs {other} and {epoch}"),
+            )),
         }
     }
 
-    pub(super) fn check_final(&self, rows: &Rows, source: SourceId) -> Result<(), Broken> {
+    pub(super) fn check_final(&self, rows: &Rows, source: SourceId) -> Result<(), InvariantViolation> {
         let listed = query::snapshots(rows, source, None, HEADS);
-        let listed = listed.map_err(|error| Broken::new("fences", format!("{error:?}")))?.rows;
+        let listed = listed.map_err(|error| InvariantViolation::new("fences", format!("{error:?}")))?.rows;
         let mut later = u64::MAX;
         for (_, row) in &listed {
             let (sequence, epoch) = (row.facts.sequence, row.epoch);
             if epoch > later || self.heads.get(&sequence).is_some_and(|told| *told != epoch) {
-                return Err(Broken::new("fences", format!("head {sequence} is of epoch {epoch}, the next of {later}")));
+                return Err(InvariantViolation::new(
+                    "fences",
+                    format!("head {sequence} is of epoch {epoch}, the next of {later}"),
+                ));
             }
             later = epoch;
         }
         let has = |sequence: &u64| listed.iter().any(|(_, row)| row.facts.sequence == *sequence);
         match self.heads.keys().next_back().filter(|newest| !has(newest)) {
             None => Ok(()),
-            Some(lost) => Err(Broken::new("fences", format!("head {lost} was taken, and is not in the chain"))),
+            Some(lost) => {
+                Err(InvariantViolation::new("fences", format!("head {lost} was taken, and is not in the chain")))
+            }
         }
     }
 }

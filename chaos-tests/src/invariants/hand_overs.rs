@@ -7,7 +7,7 @@ use strongroom_coordinator::id::{MemberId, Term};
 use strongroom_coordinator::member::Member;
 use strongroom_coordinator::raft::Role;
 
-use super::Broken;
+use super::InvariantViolation;
 
 /// Maximum number of transfers after the faults end: one for each region preferred over the leader's, because a more
 /// preferred region may be the last to recover.
@@ -25,7 +25,13 @@ pub(super) struct HandOvers {
 
 impl HandOvers {
     /// Checks a member at time `now`. `least` is the minimum length of a leader term before a transfer.
-    pub(super) fn observe(&mut self, member: &Member, now: u64, least: u64, is_healing: bool) -> Result<(), Broken> {
+    pub(super) fn observe(
+        &mut self,
+        member: &Member,
+        now: u64,
+        least: u64,
+        is_healing: bool,
+    ) -> Result<(), InvariantViolation> {
         let (identity, standing) = (member.identity(), member.standing());
         if standing.role != Role::Leader {
             return Ok(());
@@ -39,10 +45,10 @@ impl HandOvers {
         let lasted = now - std::mem::replace(began, now);
         self.transfers_after_faults += u32::from(is_healing);
         if lasted < least {
-            return Err(Broken::new("hand-overs", format!("a reign was handed over after {lasted} ns")));
+            return Err(InvariantViolation::new("hand-overs", format!("a reign was handed over after {lasted} ns")));
         }
         if self.transfers_after_faults > TRANSFERS_AFTER_FAULTS_MAX {
-            return Err(Broken::new(
+            return Err(InvariantViolation::new(
                 "hand-overs",
                 format!("leadership wanders: {} hand-overs in health", self.transfers_after_faults),
             ));

@@ -7,7 +7,7 @@ use strongroom_coordinator::id::{LogIndex, MemberId, Position, Term};
 use strongroom_coordinator::member::Member;
 use strongroom_coordinator::raft::Role;
 
-use super::Broken;
+use super::InvariantViolation;
 
 #[derive(Default)]
 pub(super) struct Leaders {
@@ -20,7 +20,7 @@ impl Leaders {
         self.committed.insert(at.index, at.term);
     }
 
-    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), InvariantViolation> {
         let (standing, group) = (member.standing(), member.group());
         if standing.role != Role::Leader || !self.seen.insert((standing.term, member.identity().member)) {
             return Ok(());
@@ -30,7 +30,7 @@ impl Leaders {
         for (index, term) in behind {
             if group.term_at(*index) != Some(*term) {
                 let seen = format!("host {host} leads in term {} without entry {index} of {term}", standing.term);
-                return Err(Broken::new("leaders", seen));
+                return Err(InvariantViolation::new("leaders", seen));
             }
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use strongroom_coordinator::id::{LogIndex, Position, Term};
 use strongroom_coordinator::member::Member;
 
-use super::Broken;
+use super::InvariantViolation;
 
 /// Number of entries that are compared again after a log's tail was overwritten.
 const COMPARED_AGAIN: u64 = 256;
@@ -20,7 +20,7 @@ pub(super) struct Logs {
 }
 
 impl Logs {
-    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), InvariantViolation> {
         let group = member.group();
         let (last, floor) = (group.standing().last, group.log().floor().position.index);
         let before = self.compared.get(&host).copied().unwrap_or_default();
@@ -32,7 +32,7 @@ impl Logs {
             let found = (content, group.term_at(LogIndex(index - 1)));
             let first = *self.entries.entry(at).or_insert(found);
             if first != found {
-                return Err(Broken::new("logs", format!("host {host} has another entry at {at:?}")));
+                return Err(InvariantViolation::new("logs", format!("host {host} has another entry at {at:?}")));
             }
             self.compared.insert(host, at);
         }

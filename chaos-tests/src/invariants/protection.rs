@@ -10,7 +10,7 @@ use strongroom_coordinator::state::catalog::receipts::Receipts;
 use strongroom_coordinator::state::{Rows, Unreadable, query};
 use strongroom_core::id::{DepotId, PackId, SnapshotId};
 
-use super::Broken;
+use super::InvariantViolation;
 
 /// Number of copies that the backup policy requires, each in its own region.
 const COPIES: usize = 2;
@@ -37,11 +37,11 @@ impl Protection {
         }
     }
 
-    pub(super) fn check_final(&self, rows: &Rows) -> Result<(), Broken> {
+    pub(super) fn check_final(&self, rows: &Rows) -> Result<(), InvariantViolation> {
         for (snapshot, (packs, was_protected)) in &self.snapshots {
             let judged = self.check_snapshot(rows, snapshot, packs, *was_protected);
-            if let Some(seen) = judged.map_err(|error| Broken::new("protection", format!("{error:?}")))? {
-                return Err(Broken::new("protection", format!("{snapshot:?} {seen}")));
+            if let Some(seen) = judged.map_err(|error| InvariantViolation::new("protection", format!("{error:?}")))? {
+                return Err(InvariantViolation::new("protection", format!("{snapshot:?} {seen}")));
             }
         }
         Ok(())

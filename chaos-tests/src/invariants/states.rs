@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use strongroom_coordinator::id::{LogIndex, Position, Term};
 
-use super::Broken;
+use super::InvariantViolation;
 
 #[derive(Default)]
 pub(super) struct States {
@@ -13,12 +13,12 @@ pub(super) struct States {
 }
 
 impl States {
-    pub(super) fn applied(&mut self, host: usize, at: Position, outcome: u64) -> Result<(), Broken> {
+    pub(super) fn applied(&mut self, host: usize, at: Position, outcome: u64) -> Result<(), InvariantViolation> {
         let first = *self.entries.entry(at.index).or_insert((at.term, outcome));
         if first == (at.term, outcome) {
             return Ok(());
         }
         let seen = format!("host {host} applied {:?} at {}, others {first:?}", (at.term, outcome), at.index);
-        Err(Broken::new("states", seen))
+        Err(InvariantViolation::new("states", seen))
     }
 }

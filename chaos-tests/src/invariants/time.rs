@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use strongroom_coordinator::id::LogIndex;
 use strongroom_coordinator::member::Member;
 
-use super::Broken;
+use super::InvariantViolation;
 
 #[derive(Default)]
 pub(super) struct Time {
@@ -13,7 +13,7 @@ pub(super) struct Time {
 }
 
 impl Time {
-    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), Broken> {
+    pub(super) fn observe(&mut self, host: usize, member: &Member) -> Result<(), InvariantViolation> {
         let (index, now) = (member.machine().position().index, member.machine().stamp().accrued_ms);
         if self.accrued_ms.insert(index, now) == Some(now) {
             return Ok(());
@@ -23,6 +23,9 @@ impl Time {
         if before <= now && now <= after {
             return Ok(());
         }
-        Err(Broken::new("time", format!("host {host} is at {now} ms at {index}, between {before} and {after}")))
+        Err(InvariantViolation::new(
+            "time",
+            format!("host {host} is at {now} ms at {index}, between {before} and {after}"),
+        ))
     }
 }

@@ -7,7 +7,7 @@ use strongroom_coordinator::id::MemberId;
 use strongroom_proto::peers::v1::Envelope;
 use strongroom_proto::peers::v1::envelope::Content;
 
-use super::Broken;
+use super::InvariantViolation;
 
 /// The wire message kind of a vote response.
 const VOTE: u32 = 4;
@@ -30,9 +30,12 @@ impl Votes {
         self.silent.insert(id.number());
     }
 
-    pub(super) fn check_message(&mut self, envelope: &Envelope) -> Result<(), Broken> {
+    pub(super) fn check_message(&mut self, envelope: &Envelope) -> Result<(), InvariantViolation> {
         if self.silent.contains(&envelope.from) {
-            return Err(Broken::new("silence", format!("{:016x} speaks, and must not any more", envelope.from)));
+            return Err(InvariantViolation::new(
+                "silence",
+                format!("{:016x} speaks, and must not any more", envelope.from),
+            ));
         }
         let Some(Content::Log(message)) = &envelope.content else { return Ok(()) };
         if message.kind != VOTE || message.reject || self.exempted.contains(&envelope.from) {
@@ -43,6 +46,6 @@ impl Votes {
             return Ok(());
         }
         let seen = format!("{:016x} voted for {first:016x} and {:016x}", envelope.from, envelope.to);
-        Err(Broken::new("votes", format!("{seen} in term {}", message.term)))
+        Err(InvariantViolation::new("votes", format!("{seen} in term {}", message.term)))
     }
 }

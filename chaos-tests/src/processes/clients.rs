@@ -16,11 +16,15 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::cluster::{Cluster, ClusterError, PATIENCE};
-use super::doorway::Doorway;
+use super::dialer::LinkDialer;
 use super::wait::pass;
-use crate::dice::Dice;
 use crate::oracle::spec::{Keyed, ObjectKey, Register, RegisterAction, RegisterAnswer, Value};
 use crate::oracle::{ClientId, HistoryError, OperationId, Recorder, RunTime, Steps, Verdict, check};
+use crate::random::SeededRng;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::OperationCounters as Tally;
 
 /// Number of concurrent clients.
 const CLIENTS: u32 = 6;
@@ -55,7 +59,7 @@ pub enum LoadError {
 
 /// Operation counters of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tally {
+pub struct OperationCounters {
     /// Writes that were acknowledged.
     pub written: u64,
     /// Reads that were answered.
@@ -79,14 +83,14 @@ struct SharedHistory {
 
 struct HistoryState {
     recorder: Recorder<Keyed<RegisterAction>, RegisterAnswer>,
-    tally: Tally,
+    tally: OperationCounters,
     next: u64,
 }
 
 impl Load {
     /// Starts the clients.
     pub fn start(cluster: &Cluster, seed: u64) -> Result<Self, LoadError> {
-        let tally = Tally { written: 0, read: 0, unknown: 0 };
+        let tally = OperationCounters { written: 0, read: 0, unknown: 0 };
         let state = Mutex::new(HistoryState { recorder: Recorder::new(), tally, next: 0 });
         let shared = Arc::new(SharedHistory { start: SystemClock.monotonic(), state });
         let (finish, finishing) = watch::channel(false);
@@ -95,7 +99,7 @@ impl Load {
             let one = RegisterClient {
                 id: ClientId(number),
                 client: cluster.client()?,
-                dice: Dice::new(seed, &format!("client {number}")),
+                dice: SeededRng::new(seed, &format!("client {number}")),
                 shared: Arc::clone(&shared),
             };
             tasks.push(tokio::spawn(one.run_until(finishing.clone())));
@@ -104,12 +108,12 @@ impl Load {
     }
 
     /// Returns the current counters.
-    pub fn tally(&self) -> Tally {
+    pub fn tally(&self) -> OperationCounters {
         self.shared.state().tally
     }
 
     /// Ends each client with a final read, which must succeed, and checks the history for linearizability.
-    pub async fn finish(self) -> Result<Tally, LoadError> {
+    pub async fn finish(self) -> Result<OperationCounters, LoadError> {
         self.finish.send_replace(true);
         for task in self.tasks {
             task.await.map_err(|_| LoadError::Defect)??;
@@ -138,8 +142,8 @@ impl SharedHistory {
 /// One client.
 struct RegisterClient {
     id: ClientId,
-    client: Client<Doorway>,
-    dice: Dice,
+    client: Client<LinkDialer>,
+    dice: SeededRng,
     shared: Arc<SharedHistory>,
 }
 

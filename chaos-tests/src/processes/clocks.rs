@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::clients::{Load, Tally};
+use super::clients::{Load, OperationCounters};
 use super::cluster::{Cluster, PATIENCE};
 use super::plan::PlanError;
 use super::wait::{pass, until};
@@ -20,7 +20,7 @@ const WRITTEN_MIN: u64 = 20;
 const LONGER_THAN_CLOCK_FALLBACK: Duration = Duration::from_secs(12);
 
 /// Runs the scenario on a bootstrapped cluster.
-pub async fn play(cluster: &mut Cluster, seed: u64) -> Result<Tally, PlanError> {
+pub async fn play(cluster: &mut Cluster, seed: u64) -> Result<OperationCounters, PlanError> {
     cluster.give_wall_clocks()?;
     for number in cluster.members() {
         cluster.kill(number)?;

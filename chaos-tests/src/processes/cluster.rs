@@ -23,10 +23,10 @@ use strongroom_proto::operators::v1::{MintToken, RemoveMember, StatusReply, Stat
 use strongroom_testkit::port;
 use tonic::transport::Channel;
 
-use super::doorway::Doorway;
+use super::dialer::LinkDialer;
 use super::link::Link;
 use super::program::{self, Process, ProgramError};
-use super::wait::{TooLate, until};
+use super::wait::{WaitTimeout, until};
 use super::wall_clock::WallClock;
 
 /// Number of member slots, which limits how many members can ever join in one run.
@@ -50,7 +50,7 @@ pub enum ClusterError {
     Program(#[from] ProgramError),
     /// A wait timed out.
     #[error(transparent)]
-    TooLate(#[from] TooLate),
+    TooLate(#[from] WaitTimeout),
     /// A member's directory can't be used.
     #[error(transparent)]
     Daemon(#[from] DaemonError),
@@ -373,9 +373,10 @@ impl Cluster {
     }
 
     /// Creates an operator client whose connections to members can be cut.
-    pub fn client(&self) -> Result<Client<Doorway>, ClusterError> {
-        let client_links = self.slots.iter().filter_map(|it| Some((it.address.clone(), it.client_link.as_ref()?.address.clone())));
-        Ok(Client::new(Doorway::new(self.operator()?, client_links.collect()), self.addresses(), new_session()?))
+    pub fn client(&self) -> Result<Client<LinkDialer>, ClusterError> {
+        let client_links =
+            self.slots.iter().filter_map(|it| Some((it.address.clone(), it.client_link.as_ref()?.address.clone())));
+        Ok(Client::new(LinkDialer::new(self.operator()?, client_links.collect()), self.addresses(), new_session()?))
     }
 
     /// Returns the members' addresses. Paused members are omitted, because requests to them would hang.

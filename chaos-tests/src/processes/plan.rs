@@ -2,7 +2,7 @@
 //!
 //! Each fault is undone before the next, and all links are restored at the end. All members must then reach the same
 //! state, and the history must be linearizable. A numbered target is resolved against the membership at the time of the
-//! fault. In [`Theme::All`], the first leader is also paused for a minute. Injected faults are counted, so that a test
+//! fault. In [`FaultCategory::All`], the first leader is also paused for a minute. Injected faults are counted, so that a test
 //! can require that they hit the leader.
 
 use std::collections::BTreeMap;
@@ -10,14 +10,18 @@ use std::time::Duration;
 
 use strongroom_platform::clock::{Clock as _, MonotonicTime, SystemClock};
 
-use super::clients::{Load, LoadError, Tally};
+use super::clients::{Load, LoadError, OperationCounters};
 use super::cluster::{Cluster, ClusterError, PATIENCE};
-use super::wait::{TooLate, pass, until};
-use crate::dice::Dice;
+use super::wait::{WaitTimeout, pass, until};
+use crate::random::SeededRng;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{FaultCategory as Theme, FaultTarget as Whom, InjectionCounts as Hits, RunReport as Played};
 
 /// The category of faults in a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Theme {
+pub enum FaultCategory {
     /// Members are killed and restarted, or paused.
     Processes,
     /// Links are cut: all links of one member, one direction only, or so that other members form a bridge.
@@ -30,12 +34,12 @@ pub enum Theme {
     All,
 }
 
-/// How long the first leader is paused in [`Theme::All`].
+/// How long the first leader is paused in [`FaultCategory::All`].
 const LONG_PAUSE: Duration = Duration::from_mins(1);
 
 /// The target of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whom {
+pub enum FaultTarget {
     /// The current leader.
     Leader,
     /// The member at this index, modulo the number of members that are not paused.
@@ -46,23 +50,23 @@ pub enum Whom {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// A member is killed and restarted after a while.
-    Kill(Whom),
+    Kill(FaultTarget),
     /// A member is paused for a while.
-    Pause(Whom),
+    Pause(FaultTarget),
     /// A member is partitioned from all other members for a while.
-    Isolate(Whom),
+    Isolate(FaultTarget),
     /// A member's outgoing links (`true`) or incoming links (`false`) are cut.
-    OneWay(Whom, bool),
+    OneWay(FaultTarget, bool),
     /// Two members can't reach each other, but the others reach both.
-    Bridge(Whom, Whom),
+    Bridge(FaultTarget, FaultTarget),
     /// Clients can't reach a member, but other members can.
-    Unreachable(Whom),
+    Unreachable(FaultTarget),
     /// A member joins.
     Add,
     /// A member is removed.
-    Remove(Whom),
+    Remove(FaultTarget),
     /// A member loses its disk, refuses to restart without it, and is removed and replaced by a new member.
-    Replace(Whom),
+    Replace(FaultTarget),
 }
 
 impl Fault {
@@ -85,7 +89,7 @@ impl Fault {
 
 /// Injection counts for one kind of fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Hits {
+pub struct InjectionCounts {
     /// All injections.
     pub all: u64,
     /// Injections that hit the current leader.
@@ -94,11 +98,11 @@ pub struct Hits {
 
 /// The result of a run.
 #[derive(Clone, Debug)]
-pub struct Played {
+pub struct RunReport {
     /// The clients' operation counters.
-    pub tally: Tally,
+    pub tally: OperationCounters,
     /// The injected faults, by kind.
-    pub struck: BTreeMap<&'static str, Hits>,
+    pub struck: BTreeMap<&'static str, InjectionCounts>,
 }
 
 /// A fault and its duration.
@@ -121,46 +125,47 @@ pub enum PlanError {
     Load(#[from] LoadError),
     /// A wait timed out.
     #[error(transparent)]
-    TooLate(#[from] TooLate),
+    TooLate(#[from] WaitTimeout),
 }
 
 /// Generates the plan for a theme and a seed.
-pub fn draw(theme: Theme, seed: u64) -> Vec<Step> {
-    let mut dice = Dice::new(seed, "processes");
+pub fn draw(theme: FaultCategory, seed: u64) -> Vec<Step> {
+    let mut dice = SeededRng::new(seed, "processes");
     let step = |fault, lasts_ms| Step { fault, lasts: Duration::from_millis(lasts_ms) };
     match theme {
-        Theme::Processes => (0..6)
+        FaultCategory::Processes => (0..6)
             .map(|number| {
                 // Each kind of fault hits the leader at least once.
-                let whom = if number < 2 { Whom::Leader } else { whom(&mut dice) };
+                let whom = if number < 2 { FaultTarget::Leader } else { whom(&mut dice) };
                 let fault = if number % 2 == 0 { Fault::Kill(whom) } else { Fault::Pause(whom) };
                 step(fault, dice.between(100, 2_500))
             })
             .collect(),
-        Theme::Links => (0..8)
+        FaultCategory::Links => (0..8)
             .map(|number| {
-                let whom = if number < 4 { Whom::Leader } else { whom(&mut dice) };
+                let whom = if number < 4 { FaultTarget::Leader } else { whom(&mut dice) };
                 let fault = match number % 4 {
                     0 => Fault::Isolate(whom),
                     1 => Fault::OneWay(whom, dice.in_a_thousand(500)),
-                    2 => Fault::Bridge(whom, Whom::Number(dice.below(8))),
+                    2 => Fault::Bridge(whom, FaultTarget::Number(dice.below(8))),
                     _ => Fault::Unreachable(whom),
                 };
                 step(fault, dice.between(500, 3_000))
             })
             .collect(),
-        Theme::KillsAndPartition => {
-            let faults = [Fault::Kill(Whom::Leader), Fault::Isolate(Whom::Leader), Fault::Kill(whom(&mut dice))];
+        FaultCategory::KillsAndPartition => {
+            let faults =
+                [Fault::Kill(FaultTarget::Leader), Fault::Isolate(FaultTarget::Leader), Fault::Kill(whom(&mut dice))];
             faults.into_iter().map(|fault| step(fault, dice.between(1_500, 3_000))).collect()
         }
         // A fixed sequence: the cluster grows to five members, then loses its leader and another member's disk.
-        Theme::Members => {
+        FaultCategory::Members => {
             let replaced = Fault::Replace(whom(&mut dice));
-            let faults = [Fault::Add, Fault::Add, Fault::Remove(Whom::Leader), replaced];
+            let faults = [Fault::Add, Fault::Add, Fault::Remove(FaultTarget::Leader), replaced];
             faults.into_iter().map(|fault| step(fault, dice.between(100, 1_000))).collect()
         }
         // Add a member first: with the first leader paused, losing two more of five would leave no quorum.
-        Theme::All => {
+        FaultCategory::All => {
             let mut left = all_kinds(&mut dice);
             let mut steps = vec![step(Fault::Add, dice.between(100, 2_500))];
             while !left.is_empty() {
@@ -172,30 +177,30 @@ pub fn draw(theme: Theme, seed: u64) -> Vec<Step> {
     }
 }
 
-fn whom(dice: &mut Dice) -> Whom {
-    if dice.in_a_thousand(500) { Whom::Leader } else { Whom::Number(dice.below(8)) }
+fn whom(dice: &mut SeededRng) -> FaultTarget {
+    if dice.in_a_thousand(500) { FaultTarget::Leader } else { FaultTarget::Number(dice.below(8)) }
 }
 
 /// Returns every kind of fault except `Add`, most aimed at the leader and some at a random member.
-fn all_kinds(dice: &mut Dice) -> Vec<Fault> {
-    let mut other = || Whom::Number(dice.below(8));
+fn all_kinds(dice: &mut SeededRng) -> Vec<Fault> {
+    let mut other = || FaultTarget::Number(dice.below(8));
     vec![
-        Fault::Kill(Whom::Leader),
+        Fault::Kill(FaultTarget::Leader),
         Fault::Kill(other()),
-        Fault::Pause(Whom::Leader),
-        Fault::Isolate(Whom::Leader),
-        Fault::OneWay(Whom::Leader, true),
-        Fault::OneWay(Whom::Leader, false),
-        Fault::Bridge(Whom::Leader, other()),
-        Fault::Unreachable(Whom::Leader),
-        Fault::Remove(Whom::Leader),
+        Fault::Pause(FaultTarget::Leader),
+        Fault::Isolate(FaultTarget::Leader),
+        Fault::OneWay(FaultTarget::Leader, true),
+        Fault::OneWay(FaultTarget::Leader, false),
+        Fault::Bridge(FaultTarget::Leader, other()),
+        Fault::Unreachable(FaultTarget::Leader),
+        Fault::Remove(FaultTarget::Leader),
         Fault::Replace(other()),
     ]
 }
 
-/// Runs a plan under load on three members or, in [`Theme::All`], on four members plus the paused one.
-pub async fn carry_out(cluster: &mut Cluster, theme: Theme, seed: u64) -> Result<Played, PlanError> {
-    let (members, is_mixed) = if theme == Theme::All { (5, true) } else { (3, false) };
+/// Runs a plan under load on three members or, in [`FaultCategory::All`], on four members plus the paused one.
+pub async fn carry_out(cluster: &mut Cluster, theme: FaultCategory, seed: u64) -> Result<RunReport, PlanError> {
+    let (members, is_mixed) = if theme == FaultCategory::All { (5, true) } else { (3, false) };
     while cluster.members().len() < members {
         cluster.join().await?;
     }
@@ -218,15 +223,15 @@ pub async fn carry_out(cluster: &mut Cluster, theme: Theme, seed: u64) -> Result
     let tally = load.finish().await?;
     cluster.require_equal().await?;
     cluster.require_alive()?;
-    Ok(Played { tally, struck })
+    Ok(RunReport { tally, struck })
 }
 
 /// Pauses the leader. Returns its slot and the time at which to resume it.
 async fn pause_leader(
     cluster: &mut Cluster,
-    struck: &mut BTreeMap<&'static str, Hits>,
+    struck: &mut BTreeMap<&'static str, InjectionCounts>,
 ) -> Result<(usize, MonotonicTime), PlanError> {
-    let number = find(cluster, Whom::Leader, "standstill", struck).await?;
+    let number = find(cluster, FaultTarget::Leader, "standstill", struck).await?;
     cluster.set_paused(number, true)?;
     Ok((number, SystemClock.monotonic().plus(LONG_PAUSE)))
 }
@@ -234,7 +239,7 @@ async fn pause_leader(
 async fn inject(
     cluster: &mut Cluster,
     Step { fault, lasts }: Step,
-    struck: &mut BTreeMap<&'static str, Hits>,
+    struck: &mut BTreeMap<&'static str, InjectionCounts>,
 ) -> Result<(), PlanError> {
     let kind = fault.kind();
     match fault {
@@ -307,17 +312,17 @@ async fn inject(
 /// Resolves a target to the slot of a member that is not paused, and counts the injection.
 async fn find(
     cluster: &Cluster,
-    whom: Whom,
+    whom: FaultTarget,
     kind: &'static str,
-    struck: &mut BTreeMap<&'static str, Hits>,
+    struck: &mut BTreeMap<&'static str, InjectionCounts>,
 ) -> Result<usize, PlanError> {
     let leader = match whom {
-        Whom::Leader => {
+        FaultTarget::Leader => {
             until(PATIENCE, async || cluster.leader().await.ok_or_else(|| "nobody leads".to_owned())).await?
         }
-        Whom::Number(_) => cluster.leader().await.unwrap_or(usize::MAX),
+        FaultTarget::Number(_) => cluster.leader().await.unwrap_or(usize::MAX),
     };
-    let number = if whom == Whom::Leader { leader } else { pick(&cluster.moving(), whom) };
+    let number = if whom == FaultTarget::Leader { leader } else { pick(&cluster.moving(), whom) };
     let hits = struck.entry(kind).or_default();
     hits.all += 1;
     hits.leader += u64::from(number == leader);
@@ -325,8 +330,8 @@ async fn find(
 }
 
 /// Selects one of `places` by the target's number.
-fn pick(places: &[usize], whom: Whom) -> usize {
-    let Whom::Number(number) = whom else { return places.first().copied().unwrap_or_default() };
+fn pick(places: &[usize], whom: FaultTarget) -> usize {
+    let FaultTarget::Number(number) = whom else { return places.first().copied().unwrap_or_default() };
     let at = usize::try_from(number).unwrap_or_default() % places.len().max(1);
     places.get(at).copied().unwrap_or_default()
 }
@@ -340,7 +345,7 @@ mod tests {
     fn slow_a_quorum_is_running_whenever_a_member_joins() {
         for seed in 0..1_000 {
             let (mut voters, mut moving) = (5, 4);
-            for Step { fault, .. } in draw(Theme::All, seed) {
+            for Step { fault, .. } in draw(FaultCategory::All, seed) {
                 match fault {
                     Fault::Add => (voters, moving) = (voters + 1, moving + 1),
                     Fault::Remove(_) => (voters, moving) = (voters - 1, moving - 1),

@@ -4,21 +4,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use strongroom_agent::courier::Courier;
-use strongroom_agent::spool::{RunUnderWay, SourceSpool, Spool, SpoolLimits};
+use strongroom_agent::spool::{ActiveRun, SourceSpool, Spool, SpoolLimits};
+use strongroom_agent::uploader::Uploader;
 use strongroom_core::id::HeadHash;
 use strongroom_platform::clock::pause;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, Unsynced};
 use tokio::task::JoinSet;
 
-use super::desk::{StubCoordinator, AgentClient};
-use super::diary::EventLog;
 use super::domain::{Author, Domain, Failure};
+use super::event_log::EventLog;
 use super::links::Links;
 use super::plan::Plan;
-use crate::dice::Dice;
+use super::stub_coordinator::{AgentClient, StubCoordinator};
 use crate::installation::SOURCE;
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
+use crate::random::SeededRng;
 
 /// Limits that the spool never reaches, because waiting for space would block the simulation's only thread.
 pub(super) const LIMITS: SpoolLimits = SpoolLimits { bytes_max: 1 << 40, free_bytes_min: 0, patience: Duration::ZERO };
@@ -112,10 +112,10 @@ impl AgentHost {
             }
         };
         let shared = Arc::clone(&self.shared);
-        let chance = |purpose| Dice::new(shared.seed ^ (state.lives << 40), purpose);
+        let chance = |purpose| SeededRng::new(shared.seed ^ (state.lives << 40), purpose);
         let office = AgentClient { coordinator: Arc::clone(&shared.coordinator), dice: chance("office") };
         let (reach, clock) = (Arc::clone(&self.links) as _, Arc::clone(&shared.log) as _);
-        let courier = Courier::new(spool.clone(), shared.domain.keyring.clone(), office, (reach, clock));
+        let courier = Uploader::new(spool.clone(), shared.domain.keyring.clone(), office, (reach, clock));
         let (mut tasks, dice) = (JoinSet::new(), chance("snapshots"));
         tasks.spawn(courier.keep());
         tasks.spawn(Arc::clone(&shared).keep_taking(spool.clone(), dice));
@@ -132,11 +132,11 @@ impl AgentHost {
 
 impl Shared {
     /// Takes snapshots at random intervals.
-    async fn keep_taking(self: Arc<Self>, spool: SourceSpool, mut dice: Dice) {
+    async fn keep_taking(self: Arc<Self>, spool: SourceSpool, mut dice: SeededRng) {
         let most = u64::try_from(self.snapshot_gap.as_millis()).unwrap_or(u64::MAX);
         while !self.is_finishing.load(Ordering::Relaxed) {
             pause(Duration::from_millis(dice.between(1, most))).await;
-            spool.set_run(Some(RunUnderWay { run: None }));
+            spool.set_run(Some(ActiveRun { run: None }));
             let taken = self.take(&spool, &mut dice).await;
             spool.set_run(None);
             match taken {
@@ -150,7 +150,7 @@ impl Shared {
     }
 
     /// Takes one snapshot, with pauses between its packs.
-    async fn take(&self, spool: &SourceSpool, dice: &mut Dice) -> Result<u64, Failure> {
+    async fn take(&self, spool: &SourceSpool, dice: &mut SeededRng) -> Result<u64, Failure> {
         let mut packs = Vec::new();
         for _ in 0..dice.between(0, 4) {
             packs.extend(self.domain.put_packs(spool, dice)?);
@@ -162,7 +162,7 @@ impl Shared {
         let place = usize::try_from(sequence)?;
         if taken.len() >= place {
             let what = format!("the spool had taken snapshot {sequence}, and takes another one in its place");
-            self.log.record_violation(Broken::new("what the spool has taken stays", what));
+            self.log.record_violation(InvariantViolation::new("what the spool has taken stays", what));
         }
         // Fill any gap with zero hashes: a manifest whose write was not confirmed may have survived a restart.
         taken.resize(place, HeadHash([0; 32]));

@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use strongroom_agent::group::Destination;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::DepotId;
 use strongroom_core::seal::{SigningKey, VerifyingKey};
 use strongroom_depot::backend::{DirectoryBackend, RepositoryWriter as _};
-use strongroom_depot::server::{Charge, Group, Limits, Neighbours, Server, Site, Upkeep};
+use strongroom_depot::server::{Assignment, Group, Limits, Maintenance, Neighbours, Server, ServerContext};
 use strongroom_depot::{Depot, DepotError, DepotFormat, FormatError};
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, Unsynced};
@@ -15,13 +15,13 @@ use strongroom_platform::rng::SimEntropy;
 use strongroom_platform::transport::Connection;
 use tokio::task::JoinSet;
 
-use super::desk::{StubCoordinator, DepotClient};
-use super::diary::EventLog;
+use super::event_log::EventLog;
 use super::simulator_error;
+use super::stub_coordinator::{DepotClient, StubCoordinator};
 use crate::installation::{DOMAIN, id};
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 
-const FORMAT: DepotFormat = DepotFormat { profile: Profile::Blake3, domain: DOMAIN };
+const FORMAT: DepotFormat = DepotFormat { profile: CipherSuite::Blake3, domain: DOMAIN };
 
 /// A simulated host that runs a depot.
 pub(super) struct DepotHost {
@@ -48,7 +48,7 @@ struct Process {
 pub(super) struct PeerDisks(pub(super) Vec<Weak<DepotHost>>);
 
 impl Neighbours for PeerDisks {
-    fn holders(&self, charge: &Charge) -> Vec<(DepotId, Depot)> {
+    fn holders(&self, charge: &Assignment) -> Vec<(DepotId, Depot)> {
         let hosts = self.0.iter().filter_map(Weak::upgrade);
         let held = hosts.filter(|host| host.is_up() && charge.holders.iter().any(|holder| holder.depot == host.id));
         held.map(|host| (host.id, host.depot())).collect()
@@ -56,7 +56,7 @@ impl Neighbours for PeerDisks {
 }
 
 impl DepotHost {
-    pub(super) fn new(number: u8, log: &Arc<EventLog>) -> Result<Self, Broken> {
+    pub(super) fn new(number: u8, log: &Arc<EventLog>) -> Result<Self, InvariantViolation> {
         let state = Mutex::new(State { disk: disk(number, 0), disks_lost: 0, process: None });
         let key = signing_key(number)?.verifying_key().clone();
         Ok(Self { id: DepotId(id(2, number.into())), number, key, log: Arc::clone(log), state })
@@ -110,7 +110,7 @@ impl DepotHost {
         coordinator: &Arc<StubCoordinator>,
         all: &[Arc<Self>],
         fault: Option<(usize, Fault)>,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), InvariantViolation> {
         let group = Arc::new(DepotClient { coordinator: Arc::clone(coordinator), depot: self.id });
         let neighbours = Arc::new(PeerDisks(all.iter().map(Arc::downgrade).collect()));
         self.start_with(group, neighbours, Arc::clone(&self.log) as _, fault)
@@ -123,7 +123,7 @@ impl DepotHost {
         neighbours: Arc<dyn Neighbours>,
         clock: Arc<dyn Clock>,
         fault: Option<(usize, Fault)>,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), InvariantViolation> {
         let volume: Arc<dyn Disk> = match fault {
             None => Arc::new(self.disk()),
             Some((at, fault)) => Arc::new(FailpointDisk::failing(Arc::new(self.disk()), at, fault)),
@@ -134,9 +134,11 @@ impl DepotHost {
                 tracing::debug!(%error, depot = self.number, "a depot can't start");
                 return Ok(());
             }
-            Err(error) => return Err(Broken::new("depots start", format!("depot {}: {error}", self.number))),
+            Err(error) => {
+                return Err(InvariantViolation::new("depots start", format!("depot {}: {error}", self.number)));
+            }
         };
-        let site = Site {
+        let site = ServerContext {
             capacity: Arc::default(),
             limits: Limits::default(),
             stores: Arc::new(depot),
@@ -147,7 +149,7 @@ impl DepotHost {
         };
         let server = Arc::new(Server::new(Arc::new(site)));
         let entropy = Arc::new(SimEntropy::from_seed(self.number.into()));
-        let upkeep = Upkeep { server: Arc::clone(&server), group, neighbours, entropy };
+        let upkeep = Maintenance { server: Arc::clone(&server), group, neighbours, entropy };
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             tokio::join!(biased; upkeep.keep_filled(clock.as_ref()), upkeep.keep_checked(clock.as_ref()));
@@ -189,8 +191,8 @@ impl DepotHost {
 }
 
 /// Returns a depot's key for signing receipts.
-fn signing_key(number: u8) -> Result<SigningKey, Broken> {
-    SigningKey::from_seed(Profile::Blake3, &[100 + number; 32]).map_err(|error| simulator_error(&error))
+fn signing_key(number: u8) -> Result<SigningKey, InvariantViolation> {
+    SigningKey::from_seed(CipherSuite::Blake3, &[100 + number; 32]).map_err(|error| simulator_error(&error))
 }
 
 fn disk(number: u8, disks_lost: u64) -> SimDisk {

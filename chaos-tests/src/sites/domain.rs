@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use strongroom_agent::spool::SourceSpool;
-use strongroom_backup::capture::Output as _;
-use strongroom_backup::repository::Repository as _;
-use strongroom_backup::upload::{Encryption, PackUpload};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_backup::capture::repository::Repository as _;
+use strongroom_backup::capture::upload::{Encryption, PackUpload};
+use strongroom_backup::snapshot::tree_builder::Output as _;
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::entropy::random_array;
 use strongroom_core::frame::{CompressedFrame, Compressor, FrameBuilder, ObjectKind};
 use strongroom_core::id::{HeadHash, ObjectId, SnapshotId};
@@ -25,8 +25,8 @@ use strongroom_platform::disk::{Disk, SimDisk};
 use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::{Entropy, SimEntropy};
 
-use crate::dice::Dice;
 use crate::installation::{DOMAIN, SOURCE};
+use crate::random::SeededRng;
 
 /// Any error in creating a snapshot.
 pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -60,7 +60,7 @@ impl OpensDataKeys for Domain {
 
 impl Domain {
     pub(super) fn new(seed: u64) -> Result<Self, Failure> {
-        let (profile, entropy) = (Profile::Blake3, SimEntropy::from_seed(seed));
+        let (profile, entropy) = (CipherSuite::Blake3, SimEntropy::from_seed(seed));
         let epoch = EpochPrivateKey::generate(profile, EpochNumber(1), &entropy)?;
         let signing = SigningKey::from_seed(profile, &[7; 32])?;
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(seed));
@@ -72,11 +72,11 @@ impl Domain {
     }
 
     fn scope() -> Scope {
-        Scope::new(Profile::Blake3, DOMAIN, "production", "DE")
+        Scope::new(CipherSuite::Blake3, DOMAIN, "production", "DE")
     }
 
     /// Writes a few packs to a spool, as one step of a capture would.
-    pub(super) fn put_packs(&self, spool: &SourceSpool, dice: &mut Dice) -> Result<Vec<PackRef>, Failure> {
+    pub(super) fn put_packs(&self, spool: &SourceSpool, dice: &mut SeededRng) -> Result<Vec<PackRef>, Failure> {
         let sealing =
             Encryption { source: SOURCE, scope: Self::scope(), epoch: self.epoch.public(), entropy: &self.entropy };
         let mut shipment = PackUpload::new(spool, sealing, None);
@@ -121,7 +121,7 @@ impl Domain {
         signing: &SigningKey,
         clock: &dyn Clock,
     ) -> Result<Sealed, Failure> {
-        let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
+        let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32]));
         let snapshot = SnapshotId(random_array(&self.entropy)?);
         let draft = ManifestDraft {
             scope: Self::scope(),
@@ -153,7 +153,7 @@ struct Sealed {
 
 /// Builds a compressed frame that contains one chunk.
 fn frame(body: &[u8]) -> Result<CompressedFrame, Failure> {
-    let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
+    let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32]));
     let mut builder = FrameBuilder::new();
     let full = builder.push(ObjectId::Chunk(ids.chunk(body)), ObjectKind::Chunk, body)?;
     let frame = full.or_else(|| builder.flush()).ok_or("a frame of nothing")?;

@@ -8,9 +8,9 @@ use strongroom_platform::disk::{Fault, Unsynced};
 
 use super::Site;
 use super::depot::DepotHost;
-use super::plan::{Ordeal, Plan};
-use crate::dice::Dice;
-use crate::invariants::Broken;
+use super::plan::{PersistentFault, Plan};
+use crate::invariants::InvariantViolation;
+use crate::random::SeededRng;
 
 /// An injected disk fault occurs within this many disk operations.
 const FAILS_WITHIN: u64 = 600;
@@ -19,14 +19,14 @@ const FULL_BYTES: u64 = 300_000;
 
 /// The fault injector.
 pub(super) struct Nemesis {
-    dice: Dice,
+    dice: SeededRng,
     plan: Plan,
     injected: BTreeMap<&'static str, u64>,
 }
 
 impl Nemesis {
     pub(super) fn new(plan: &Plan) -> Self {
-        Self { dice: Dice::new(plan.seed, "nemesis"), plan: plan.clone(), injected: BTreeMap::new() }
+        Self { dice: SeededRng::new(plan.seed, "nemesis"), plan: plan.clone(), injected: BTreeMap::new() }
     }
 
     pub(super) fn injected(self) -> BTreeMap<&'static str, u64> {
@@ -66,9 +66,9 @@ impl Nemesis {
     /// Starts the run's persistent fault, if it has one.
     pub(super) fn begin(&self, site: &Site) {
         match self.plan.ordeal.zip(site.depots.first()) {
-            Some((Ordeal::SlowDepot, depot)) => site.links.slow_down(depot.id, 1_000),
-            Some((Ordeal::FalseReceipts, depot)) => site.coordinator.use_wrong_key_for(depot.id),
-            Some((Ordeal::NoNetwork, _)) => {
+            Some((PersistentFault::SlowDepot, depot)) => site.links.slow_down(depot.id, 1_000),
+            Some((PersistentFault::FalseReceipts, depot)) => site.coordinator.use_wrong_key_for(depot.id),
+            Some((PersistentFault::NoNetwork, _)) => {
                 site.coordinator.set_silent(true);
                 site.depots.iter().for_each(|depot| site.links.set_silent(depot.id, true));
             }
@@ -77,7 +77,7 @@ impl Nemesis {
     }
 
     /// Injects one fault and waits until it ends.
-    pub(super) async fn inject(&mut self, site: &Site) -> Result<(), Broken> {
+    pub(super) async fn inject(&mut self, site: &Site) -> Result<(), InvariantViolation> {
         if self.plan.fault_gap.is_zero() {
             return Ok(());
         }
@@ -123,7 +123,7 @@ impl Nemesis {
         site.agent.start(self.disk_fault());
     }
 
-    async fn crash_depot(&mut self, site: &Site, depot: &DepotHost, number: usize) -> Result<(), Broken> {
+    async fn crash_depot(&mut self, site: &Site, depot: &DepotHost, number: usize) -> Result<(), InvariantViolation> {
         let (unsynced, how) = self.crash_kind();
         self.count(site, how, number);
         depot.stop(unsynced);
@@ -134,7 +134,7 @@ impl Nemesis {
     }
 
     /// Replaces a depot's disk, but only if all other assigned depots have every snapshot. Nothing more is guaranteed.
-    async fn lose_disk(&mut self, site: &Site, depot: &DepotHost, number: usize) -> Result<(), Broken> {
+    async fn lose_disk(&mut self, site: &Site, depot: &DepotHost, number: usize) -> Result<(), InvariantViolation> {
         let others = site.depots.iter().filter(|other| other.id != depot.id);
         if !others.clone().all(|other| other.is_up() && site.has_all(other).is_ok()) {
             return Ok(());
@@ -147,7 +147,7 @@ impl Nemesis {
     }
 
     /// Ends all faults and restarts every process.
-    pub(super) async fn heal(&mut self, site: &Site) -> Result<(), Broken> {
+    pub(super) async fn heal(&mut self, site: &Site) -> Result<(), InvariantViolation> {
         site.log.note("healing", &[]);
         site.coordinator.heal();
         site.agent.disk().set_capacity(u64::MAX);

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use strongroom_agent::courier::Reach;
 use strongroom_agent::group::Destination;
+use strongroom_agent::uploader::DepotConnector;
 use strongroom_core::id::DepotId;
 use strongroom_platform::clock::pause;
 use strongroom_platform::tls::PeerIdentity;
@@ -44,7 +44,12 @@ struct DepotLink {
 
 impl Links {
     pub(super) fn new(agent: PeerIdentity, piece_takes: Duration, depots: Vec<Arc<DepotHost>>) -> Self {
-        let link = |to| DepotLink { to, latency_factor: AtomicU32::new(1), is_silent: Arc::default(), forwarders: Mutex::default() };
+        let link = |to| DepotLink {
+            to,
+            latency_factor: AtomicU32::new(1),
+            is_silent: Arc::default(),
+            forwarders: Mutex::default(),
+        };
         Self { agent, by_depot: depots.into_iter().map(link).collect(), piece_takes, lanes_max: AtomicUsize::new(0) }
     }
 
@@ -80,7 +85,7 @@ impl Links {
 }
 
 #[async_trait]
-impl Reach for Links {
+impl DepotConnector for Links {
     async fn dial(&self, depot: &Destination) -> io::Result<Connection> {
         let link = self.to(depot.depot).ok_or(io::ErrorKind::AddrNotAvailable)?;
         pause(self.piece_takes).await;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use strongroom_platform::mutant::Mutant;
 
-use crate::dice::Dice;
+use crate::random::SeededRng;
 
 /// A fault that lasts from the start of a run until the healing phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ordeal {
+pub enum PersistentFault {
     /// The link to the first depot is 1,000 times slower than the others.
     SlowDepot,
     /// The agent can reach neither the coordinator nor any depot.
@@ -43,14 +43,14 @@ pub struct Plan {
     /// Whether the coordinator is sometimes unavailable or loses responses.
     pub has_silence: bool,
     /// The fault that lasts for the whole fault phase, if any.
-    pub ordeal: Option<Ordeal>,
+    pub ordeal: Option<PersistentFault>,
 }
 
 impl Plan {
     /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
-        let mut dice = Dice::new(seed, "plan");
-        let seconds = |dice: &mut Dice, low, high| Duration::from_secs(dice.between(low, high));
+        let mut dice = SeededRng::new(seed, "plan");
+        let seconds = |dice: &mut SeededRng, low, high| Duration::from_secs(dice.between(low, high));
         let plan = Self {
             seed,
             depots: 3,
@@ -66,8 +66,11 @@ impl Plan {
             ordeal: None,
         };
         // With a higher latency, no connection to the slow depot would open in time, so it would just be unreachable.
-        let slow =
-            Self { ordeal: Some(Ordeal::SlowDepot), piece_takes: Duration::from_millis(dice.between(1, 9)), ..plan };
+        let slow = Self {
+            ordeal: Some(PersistentFault::SlowDepot),
+            piece_takes: Duration::from_millis(dice.between(1, 9)),
+            ..plan
+        };
         if dice.in_a_thousand(100) { slow } else { plan }
     }
 

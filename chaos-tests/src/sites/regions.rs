@@ -16,7 +16,7 @@ mod cluster;
 mod damage;
 mod depot;
 mod faults;
-mod judge;
+mod checks;
 mod network;
 mod operator;
 mod retention;
@@ -28,14 +28,14 @@ use std::time::Duration;
 use strongroom_platform::disk::Unsynced;
 
 use super::depot::DepotHost;
-use super::diary::EventLog;
 use super::domain::Domain;
+use super::event_log::EventLog;
 use super::{on_virtual_time, simulator_error};
-use crate::dice::Dice;
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
+use crate::random::SeededRng;
 use agent::Agent;
+use checks::Checker;
 use cluster::Cluster;
-use judge::Checker;
 use network::{Network, Region};
 
 /// The time allowed for protection to be restored. An agent waits an hour before it abandons a base that no depot has.
@@ -65,7 +65,7 @@ pub struct Plan {
 impl Plan {
     /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
-        let mut dice = Dice::new(seed, "regions");
+        let mut dice = SeededRng::new(seed, "regions");
         Self {
             seed,
             copies: if dice.in_a_thousand(700) { 2 } else { 1 },
@@ -98,7 +98,7 @@ pub struct Report {
 
 struct Installation {
     plan: Plan,
-    dice: Dice,
+    dice: SeededRng,
     log: Arc<EventLog>,
     domain: Arc<Domain>,
     network: Arc<Network>,
@@ -113,7 +113,7 @@ struct Installation {
 }
 
 /// Runs a plan to its end, and returns its report or the first invariant violation.
-pub fn run(plan: Plan) -> Result<Report, Broken> {
+pub fn run(plan: Plan) -> Result<Report, InvariantViolation> {
     on_virtual_time(async { Installation::new(plan)?.run().await })
 }
 
@@ -127,7 +127,7 @@ impl Drop for Installation {
 }
 
 impl Installation {
-    fn new(plan: Plan) -> Result<Self, Broken> {
+    fn new(plan: Plan) -> Result<Self, InvariantViolation> {
         let log = Arc::new(EventLog::new(plan.seed));
         let mut domain = Domain::new(plan.seed).map_err(|error| simulator_error(error.as_ref()))?;
         domain.body_bytes = 4_000;
@@ -137,7 +137,7 @@ impl Installation {
         let agents = Region::OF_AGENTS.into_iter().map(|region| Agent::new(plan.seed, region, &depots));
         Ok(Self {
             plan,
-            dice: Dice::new(plan.seed, "faults"),
+            dice: SeededRng::new(plan.seed, "faults"),
             domain: Arc::new(domain),
             cluster: Arc::new(Cluster::new(plan.seed, &network, &log)),
             checker: Arc::new(Checker::new(&log)),
@@ -150,7 +150,7 @@ impl Installation {
         })
     }
 
-    async fn run(mut self) -> Result<Report, Broken> {
+    async fn run(mut self) -> Result<Report, InvariantViolation> {
         let cluster = Arc::clone(&self.cluster);
         tokio::spawn(async move { cluster.keep_ticking().await });
         self.install().await?;
@@ -169,7 +169,7 @@ impl Installation {
         while let Err(missing) = self.is_protected(newest).and_then(|()| self.has_freed(&collected)) {
             tracing::debug!(missing, "protection has not returned yet");
             if self.log.elapsed() > healed + HEALING {
-                return Err(Broken::new("protection returns", missing));
+                return Err(InvariantViolation::new("protection returns", missing));
             }
             self.continue_move();
             self.wait(Duration::from_secs(20)).await?;
@@ -186,13 +186,13 @@ impl Installation {
         Duration::from_millis(self.dice.between(least * 1_000, most * 1_000))
     }
 
-    async fn wait_between(&mut self, least_s: u64, most_s: u64) -> Result<(), Broken> {
+    async fn wait_between(&mut self, least_s: u64, most_s: u64) -> Result<(), InvariantViolation> {
         let duration = self.seconds(least_s, most_s);
         self.wait(duration).await
     }
 
     /// Starts a region's processes that are not running.
-    fn start(&self, region: Region) -> Result<(), Broken> {
+    fn start(&self, region: Region) -> Result<(), InvariantViolation> {
         self.cluster.start(region)?;
         self.start_depot(region)?;
         self.agents.iter().filter(|agent| agent.region == region).try_for_each(|agent| agent.start(self))

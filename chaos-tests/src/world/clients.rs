@@ -14,12 +14,12 @@ use strongroom_coordinator::state::registry::places;
 use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Refusal, Request, Rows, Sequence, Stamp};
 use strongroom_core::id::ClientSession;
 
-use super::staff::Actors;
+use super::actors::Actors;
 use super::{HostNumber, MS, Plan, SimEvent, World};
-use crate::dice::Dice;
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 use crate::oracle::spec::{Keyed, ObjectKey, Register, RegisterAction, RegisterAnswer, Value};
 use crate::oracle::{ClientId, OperationId, Recorder, RunTime, Steps, Verdict, check};
+use crate::random::SeededRng;
 
 /// Maximum number of registers.
 pub(super) const OBJECTS_MAX: u64 = 4;
@@ -59,7 +59,7 @@ pub(super) struct Clients {
     /// The register clients, followed by the actors.
     all: Vec<Client>,
     actors: Actors,
-    dice: Dice,
+    dice: SeededRng,
     recorder: Recorder<Keyed<RegisterAction>, RegisterAnswer>,
     objects: u64,
     answered: u64,
@@ -125,7 +125,7 @@ impl Clients {
         Self {
             all: (0..plan.clients + actors.len()).map(client).collect(),
             actors,
-            dice: Dice::new(plan.seed, "clients"),
+            dice: SeededRng::new(plan.seed, "clients"),
             recorder: Recorder::new(),
             objects: plan.objects.min(OBJECTS_MAX),
             answered: 0,
@@ -178,11 +178,11 @@ impl Clients {
     }
 
     /// Checks the history for linearizability.
-    pub(super) fn check_history(&mut self) -> Result<(), Broken> {
+    pub(super) fn check_history(&mut self) -> Result<(), InvariantViolation> {
         let history = std::mem::take(&mut self.recorder).finish();
         match check(&Register, &history, Steps::PER_KEY) {
             Verdict::Linearizable { .. } => Ok(()),
-            verdict => Err(Broken::new("linearizability", verdict.to_string())),
+            verdict => Err(InvariantViolation::new("linearizability", verdict.to_string())),
         }
     }
 
@@ -303,7 +303,7 @@ impl World {
     }
 
     /// Delivers a request to a host.
-    pub(super) fn arrive(&mut self, number: HostNumber, asked: InFlightRequest) -> Result<(), Broken> {
+    pub(super) fn arrive(&mut self, number: HostNumber, asked: InFlightRequest) -> Result<(), InvariantViolation> {
         let Some(host) = self.hosts.get(number).filter(|host| host.member.is_some()) else { return Ok(()) };
         if host.paused_until > self.now {
             let delay = host.paused_until - self.now;
@@ -335,7 +335,7 @@ impl World {
     }
 
     /// Delivers a response to its client.
-    pub(super) fn answer(&mut self, number: usize, attempt: u64, reply: Reply) -> Result<(), Broken> {
+    pub(super) fn answer(&mut self, number: usize, attempt: u64, reply: Reply) -> Result<(), InvariantViolation> {
         let now = self.now;
         self.note(8, number, format!("{reply:?}").as_bytes());
         let leader = match &reply {
@@ -356,14 +356,14 @@ impl World {
                 Some((operation, RegisterAnswer::Written))
             }
             (Some(Task::Write { .. } | Task::Other(_)), Reply::Done(Outcome::Rejected(Refusal::NoSession))) => {
-                return Err(Broken::new("sessions", "a session that was opened is gone".to_owned()));
+                return Err(InvariantViolation::new("sessions", "a session that was opened is gone".to_owned()));
             }
             (Some(Task::Other(command)), Reply::Done(outcome)) => {
                 (client.task, client.attempt) = (None, client.attempt + 1);
                 return self.handle_actor_outcome(number, &command, &outcome);
             }
             (Some(Task::Write { .. }), Reply::Done(outcome)) => {
-                return Err(Broken::new("workload", format!("a write was rejected: {outcome:?}")));
+                return Err(InvariantViolation::new("workload", format!("a write was rejected: {outcome:?}")));
             }
             (Some(Task::Read { operation, object }), Reply::Read(objects)) => {
                 let seen = usize::try_from(object).ok().and_then(|at| objects.get(at).copied()).flatten();
@@ -393,14 +393,19 @@ impl World {
             self.clients.written += u64::from(answer == RegisterAnswer::Written);
             self.clients.read += u64::from(matches!(answer, RegisterAnswer::Holds(_)));
             let recorded = self.clients.recorder.answered(operation, RunTime(now), answer);
-            recorded.map_err(|error| Broken::new("workload", error.to_string()))?;
+            recorded.map_err(|error| InvariantViolation::new("workload", error.to_string()))?;
         }
         let pause = self.clients.dice.between(1, self.plan.pause_max / MS) * MS;
         self.schedule_in(pause, SimEvent::SendRequest { client: number });
         Ok(())
     }
 
-    fn handle_actor_outcome(&mut self, number: usize, command: &Command, outcome: &Outcome) -> Result<(), Broken> {
+    fn handle_actor_outcome(
+        &mut self,
+        number: usize,
+        command: &Command,
+        outcome: &Outcome,
+    ) -> Result<(), InvariantViolation> {
         if let Some(at) = self.clients.actor_index(number) {
             self.clients.actors.on_outcome(at, &mut self.invariants.checks, command, outcome)?;
         }
@@ -410,7 +415,7 @@ impl World {
     }
 
     /// Handles the timeout of a client's attempt.
-    pub(super) fn time_out(&mut self, number: usize, attempt: u64) -> Result<(), Broken> {
+    pub(super) fn time_out(&mut self, number: usize, attempt: u64) -> Result<(), InvariantViolation> {
         let now = self.now;
         let hosts = self.hosts.len();
         let Some(client) = self.clients.all.get_mut(number).filter(|client| client.attempt == attempt) else {
@@ -423,7 +428,7 @@ impl World {
         {
             client.task = None;
             let recorded = self.clients.recorder.lost(operation, RunTime(now));
-            recorded.map_err(|error| Broken::new("workload", error.to_string()))?;
+            recorded.map_err(|error| InvariantViolation::new("workload", error.to_string()))?;
         }
         self.schedule_in(MS, SimEvent::SendRequest { client: number });
         Ok(())

@@ -1,16 +1,16 @@
 //! Collects a member's outputs during one event loop iteration, and executes them afterwards.
 
 use strongroom_coordinator::id::{MemberId, Position};
-use strongroom_coordinator::member::{Answer, Event, Job, Outbox, PassingFile, SnapshotJob, Ticket};
-use strongroom_coordinator::raft::Standing;
+use strongroom_coordinator::member::{Answer, Event, Job, Outbox, SnapshotJob, TemporaryFile, Ticket};
+use strongroom_coordinator::raft::RaftStatus;
 use strongroom_coordinator::state::{Outcome, Rows};
 use strongroom_proto::peers::v1::Envelope;
 
+use super::aborts::run_abortable;
 use super::clients::{Reply, read_object};
 use super::host::DiskHistory;
-use super::outlived::run_abortable;
 use super::{HostNumber, MS, SimEvent, World};
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 
 /// A member's outputs, each kind in the order produced.
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) struct Effects {
     reads: Vec<(Ticket, Vec<Option<u64>>)>,
     jobs: Vec<Job>,
     snapshots: Vec<SnapshotJob>,
-    standings: Vec<Standing>,
+    standings: Vec<RaftStatus>,
     applied: Vec<(Position, u64)>,
 }
 
@@ -53,13 +53,13 @@ impl Outbox for Effects {
         self.jobs.push(job);
     }
 
-    fn copy_ready(&mut self, _ticket: Ticket, _copy: PassingFile) {}
+    fn copy_ready(&mut self, _ticket: Ticket, _copy: TemporaryFile) {}
 
     fn send_snapshot(&mut self, job: SnapshotJob) {
         self.snapshots.push(job);
     }
 
-    fn standing(&mut self, standing: Standing) {
+    fn standing(&mut self, standing: RaftStatus) {
         self.standings.push(standing);
     }
 
@@ -71,7 +71,7 @@ impl Outbox for Effects {
 
 impl World {
     /// Executes a member's outputs.
-    pub(super) fn execute_effects(&mut self, host: HostNumber, effects: Effects) -> Result<(), Broken> {
+    pub(super) fn execute_effects(&mut self, host: HostNumber, effects: Effects) -> Result<(), InvariantViolation> {
         let Effects { sent, answers, reads, jobs, snapshots, standings, applied } = effects;
         for standing in standings {
             let id = self.hosts.get(host).and_then(|host| host.id);
@@ -103,8 +103,9 @@ impl World {
     }
 
     /// Runs a background job, unless its process has died since the job was scheduled.
-    pub(super) fn job(&mut self, host: HostNumber, life: u64, job: Job) -> Result<(), Broken> {
-        let Some(disk_history) = self.hosts.get(host).filter(|host| host.life == life).map(|host| host.disk_history) else {
+    pub(super) fn job(&mut self, host: HostNumber, life: u64, job: Job) -> Result<(), InvariantViolation> {
+        let Some(disk_history) = self.hosts.get(host).filter(|host| host.life == life).map(|host| host.disk_history)
+        else {
             return Ok(());
         };
         let done = if disk_history == DiskHistory::Corrupt { run_abortable(|| job.run()) } else { Some(job.run()) };
@@ -117,7 +118,7 @@ impl World {
     }
 
     /// Delivers a process's internal event, unless the process has died since the event was scheduled.
-    pub(super) fn work(&mut self, host: HostNumber, life: u64, event: Event) -> Result<(), Broken> {
+    pub(super) fn work(&mut self, host: HostNumber, life: u64, event: Event) -> Result<(), InvariantViolation> {
         let Some(target) = self.hosts.get(host).filter(|host| host.life == life) else { return Ok(()) };
         if target.paused_until > self.now {
             let delay = target.paused_until - self.now;

@@ -1,7 +1,7 @@
 //! Injects faults chosen from the seed during the safety phase.
 //!
 //! This module has the fault scheduler and the transient faults: crashes, pauses, partitions, full or failing disks,
-//! and clock skew. Permanent faults are in [`super::harm`].
+//! and clock skew. Permanent faults are in [`super::permanent_faults`].
 
 use strongroom_coordinator::member::{Event, OpenError};
 use strongroom_coordinator::raft::Role;
@@ -10,7 +10,7 @@ use strongroom_platform::disk::{Disk, Unsynced};
 
 use super::plan::PROCESS_PAUSE_MAX;
 use super::{HostNumber, MS, Nanos, Report, SimEvent, World};
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 
 /// A scheduled fault event: the start or the end of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl World {
         }
     }
 
-    pub(super) fn inject(&mut self, fault: Fault) -> Result<(), Broken> {
+    pub(super) fn inject(&mut self, fault: Fault) -> Result<(), InvariantViolation> {
         match fault {
             Fault::Draw | Fault::LoseIgnoredWrites(_) | Fault::Flap(..) if self.is_healing => {}
             Fault::Draw => {
@@ -71,7 +71,7 @@ impl World {
         }
     }
 
-    fn draw(&mut self) -> Result<(), Broken> {
+    fn draw(&mut self) -> Result<(), InvariantViolation> {
         let host = usize::try_from(self.nemesis.below(self.hosts.len() as u64)).unwrap_or_default();
         match self.nemesis.one_of(&self.plan.faults.weighted()).copied() {
             Some("crash") => self.crash(host, false),
@@ -248,17 +248,18 @@ impl World {
     }
 
     /// Starts a second process on a running member's directory. It must fail on the lock and change nothing.
-    fn start_second_process(&mut self, number: HostNumber) -> Result<(), Broken> {
+    fn start_second_process(&mut self, number: HostNumber) -> Result<(), InvariantViolation> {
         let config = self.plan.member;
         let Some(host) = self.hosts.get(number).filter(|host| host.member.is_some()) else { return Ok(()) };
         let refused = host.start_second_process(config);
         self.count("second process", number);
         match refused {
             Err(OpenError::InUse) => Ok(()),
-            Err(error) => {
-                Err(Broken::new("lock", format!("a second process on host {number} got as far as {error:?}")))
-            }
-            Ok(()) => Err(Broken::new("lock", format!("two processes have the folder of host {number}"))),
+            Err(error) => Err(InvariantViolation::new(
+                "lock",
+                format!("a second process on host {number} got as far as {error:?}"),
+            )),
+            Ok(()) => Err(InvariantViolation::new("lock", format!("two processes have the folder of host {number}"))),
         }
     }
 
@@ -272,7 +273,7 @@ impl World {
     }
 
     /// Asks the leader to transfer leadership to host `to`.
-    fn transfer(&mut self, to: HostNumber) -> Result<(), Broken> {
+    fn transfer(&mut self, to: HostNumber) -> Result<(), InvariantViolation> {
         let to_id = self.hosts.get(to).and_then(|host| host.id);
         let (Some(leader), Some(id)) = (self.leader().filter(|leader| *leader != to), to_id) else { return Ok(()) };
         self.count("transfer", to);

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use strongroom_coordinator::id::MemberId;
-use strongroom_coordinator::member::{Event, Founding, Member, MemberConfig, OpenError};
+use strongroom_coordinator::member::{Event, Member, MemberConfig, MemberOrigin, OpenError};
 use strongroom_coordinator::state::Stamp;
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk};
 use strongroom_platform::rng::SimEntropy;
 
-use super::outlived::run_abortable;
+use super::aborts::run_abortable;
 use super::{MS, Nanos};
 
 /// The wall-clock time at the start of a run, in microseconds.
@@ -101,7 +101,7 @@ impl Host {
     }
 
     /// Starts the process: creates the member if there is none, and opens it. Returns `None` if the process aborts.
-    pub(super) fn start(&mut self, founding: Founding, config: MemberConfig) -> Option<Result<(), OpenError>> {
+    pub(super) fn start(&mut self, founding: MemberOrigin, config: MemberConfig) -> Option<Result<(), OpenError>> {
         self.life += 1;
         let disk = self.disk_for_incarnation();
         self.volume = Some(Arc::clone(&disk));

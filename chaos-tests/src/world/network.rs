@@ -8,15 +8,15 @@ use strongroom_coordinator::member::Event;
 use strongroom_proto::peers::v1::Envelope;
 
 use super::{HostNumber, MS, Nanos, Plan, SimEvent, World};
-use crate::dice::Dice;
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
+use crate::random::SeededRng;
 
 /// Maximum delay of a duplicated client request, long enough for the client to have moved on.
 const LATE_MAX: Nanos = 4_000 * MS;
 
 /// The simulated network.
 pub(super) struct Network {
-    dice: Dice,
+    dice: SeededRng,
     loss: u64,
     duplicates: u64,
     delay_max: Nanos,
@@ -30,7 +30,7 @@ impl Network {
     pub(super) fn new(plan: &Plan) -> Self {
         let Plan { seed, loss, duplicates, delay_max, stragglers, turn_max, .. } = *plan;
         Self {
-            dice: Dice::new(seed, "network"),
+            dice: SeededRng::new(seed, "network"),
             loss,
             duplicates,
             delay_max,
@@ -109,7 +109,7 @@ impl Network {
 
 impl World {
     /// Sends a member's message over the network.
-    pub(super) fn transmit(&mut self, from: HostNumber, envelope: &Envelope) -> Result<(), Broken> {
+    pub(super) fn transmit(&mut self, from: HostNumber, envelope: &Envelope) -> Result<(), InvariantViolation> {
         self.invariants.check_message(envelope)?;
         let to = MemberId::from_number(envelope.to).and_then(|id| self.host_of(id));
         let Some(host) = to else { return Ok(()) };
@@ -127,7 +127,7 @@ impl World {
         self.hosts.get(number).map_or(0, |host| host.lag)
     }
 
-    pub(super) fn deliver(&mut self, number: HostNumber, bytes: &[u8]) -> Result<(), Broken> {
+    pub(super) fn deliver(&mut self, number: HostNumber, bytes: &[u8]) -> Result<(), InvariantViolation> {
         let Some(host) = self.hosts.get(number).filter(|host| host.member.is_some()) else { return Ok(()) };
         if host.paused_until > self.now {
             let delay = host.paused_until - self.now;

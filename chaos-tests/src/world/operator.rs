@@ -4,27 +4,27 @@
 
 use strongroom_coordinator::daemon::growth::next_change;
 use strongroom_coordinator::id::MemberId;
-use strongroom_coordinator::member::{Event, Founding, MemberError, OpenError, Ticket};
+use strongroom_coordinator::member::{Event, MemberError, MemberOrigin, OpenError, Ticket};
 use strongroom_coordinator::raft::{Change, Role};
 use strongroom_coordinator::state::{Configuration, Unreadable};
 use strongroom_platform::disk::Unsynced;
 
 use super::host::DiskHistory;
 use super::{HostNumber, MS, SimEvent, World};
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 
 /// The ticket of the operator's requests. Their responses are discarded.
 pub(super) const OPERATOR: Ticket = Ticket(u64::MAX);
 
 impl World {
-    pub(super) fn start(&mut self, number: HostNumber) -> Result<(), Broken> {
+    pub(super) fn start(&mut self, number: HostNumber) -> Result<(), InvariantViolation> {
         let founding = match self.group() {
-            None if number == 0 => Founding::Group,
+            None if number == 0 => MemberOrigin::Group,
             None => {
                 self.schedule_in(20 * MS, SimEvent::Start { host: number });
                 return Ok(());
             }
-            Some(group) => Founding::Joining(group),
+            Some(group) => MemberOrigin::Joining(group),
         };
         let config = self.plan.member;
         let Some(host) = self.hosts.get_mut(number) else { return Ok(()) };
@@ -59,7 +59,7 @@ impl World {
         }
     }
 
-    pub(super) fn tick(&mut self, number: HostNumber, life: u64) -> Result<(), Broken> {
+    pub(super) fn tick(&mut self, number: HostNumber, life: u64) -> Result<(), InvariantViolation> {
         let Some(host) = self.hosts.get(number).filter(|host| host.life == life) else { return Ok(()) };
         let wait = host.paused_until.saturating_sub(self.now);
         let pace = host.pace.max(1);
@@ -68,7 +68,7 @@ impl World {
     }
 
     /// Handles a member that exited with an error, and schedules its restart.
-    pub(super) fn handle_exit(&mut self, number: HostNumber, error: &MemberError) -> Result<(), Broken> {
+    pub(super) fn handle_exit(&mut self, number: HostNumber, error: &MemberError) -> Result<(), InvariantViolation> {
         self.note(6, number, error.to_string().as_bytes());
         tracing::debug!(ms = self.now / MS, number, ?error, "a member ended");
         let has_lied = self.hosts.get(number).is_some_and(|host| host.disk_history == DiskHistory::IgnoredSync);
@@ -81,16 +81,19 @@ impl World {
             MemberError::Amnesia(_) if has_lied => self.expect_silence(number),
             MemberError::Amnesia(_) => {
                 let seen = format!("host {number} forgot without having lost anything: {error:?}");
-                return Err(Broken::new("amnesia", seen));
+                return Err(InvariantViolation::new("amnesia", seen));
             }
             MemberError::Diverged { .. }
             | MemberError::Rotten
             | MemberError::NotStaged
             | MemberError::Unreadable(Unreadable::Malformed { .. }) => {
-                return Err(Broken::new("member", format!("host {number} ended with {error:?}")));
+                return Err(InvariantViolation::new("member", format!("host {number} ended with {error:?}")));
             }
             MemberError::Store(full) if format!("{full:?}").contains("NoSpace") => {
-                return Err(Broken::new("space", format!("host {number} did not wait for space: {full:?}")));
+                return Err(InvariantViolation::new(
+                    "space",
+                    format!("host {number} did not wait for space: {full:?}"),
+                ));
             }
             _ => {}
         }
@@ -118,7 +121,7 @@ impl World {
     }
 
     /// Handles a member that failed to open, because of either a disk error or permanent damage.
-    fn refused(&mut self, number: HostNumber, error: &OpenError) -> Result<(), Broken> {
+    fn refused(&mut self, number: HostNumber, error: &OpenError) -> Result<(), InvariantViolation> {
         self.note(7, number, error.to_string().as_bytes());
         tracing::debug!(ms = self.now / MS, number, ?error, "a member was not opened");
         let unsynced = self.unsynced_after_error(number, &format!("{error:?}"), Unsynced::Kept);
@@ -131,7 +134,10 @@ impl World {
             return Ok(());
         }
         if !host.is_damaged && host.disk_history == DiskHistory::Healthy && !self.invariants.is_divergent(number) {
-            return Err(Broken::new("damage", format!("host {number} is damaged, and nothing was harmed: {error:?}")));
+            return Err(InvariantViolation::new(
+                "damage",
+                format!("host {number} is damaged, and nothing was harmed: {error:?}"),
+            ));
         }
         host.refusals += 1;
         if host.refusals > 1 {
@@ -188,7 +194,7 @@ impl World {
     }
 
     /// Manages membership: adds a new member as a learner, promotes it, and removes members that are gone.
-    pub(super) fn operate(&mut self) -> Result<(), Broken> {
+    pub(super) fn operate(&mut self) -> Result<(), InvariantViolation> {
         self.schedule_in(250 * MS, SimEvent::Operate);
         self.retire();
         let Some(number) = self.leader() else { return Ok(()) };

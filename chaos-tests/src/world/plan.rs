@@ -7,7 +7,7 @@ use strongroom_coordinator::raft::Timing;
 use strongroom_platform::mutant::Mutant;
 
 use super::{MS, Nanos};
-use crate::dice::Dice;
+use crate::random::SeededRng;
 
 /// Maximum number of events that the real engine processes in one event loop iteration.
 const ENGINE_BATCH_MAX: u64 = 1_024;
@@ -121,7 +121,7 @@ impl FaultKinds {
 impl Plan {
     /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
-        let mut dice = Dice::new(seed, "plan");
+        let mut dice = SeededRng::new(seed, "plan");
         let hosts = if dice.in_a_thousand(300) { 5 } else { 3 };
         let is_rough = dice.in_a_thousand(700);
         let loss = if is_rough { dice.between(0, 150) } else { 0 };
@@ -278,7 +278,7 @@ impl Plan {
     }
 
     /// Assigns regions: half of all clusters have one region, and the others up to three.
-    fn regions(dice: &mut Dice, hosts: usize) -> Vec<usize> {
+    fn regions(dice: &mut SeededRng, hosts: usize) -> Vec<usize> {
         if dice.in_a_thousand(500) {
             return Vec::new();
         }
@@ -287,7 +287,7 @@ impl Plan {
     }
 
     /// Chooses preferred regions: half of the multi-region clusters prefer one or more of their regions.
-    fn preferred(dice: &mut Dice, regions: &[usize]) -> Vec<usize> {
+    fn preferred(dice: &mut SeededRng, regions: &[usize]) -> Vec<usize> {
         let mut preferred = regions.to_vec();
         preferred.sort_unstable();
         preferred.dedup();
@@ -303,7 +303,7 @@ impl Plan {
         preferred
     }
 
-    fn member(dice: &mut Dice) -> MemberConfig {
+    fn member(dice: &mut SeededRng) -> MemberConfig {
         MemberConfig {
             timing: Timing::LAN,
             segment_bytes: dice.between(16, 128) * 1024,

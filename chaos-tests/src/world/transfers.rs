@@ -12,7 +12,7 @@ use strongroom_proto::peers::v1::Envelope;
 
 use super::host::Host;
 use super::{HostNumber, MS, SimEvent, World};
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 
 /// Snapshot bytes per message.
 const PART_BYTES: usize = 16 * 1024;
@@ -54,7 +54,7 @@ impl World {
         host: HostNumber,
         envelope: &[u8],
         bytes: &[u8],
-    ) -> Result<(), Broken> {
+    ) -> Result<(), InvariantViolation> {
         self.note(2, host, &(bytes.len() as u64).to_le_bytes());
         let Ok(envelope) = Envelope::decode(envelope) else { return Ok(()) };
         let to = MemberId::from_number(envelope.to);

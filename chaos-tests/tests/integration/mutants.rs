@@ -4,7 +4,7 @@
 //! seeds until an invariant is violated, a member panics, or the cluster fails to recover. The same plans must pass
 //! with the mutant disabled, which rules out false positives.
 
-use strongroom_chaos_tests::invariants::Broken;
+use strongroom_chaos_tests::invariants::InvariantViolation;
 use strongroom_chaos_tests::sites;
 use strongroom_chaos_tests::world::{Plan, World};
 use strongroom_platform::mutant::{Guard, Mutant};
@@ -33,7 +33,7 @@ const fn is_for_sites(mutant: Mutant) -> bool {
 }
 
 /// Runs the plan tuned to a mutant, and returns the violation, if any. A panic counts as a violation.
-fn broken(mutant: Mutant, seed: u64) -> Option<Broken> {
+fn broken(mutant: Mutant, seed: u64) -> Option<InvariantViolation> {
     let run = std::panic::catch_unwind(|| {
         if matches!(mutant, Mutant::ReadFenceIgnored | Mutant::UploadFenceIgnored | Mutant::HoldsIgnored) {
             return sites::regions::run(sites::regions::Plan::with_retention(seed)).map(drop);
@@ -43,7 +43,7 @@ fn broken(mutant: Mutant, seed: u64) -> Option<Broken> {
         }
         World::new(Plan::against(mutant, seed)).run().map(drop)
     });
-    run.unwrap_or_else(|_| Err(Broken::new("panic", "something panicked".to_owned()))).err()
+    run.unwrap_or_else(|_| Err(InvariantViolation::new("panic", "something panicked".to_owned()))).err()
 }
 
 /// Runs the seeds for a mutant, and describes the violation that killed it, if any.

@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_chaos_tests::processes::clients::Tally;
+use strongroom_chaos_tests::processes::clients::OperationCounters;
 use strongroom_chaos_tests::processes::clocks;
 use strongroom_chaos_tests::processes::cluster::Cluster;
-use strongroom_chaos_tests::processes::plan::{Hits, PlanError, Theme, carry_out};
+use strongroom_chaos_tests::processes::plan::{FaultCategory, InjectionCounts, PlanError, carry_out};
 
 mod uploads;
 
@@ -21,7 +21,7 @@ const WRITTEN_MIN: u64 = 100;
 fn run_on_cluster<T>(
     default_seed: u64,
     play: impl AsyncFnOnce(&mut Cluster, u64) -> Result<T, PlanError>,
-    tally: impl FnOnce(&T) -> Tally,
+    tally: impl FnOnce(&T) -> OperationCounters,
 ) -> T {
     let seed = std::env::var("STRONGROOM_PROCESS_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(default_seed);
     let folder = tempfile::tempdir().unwrap();
@@ -45,11 +45,14 @@ fn run_on_cluster<T>(
 }
 
 /// Runs a theme. Each fault in `kinds` must be injected, and each in `at_the_leader` must hit the leader.
-fn play(theme: Theme, default_seed: u64, kinds: &[&str], at_the_leader: &[&str]) {
-    let played =
-        run_on_cluster(default_seed, async |cluster, seed| carry_out(cluster, theme, seed).await, |played| played.tally);
+fn play(theme: FaultCategory, default_seed: u64, kinds: &[&str], at_the_leader: &[&str]) {
+    let played = run_on_cluster(
+        default_seed,
+        async |cluster, seed| carry_out(cluster, theme, seed).await,
+        |played| played.tally,
+    );
     println!("struck: {:?}", played.struck);
-    let struck: BTreeMap<&str, Hits> = played.struck;
+    let struck: BTreeMap<&str, InjectionCounts> = played.struck;
     let hits = |kind: &&str| struck.get(kind).copied().unwrap_or_default();
     let spared: Vec<_> = kinds.iter().filter(|kind| hits(kind).all == 0).collect();
     let leader_spared: Vec<_> = at_the_leader.iter().filter(|kind| hits(kind).leader == 0).collect();
@@ -58,29 +61,29 @@ fn play(theme: Theme, default_seed: u64, kinds: &[&str], at_the_leader: &[&str])
 
 #[test]
 fn kills_and_a_partition_lose_no_acknowledged_write() {
-    play(Theme::KillsAndPartition, 6, &["kill", "isolate"], &["kill", "isolate"]);
+    play(FaultCategory::KillsAndPartition, 6, &["kill", "isolate"], &["kill", "isolate"]);
 }
 
 #[test]
 fn slow_members_that_are_killed_and_stopped_lose_nothing_that_was_acknowledged() {
-    play(Theme::Processes, 1, &["kill", "pause"], &["kill", "pause"]);
+    play(FaultCategory::Processes, 1, &["kill", "pause"], &["kill", "pause"]);
 }
 
 #[test]
 fn slow_histories_stay_linearizable_under_one_way_and_full_partitions() {
     let kinds = ["isolate", "bridge", "unreachable"];
-    play(Theme::Links, 2, &kinds, &kinds);
+    play(FaultCategory::Links, 2, &kinds, &kinds);
 }
 
 #[test]
 fn slow_a_cluster_grows_to_five_and_loses_its_leader_and_a_disk_under_load() {
-    play(Theme::Members, 3, &["add", "remove", "replace"], &["remove"]);
+    play(FaultCategory::Members, 3, &["add", "remove", "replace"], &["remove"]);
 }
 
 #[test]
 fn slow_a_cluster_survives_all_faults_and_a_leader_paused_for_a_minute() {
     let at_the_leader = ["standstill", "kill", "pause", "isolate", "mute", "deaf", "bridge", "unreachable", "remove"];
-    play(Theme::All, 4, &["add", "replace"], &at_the_leader);
+    play(FaultCategory::All, 4, &["add", "replace"], &at_the_leader);
 }
 
 #[test]

@@ -7,7 +7,7 @@ mod sites;
 
 use std::env;
 
-use strongroom_chaos_tests::invariants::Broken;
+use strongroom_chaos_tests::invariants::InvariantViolation;
 use strongroom_chaos_tests::world::{MS, Plan, World, stands_still};
 
 /// The default seeds.
@@ -123,7 +123,7 @@ fn every_seed_satisfies_every_invariant() {
     for seed in seeds() {
         // Treat a panic like any other violation, so that its seed is reported.
         let run = std::panic::catch_unwind(|| World::new(Plan::from_seed(seed)).run());
-        let run = run.unwrap_or_else(|_| Err(Broken::new("panic", "a member panicked".to_owned())));
+        let run = run.unwrap_or_else(|_| Err(InvariantViolation::new("panic", "a member panicked".to_owned())));
         match run {
             Ok(report) => {
                 answered += report.answered;

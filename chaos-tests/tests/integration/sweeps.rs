@@ -15,5 +15,5 @@
 mod bytes;
 mod disks;
 mod replacements;
-mod rescue;
+mod read_back;
 mod restores;

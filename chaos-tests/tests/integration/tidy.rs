@@ -121,20 +121,43 @@ fn libraries_and_roles_are_independent_of_each_other() {
 }
 
 #[test]
-fn operations_and_node_have_no_import_cycles() {
+fn no_crate_has_a_large_import_cycle() {
+    // A type and its parts may refer to each other, such as a connection and its login.
+    const MEMBERS_MAX: usize = 3;
     let files = Tree::load().unwrap().rust;
-    assert_none(&modules::cycles(&files, "crates/operations/src/"));
-    assert_none(&modules::cycles(&files, "node/src/"));
+    let roots = files.iter().filter(|file| file.path.ends_with("/src/lib.rs") || file.path.ends_with("/src/main.rs"));
+    for (directory, _) in roots.filter_map(|file| file.path.rsplit_once('/')) {
+        assert_none(&modules::cycles(&files, directory, MEMBERS_MAX));
+    }
+    for directory in ["node/src", "coordinator/src", "crates/notify/src"] {
+        assert_none(&modules::cycles(&files, directory, 0));
+    }
 }
 
 #[test]
-fn operations_do_not_branch_on_the_kind_of_host() {
-    assert_none(&modules::mode_branches(&Tree::load().unwrap().rust));
+fn the_largest_crates_read_from_their_first_module_to_their_last() {
+    let files = Tree::load().unwrap().rust;
+    let backup = ["", "/snapshot", "/repair", "/capture"].map(|it| format!("crates/backup/src{it}"));
+    let operations = ["", "/read", "/govern", "/protect"].map(|it| format!("crates/operations/src{it}"));
+    let directories = backup.iter().chain(&operations).map(String::as_str).chain(["coordinator/src/state"]);
+    assert_none(&directories.flat_map(|it| modules::upward_imports(&files, it)).collect::<Vec<_>>());
 }
 
 #[test]
-fn the_coordinator_state_has_no_import_cycles() {
-    assert_none(&dependencies::state_cycles(&Tree::load().unwrap().rust));
+fn branches_on_the_kind_of_host_do_not_multiply() {
+    // Lower this whenever a branch is removed.
+    const SCHEDULER_BRANCHES: usize = 38;
+    let files = Tree::load().unwrap().rust;
+    let layout = ["is_cluster()", "up_room()", "has_room()", "is_room()", "joined_host()", "HostLayout"];
+    assert_none(&modules::host_branches(&files, &layout));
+    let branches: Vec<String> =
+        modules::host_branches(&files, &["has_scheduler()"]).iter().map(ToString::to_string).collect();
+    assert_eq!(branches.len(), SCHEDULER_BRANCHES, "\n{}", branches.join("\n"));
+}
+
+#[test]
+fn the_tests_reuse_the_dependencies_of_the_first_command() {
+    assert_none(&dependencies::rebuilt_for_tests().unwrap());
 }
 
 #[test]

@@ -10,7 +10,11 @@ use super::operator::Asked;
 
 /// Every command reads `STRONGROOM_REASON`, so an empty one must count as none.
 pub(super) fn optional_reason(text: &str) -> Result<String, String> {
-    if text.trim().is_empty() { Ok(String::new()) } else { strongroom_operations::access::requests::parse_reason(text) }
+    if text.trim().is_empty() {
+        Ok(String::new())
+    } else {
+        strongroom_operations::govern::access::requests::parse_reason(text)
+    }
 }
 
 /// `access …`.

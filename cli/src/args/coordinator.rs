@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use strongroom_coordinator::daemon;
-use strongroom_operations::access::totp;
+use strongroom_operations::govern::access::totp;
 
 use super::help::CLUSTER_OPTIONS;
 use super::recovery::{BackupState, Recover};

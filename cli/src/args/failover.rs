@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::builder::BoolishValueParser;
 use clap::{Args, Subcommand};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
-use strongroom_operations::failover::Options;
+use strongroom_operations::protect::failover::Options;
 
 use super::access::Access;
 use super::coordinator::Cluster;

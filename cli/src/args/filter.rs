@@ -2,8 +2,8 @@
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use strongroom_backup::view::RecordChange;
-use strongroom_operations::change_filter::FilterRequest;
+use strongroom_backup::snapshot::view::RecordChange;
+use strongroom_operations::read::change_filter::FilterRequest;
 
 /// All filters but `--class`, which has an environment variable in `diff`.
 #[derive(Debug, Default, Args)]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use strongroom_operations::import::DateOrigin;
+use strongroom_operations::protect::import::DateOrigin;
 
 use super::operator::Asked;
 use super::source::Keeper;

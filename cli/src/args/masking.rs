@@ -1,7 +1,7 @@
 //! The options that mask a restore or an export.
 
 use clap::{ArgGroup, Args};
-use strongroom_operations::masking;
+use strongroom_operations::read::masking;
 
 /// The options that `restore`, `export` and `rescue` share.
 #[derive(Clone, Debug, Default, Args)]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use strongroom_operations::access::totp;
+use strongroom_operations::govern::access::totp;
 
 use super::coordinator::Cluster;
 

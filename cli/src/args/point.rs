@@ -2,7 +2,7 @@
 
 use clap::Args;
 use strongroom_model::failure::Failure;
-use strongroom_operations::point;
+use strongroom_operations::read::point;
 
 /// `--at` and `--before`.
 #[derive(Debug, Default, Args)]

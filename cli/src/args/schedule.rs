@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use strongroom_operations::policy;
+use strongroom_operations::govern::policy;
 
 use super::coordinator::Cluster;
 use super::operator::Asked;

@@ -1,7 +1,7 @@
 //! `source …`.
 
 use std::path::PathBuf;
-use strongroom_operations::source::write_login::WriteLoginUpdate;
+use strongroom_operations::sources::write_login_change::WriteLoginUpdate;
 
 use clap::{Args, Subcommand};
 

@@ -3,8 +3,8 @@
 use std::io::IsTerminal as _;
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::retention::accept::AcceptPlan;
-use strongroom_operations::suspect::describe_totals;
+use strongroom_operations::govern::retention::accept::AcceptPlan;
+use strongroom_operations::read::suspect::describe_totals;
 
 use super::confirm::confirm;
 use crate::app::App;

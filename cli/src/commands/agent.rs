@@ -9,8 +9,8 @@ use strongroom_agent::daemon::{Verb, carry_out};
 use strongroom_drill::schedule;
 use strongroom_host::Notify;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::agents::{self, Revocable, find};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::agents::{self, Revocable, find};
 use strongroom_proto::operators::v1::AgentRow;
 
 use super::confirm;

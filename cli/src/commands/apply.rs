@@ -33,8 +33,8 @@ pub(super) fn run(options: &Apply, app: &App) -> Result<Exit, Failure> {
     });
     if plan.host_only {
         output.say("This host has no operator identity, so sites and policies were not compared.");
-    } else if !app.has_scheduler() && !plan.changes.is_empty() {
-        output.say("Scheduled backups run only while `strongroom up` is running.");
+    } else if !plan.changes.is_empty() {
+        app.note_if_stopped("Scheduled backups run");
     }
     output.document(Schema::Apply, &plan);
     Ok(Exit::Done)

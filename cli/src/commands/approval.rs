@@ -1,8 +1,8 @@
 //! `access …` and `approve`.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::access::approvals::{self, RequestLine};
-use strongroom_operations::access::{self, AccessUpdate};
+use strongroom_operations::govern::access::approvals::{self, RequestLine};
+use strongroom_operations::govern::access::{self, AccessUpdate};
 
 use super::confirm::confirm;
 use crate::app::App;

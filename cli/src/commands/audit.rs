@@ -6,7 +6,7 @@ mod verify;
 
 use strongroom_core::audit::LeafIndex;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::{Coordinator, audit};
+use strongroom_operations::installation::coordinator::{Coordinator, audit};
 
 use crate::app::App;
 use crate::args::audit::{AuditProve, AuditVerb};
@@ -27,7 +27,7 @@ pub(super) fn run(verb: &AuditVerb, app: &App) -> Result<Exit, Failure> {
 fn prove(options: &AuditProve, app: &App) -> Result<Exit, Failure> {
     let leaf = options.leaf;
     if let Some(export) = &options.from {
-        let proof = strongroom_operations::audit::prove_from(export, LeafIndex(leaf), &options.key)?;
+        let proof = strongroom_operations::govern::audit::prove_from(export, LeafIndex(leaf), &options.key)?;
         audit::write(&mut stdout_sink(), &proof)?;
         return Ok(Exit::Done);
     }

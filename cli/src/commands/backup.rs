@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use strongroom_backup::scan::{Scan, ScanMode};
+use strongroom_backup::capture::scan::{Scan, ScanMode};
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::backup::backup;
 use strongroom_operations::installation::agents::{BackupReport, BackupRequest};
-use strongroom_operations::{set, suspect};
+use strongroom_operations::protect::backup::backup;
+use strongroom_operations::read::suspect;
+use strongroom_operations::sources::recovery_sets;
 
 use crate::app::App;
 use crate::args::Backup;
@@ -44,7 +45,7 @@ pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
 
 /// Backs up a recovery set. The exit status is that of the first member that has a problem.
 fn of_set(app: &App, name: &str, request: &BackupRequest<'_>) -> Result<Exit, Failure> {
-    let (taken, output) = (set::backup(app, name, request)?, &app.output);
+    let (taken, output) = (recovery_sets::backup(app, name, request)?, &app.output);
     let mut problem = None;
     for member in &taken.members {
         let exit = match member {

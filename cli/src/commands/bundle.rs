@@ -2,8 +2,8 @@
 
 use strongroom_model::failure::Failure;
 use strongroom_node::import::{self, ImportRequest};
-use strongroom_operations::bundle::create::{self, CreateRequest};
-use strongroom_operations::bundle::{BundleSummary, verify};
+use strongroom_operations::protect::bundle::create::{self, CreateRequest};
+use strongroom_operations::protect::bundle::{BundleSummary, verify};
 
 use crate::app::App;
 use crate::args::bundle::{BundleCreate, BundleImport, BundleVerb, BundleVerify};

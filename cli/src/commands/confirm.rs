@@ -1,7 +1,7 @@
 //! The question before something is destroyed. Without a terminal nobody can answer it, and `--yes` is needed.
 
 use std::io::{BufRead as _, IsTerminal as _};
-use strongroom_operations::retention::impact::RetentionImpact;
+use strongroom_operations::govern::retention::impact::RetentionImpact;
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};

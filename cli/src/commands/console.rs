@@ -7,7 +7,7 @@ use serde::Serialize;
 use strongroom_console::Options;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::observer::LogObserver;
+use strongroom_operations::installation::observer::LogObserver;
 
 use crate::app::App;
 use crate::args::console::Console;

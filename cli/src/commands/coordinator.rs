@@ -11,8 +11,8 @@ use strongroom_coordinator::daemon::arguments::Issuer;
 use strongroom_coordinator::daemon::process::run_verb;
 use strongroom_host::Notify;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::coordinator::members::{self as membership, Membership, described};
-use strongroom_operations::coordinator::{Coordinator, issuers};
+use strongroom_operations::installation::coordinator::members::{self as membership, Membership, described};
+use strongroom_operations::installation::coordinator::{Coordinator, issuers};
 
 use super::confirm;
 use crate::app::App;

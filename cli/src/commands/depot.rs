@@ -6,11 +6,11 @@ pub(crate) mod scrub;
 use serde::Serialize;
 use strongroom_depot::daemon::{Verb, carry_out};
 use strongroom_host::Notify;
-use strongroom_host::program::Ending as _;
+use strongroom_host::program::ExitError as _;
 use strongroom_model::failure::Failure;
 use strongroom_node::stores;
-use strongroom_operations::coordinator::last_copies::{self, LastCopies};
-use strongroom_operations::coordinator::{Coordinator, depots};
+use strongroom_operations::installation::coordinator::last_copies::{self, LastCopies};
+use strongroom_operations::installation::coordinator::{Coordinator, depots};
 use strongroom_proto::operators::v1::DepotRow;
 
 use super::confirm;

@@ -1,11 +1,11 @@
 //! `diff`: what differs between two snapshots.
 
-use strongroom_backup::definitions::DefinitionChange;
+use strongroom_backup::snapshot::definitions::DefinitionChange;
 use strongroom_model::failure::Failure;
-use strongroom_operations::diff::{
-    ClassCounts, DiffRequest, Differences, EntityDifference, FieldCount, diff_filtered, selectors,
+use strongroom_operations::read::diff::{
+    ClassCounts, DiffRequest, Differences, EntityDifference, FieldCount, diff, selectors,
 };
-use strongroom_operations::secrets;
+use strongroom_operations::read::secret_columns;
 
 use crate::app::App;
 use crate::args::diff::Diff;
@@ -31,7 +31,7 @@ pub(super) fn run(options: &Diff, app: &App) -> Result<Exit, Failure> {
     let [before, after] = [before, &after].map(|it| app.reading(stored).snapshot(it));
     let before = before.as_str();
     let request = DiffRequest { before, after: &after, class: None, records: *records };
-    let mut differences = diff_filtered(&app.reading(stored), &request, &filter.request(class))?;
+    let mut differences = diff(&app.reading(stored), &request, &filter.request(class))?;
     differences.duration_ms = text::fine_ms(crate::stopwatch::elapsed());
     super::point::note(&app.output, differences.before_point.as_ref());
     super::point::note(&app.output, differences.after_point.as_ref());
@@ -39,7 +39,7 @@ pub(super) fn run(options: &Diff, app: &App) -> Result<Exit, Failure> {
         let classes: Vec<String> = differences.classes.iter().map(|it| it.class.clone()).collect();
         // The two snapshots may be of different sources.
         for selector in [before, &after] {
-            secrets::reveal(&app.reading(stored), selector, classes.clone())?;
+            secret_columns::reveal(&app.reading(stored), selector, classes.clone())?;
         }
     }
     show(&app.output, &differences, *show_secrets);

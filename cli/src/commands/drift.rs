@@ -1,8 +1,8 @@
 //! `drift`: the differences between a source and its newest snapshot.
 
-use strongroom_backup::drift::DriftTotals;
+use strongroom_backup::capture::drift::DriftTotals;
 use strongroom_model::failure::Failure;
-use strongroom_operations::drift::{DriftReport, drift};
+use strongroom_operations::sources::drift::{DriftReport, drift};
 
 use super::diff::show_definitions;
 use crate::app::App;

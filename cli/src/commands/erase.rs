@@ -1,7 +1,7 @@
 //! `source erase`: deletes a removed source from every depot and from its agents.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::retention::erase::Erasure;
+use strongroom_operations::govern::retention::erase::Erasure;
 
 use super::confirm::confirm;
 use crate::app::App;

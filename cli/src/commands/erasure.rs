@@ -3,7 +3,7 @@
 use std::io::IsTerminal as _;
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::erasure::{self, ErasureChange, NewErasure};
+use strongroom_operations::govern::erasure::{self, ErasureChange, NewErasure};
 
 use super::confirm::confirm;
 use crate::app::App;

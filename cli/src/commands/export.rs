@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::export::csv::{self, CsvRequest};
-use strongroom_operations::export::upload::{self, Template, UploadRequest};
-use strongroom_operations::export::{self, ExportRequest};
-use strongroom_operations::point::RecoveryPoint;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::read::export::csv::{self, CsvRequest};
+use strongroom_operations::read::export::upload::{self, Template, UploadRequest};
+use strongroom_operations::read::export::{self, ExportRequest};
+use strongroom_operations::read::point::RecoveryPoint;
+use strongroom_operations::read::reader::SelectedSnapshot;
 
 use crate::app::App;
 use crate::args::export::Upload;

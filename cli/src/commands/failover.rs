@@ -2,13 +2,13 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::failover::plan::{RegionPlan, plan};
-use strongroom_operations::failover::run::{self, MoveRequest, RunReport};
-use strongroom_operations::failover::settings::SettingsUpdate;
-use strongroom_operations::failover::target::RestoreLogin;
-use strongroom_operations::failover::unsent::Discard;
-use strongroom_operations::failover::{MoveReport, Outcome, SourcePlan, stop};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::protect::failover::plan::{RegionPlan, plan};
+use strongroom_operations::protect::failover::run::{self, MoveRequest, RunReport};
+use strongroom_operations::protect::failover::settings::SettingsUpdate;
+use strongroom_operations::protect::failover::target::RestoreLogin;
+use strongroom_operations::protect::failover::unsent::Discard;
+use strongroom_operations::protect::failover::{MoveReport, Outcome, SourcePlan, stop};
 
 use super::confirm::confirm;
 use crate::app::App;
@@ -50,7 +50,7 @@ pub(super) fn move_source(options: &SourceMove, app: &App) -> Result<Exit, Failu
     let approve = |plan: &RunReport| approve(&app.output, takeover, plan);
     let password_file = options.restore_password_file.as_deref();
     let login = options.restore_url.as_deref().map(|url| RestoreLogin { url, password_file });
-    Ok(show_result(&app.output, &run::move_source_as(&app, &request, login, &approve)?))
+    Ok(show_result(&app.output, &run::move_source(&app, &request, login, &approve)?))
 }
 
 /// A duration against its objective.

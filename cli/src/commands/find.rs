@@ -1,10 +1,10 @@
 //! `find`: records by their keys, in one snapshot or through all of a source.
 
-use strongroom_backup::view::Fields;
+use strongroom_backup::snapshot::view::Fields;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::find::{Answer, FindRequest, NOT_FOUND, find};
-use strongroom_operations::secrets;
+use strongroom_operations::read::find::{Answer, FindRequest, NOT_FOUND, find};
+use strongroom_operations::read::secret_columns;
 
 use crate::app::App;
 use crate::args::Find;
@@ -21,7 +21,7 @@ pub(super) fn run(options: &Find, app: &App) -> Result<Exit, Failure> {
     super::point::note(&app.output, answer.point.as_ref());
     if *show_secrets {
         let records = answer.records.iter().map(|it| format!("{}:{}", it.class, it.key)).collect();
-        secrets::reveal(&app.reading(stored), snapshot, records)?;
+        secret_columns::reveal(&app.reading(stored), snapshot, records)?;
     }
     show(&app.output, &answer, *show_secrets);
     app.output.document(Schema::Find, &answer);

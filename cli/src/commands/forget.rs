@@ -3,10 +3,10 @@
 use serde::Serialize;
 use strongroom_model::failure::Failure;
 use strongroom_model::text::rough;
-use strongroom_operations::policy::format::retention;
-use strongroom_operations::retention::PRESETS;
-use strongroom_operations::retention::forget::{ForgetPlan, SourcePlan};
-use strongroom_operations::retention::undo::UndoPlan;
+use strongroom_operations::govern::policy::format::retention;
+use strongroom_operations::govern::retention::PRESETS;
+use strongroom_operations::govern::retention::forget::{ForgetPlan, SourcePlan};
+use strongroom_operations::govern::retention::undo::UndoPlan;
 
 use super::confirm::confirm;
 use crate::app::App;

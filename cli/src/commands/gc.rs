@@ -2,7 +2,7 @@
 
 use strongroom_model::failure::Failure;
 use strongroom_model::text::rough;
-use strongroom_operations::retention::gc::{GcPlan, SourceGarbage};
+use strongroom_operations::govern::retention::gc::{GcPlan, SourceGarbage};
 
 use super::confirm::confirm;
 use crate::app::App;

@@ -1,7 +1,7 @@
 //! `hold add`, `hold ls` and `hold release`.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::retention::holds::{self, HoldChange, HoldLine, NewHold};
+use strongroom_operations::govern::retention::holds::{self, HoldChange, HoldLine, NewHold};
 
 use super::confirm::confirm;
 use crate::app::App;

@@ -2,8 +2,8 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::import::{DateOrigin, Import, ImportReport, ImportRequest};
-use strongroom_operations::policy::Terms;
+use strongroom_operations::govern::policy::Terms;
+use strongroom_operations::protect::import::{DateOrigin, Import, ImportReport, ImportRequest};
 
 use super::confirm::confirm;
 use crate::app::App;

@@ -1,6 +1,6 @@
 //! `init`: creates a room, or takes over the backups of a lost host.
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_model::constants::LOCAL;
 use strongroom_model::failure::Failure;
 use strongroom_node::init::{RoomSite, create_room_at};
@@ -16,7 +16,7 @@ use crate::render::text;
 
 /// Makes a room.
 pub(super) fn run(options: &Init, app: &App) -> Result<Exit, Failure> {
-    let profile = if options.fips { Profile::Fips } else { Profile::Blake3 };
+    let profile = if options.fips { CipherSuite::Fips } else { CipherSuite::Blake3 };
     let site = RoomSite { name: options.site.as_deref(), region: options.region.as_deref() };
     if let Some((store, key)) = options.depot.as_deref().zip(options.key.as_deref()) {
         let jurisdiction = Some(options.jurisdiction.as_str()).filter(|it| *it != LOCAL);

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_model::failure::Failure;
-use strongroom_operations::keys::change::{ChangeOptions, KeyChange, KeyOutcome, NewKey, Request};
-use strongroom_operations::keys::epochs::EpochStatus;
-use strongroom_operations::keys::listing::{self, DomainKeys, ListedDomain};
-use strongroom_operations::keys::{self};
-use strongroom_operations::secret::provider_url;
+use strongroom_operations::govern::keys;
+use strongroom_operations::govern::keys::change::{ChangeOptions, KeyChange, KeyOutcome, NewKey, Request};
+use strongroom_operations::govern::keys::epochs::EpochStatus;
+use strongroom_operations::govern::keys::listing::{self, DomainKeys, ListedDomain};
+use strongroom_operations::installation::secret::provider_url;
 
 use super::confirm::confirm;
 use crate::app::App;
@@ -54,7 +54,7 @@ fn show(output: &Output, domain: &DomainKeys, epoch: &EpochStatus) {
 }
 
 fn ls(options: &KeyLs, app: &App) -> Result<Exit, Failure> {
-    let domains = listing::list_with_epochs(&app.at(&options.cluster), options.domain.keyring.as_deref())?;
+    let domains = listing::list(&app.at(&options.cluster), options.domain.keyring.as_deref())?;
     for ListedDomain { keys: domain, epoch, .. } in &domains {
         show(&app.output, domain, epoch);
         warn_if_pending(&app.output, epoch);
@@ -143,7 +143,7 @@ fn change(app: &App, holder: &KeyHolder, request: Request<'_>, verb: &KeyVerb) -
 
 /// Makes the keys.
 fn create(options: &KeyCreate, app: &App) -> Result<Exit, Failure> {
-    let profile = if options.fips { Profile::Fips } else { Profile::Blake3 };
+    let profile = if options.fips { CipherSuite::Fips } else { CipherSuite::Blake3 };
     let document = keys::create(app, &options.folder, &options.recovery, profile)?;
     let output = &app.output;
     output.say(format!("Created the keys of a home domain in {}.", options.folder.display()));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::transactions::{LogRequest, LoggedTransaction, TransactionLog, log};
+use strongroom_operations::read::transactions::{LogRequest, LoggedTransaction, TransactionLog, log};
 
 use crate::app::App;
 use crate::args::log::Log;

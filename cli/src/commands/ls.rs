@@ -1,8 +1,8 @@
 //! `ls`: the classes of a snapshot, or the records of a class.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::list::{self, ListedRecord};
-use strongroom_operations::secrets;
+use strongroom_operations::read::list::{self, ListedRecord};
+use strongroom_operations::read::secret_columns;
 
 use crate::app::App;
 use crate::args::Ls;
@@ -29,7 +29,7 @@ pub(super) fn run(options: &Ls, app: &App) -> Result<Exit, Failure> {
         app.output.table(&table);
     }
     if options.show_secrets {
-        secrets::reveal(app, snapshot, listing.class.iter().cloned().collect())?;
+        secret_columns::reveal(app, snapshot, listing.class.iter().cloned().collect())?;
     }
     for record in listing.records.iter().flatten() {
         app.output.result(line(record, options.show_secrets));
@@ -42,7 +42,7 @@ pub(super) fn run(options: &Ls, app: &App) -> Result<Exit, Failure> {
 }
 
 fn line(record: &ListedRecord, reveal: bool) -> String {
-    let field = |(name, value): &(&str, strongroom_backup::view::FieldValue)| {
+    let field = |(name, value): &(&str, strongroom_backup::snapshot::view::FieldValue)| {
         let value: String = shown_value(value).chars().take(40).collect();
         format!("{}={value}", text::shown(name))
     };

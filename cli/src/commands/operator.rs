@@ -6,9 +6,9 @@ mod totp;
 use clap::ValueEnum as _;
 use serde::Serialize;
 use strongroom_model::failure::Failure;
-use strongroom_operations::access::people::{self, Aliases, Link, typed_name};
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::operators::{self, Grant, Limits, OperatorAccess};
+use strongroom_operations::govern::access::people::{self, Aliases, Link, typed_name};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::operators::{self, Grant, Limits, OperatorAccess};
 use strongroom_proto::operators::v1::OperatorRow;
 
 use super::confirm;

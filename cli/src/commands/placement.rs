@@ -2,7 +2,7 @@
 
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
-use strongroom_operations::residency::placement::{self, PlacementReport};
+use strongroom_operations::govern::residency::placement::{self, PlacementReport};
 use strongroom_residency::history::{PlacementAt, StoredCopy};
 
 use crate::app::App;

@@ -2,7 +2,7 @@
 
 use strongroom_connector::source::Severity;
 use strongroom_core::id::SnapshotId;
-use strongroom_operations::point::RecoveryPoint;
+use strongroom_operations::read::point::RecoveryPoint;
 
 use crate::render::values::show_findings;
 use crate::render::{Output, text};

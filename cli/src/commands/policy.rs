@@ -3,13 +3,13 @@
 use std::io::IsTerminal as _;
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::policy::format;
-use strongroom_operations::residency::Activation;
-use strongroom_operations::residency::defaults::{DefaultChange, DefaultSettings, scope};
-use strongroom_operations::residency::explain::{self, HostRuling, LockStatus};
-use strongroom_operations::residency::lock::{LockPlan, LockRequest};
-use strongroom_operations::residency_plan::ResidencyPlan;
+use strongroom_operations::govern::policy::format;
+use strongroom_operations::govern::residency::Activation;
+use strongroom_operations::govern::residency::defaults::{DefaultChange, DefaultSettings, scope};
+use strongroom_operations::govern::residency::explain::{self, HostRuling, LockStatus};
+use strongroom_operations::govern::residency::lock::{LockPlan, LockRequest};
+use strongroom_operations::govern::residency_plan::ResidencyPlan;
+use strongroom_operations::installation::coordinator::Coordinator;
 use strongroom_residency::rules::{Rule, listed};
 
 use super::confirm::confirm;
@@ -183,7 +183,7 @@ fn list_defaults(app: &App) -> Result<(), Failure> {
 }
 
 fn guards(options: &PolicyGuards, app: &App) -> Result<(), Failure> {
-    let setting = strongroom_operations::guards::configure(app, options.state, options.asked.plan)?;
+    let setting = strongroom_operations::installation::guards::configure(app, options.state, options.asked.plan)?;
     let verb = if options.state.is_some() && !setting.done { "would be" } else { "are" };
     let (state, effect) = if setting.enabled { ("on", "are refused") } else { ("off", "only cause a warning") };
     app.output.result(format!("Guards {verb} {state}: risky operations that earlier releases accepted {effect}."));

@@ -1,10 +1,10 @@
 //! `profile ls`, `profile show`.
 
 use serde::Serialize;
-use strongroom_backup::profile::{known_profiles, parse_profile};
+use strongroom_backup::snapshot::profile::{known_profiles, parse_profile};
 use strongroom_core::profile::Profile;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::profiles;
+use strongroom_operations::read::profiles;
 
 use crate::app::App;
 use crate::args::ProfileShow;

@@ -5,8 +5,8 @@ use std::io::{IsTerminal as _, Write as _, stderr, stdin};
 use strongroom_core::error::Code;
 use strongroom_drill::query::{QueryReport, QueryRequest, QuerySandbox, ResultSet};
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::point::RecoveryPoint;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::read::point::RecoveryPoint;
+use strongroom_operations::read::reader::SelectedSnapshot;
 use strongroom_platform::text_file::{self, SETTINGS_BYTES_MAX};
 
 use crate::app::App;

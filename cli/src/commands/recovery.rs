@@ -1,7 +1,7 @@
 //! What a restore tells beside its verdict: secrets to have at hand, classes that were left out, and steps that are left
 //! to do by hand. All of it is the snapshot's own word.
 
-use strongroom_backup::profile::Recovery;
+use strongroom_backup::snapshot::profile::Recovery;
 
 use crate::render::{Output, text};
 

@@ -4,10 +4,10 @@ mod list;
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::export::upload::UploadRequest;
-use strongroom_operations::keys::fingerprint;
-use strongroom_operations::point::LATEST;
-use strongroom_operations::rescue::{self, RescueRequest};
+use strongroom_operations::govern::keys::fingerprint;
+use strongroom_operations::read::export::upload::UploadRequest;
+use strongroom_operations::read::point::LATEST;
+use strongroom_operations::restore::rescue::{self, RescueRequest};
 
 use super::{export, restore};
 use crate::app::App;

@@ -15,7 +15,7 @@ mod whole;
 use strongroom_connector::target::RestoreOptions;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::read::reader::SelectedSnapshot;
 use strongroom_operations::restore::Destination;
 use strongroom_operations::restore::full_undo::FullUndo;
 use strongroom_operations::restore::rescue_hint::{self, Attempted};

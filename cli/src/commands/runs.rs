@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::runs::{RunLine, list};
-use strongroom_operations::suspect::Assessment;
+use strongroom_operations::protect::runs::{RunLine, list};
+use strongroom_operations::read::suspect::Assessment;
 
 use crate::app::App;
 use crate::args::status::Runs;

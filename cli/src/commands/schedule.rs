@@ -4,13 +4,13 @@ pub(crate) mod show;
 
 use serde::Serialize;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::govern::policy;
+use strongroom_operations::govern::residency_plan::ResidencyPlan;
+use strongroom_operations::govern::retention::impact::RetentionImpact;
 use strongroom_operations::installation::client::new_run;
-use strongroom_operations::policy;
-use strongroom_operations::policy::stored::KeyChange;
-use strongroom_operations::residency_plan::ResidencyPlan;
-use strongroom_operations::retention::impact::RetentionImpact;
-use strongroom_operations::schedule::Schedule;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::schedule::Schedule;
+use strongroom_operations::installation::stored_policy::KeyChange;
 
 use super::policy::approve;
 use crate::app::App;
@@ -93,9 +93,7 @@ fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
         if !options.asked.plan {
             schedule.set_policy(app, &change)?;
         }
-        if !schedule.has_scheduler() {
-            app.output.say("Scheduled backups run only while `strongroom up` is running.");
-        }
+        app.note_if_stopped("Scheduled backups run");
     }
     Ok(ChangeDocument {
         changes: change.changes,
@@ -107,7 +105,7 @@ fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
 
 fn by_hand(options: &ScheduleRun, app: &App) -> Result<Exit, Failure> {
     let mut schedule = open(&options.source, &options.asked, app)?;
-    if !schedule.has_scheduler() {
+    if !schedule.coordinator.has_scheduler() {
         return run_here(schedule, options, app);
     }
     schedule.require_live("start a run")?;
@@ -161,10 +159,11 @@ fn pause(options: &ScheduleOne, is_paused: bool, app: &App) -> Result<Exit, Fail
     schedule.require_live("pause or resume runs")?;
     let (action, says) =
         if is_paused { ("pause", "only on request") } else { ("resume", "according to its backup policy") };
-    let stops_journal = is_paused && strongroom_operations::coordinator::rows::is_continuous(&schedule.row);
+    let stops_journal =
+        is_paused && strongroom_operations::installation::coordinator::rows::is_continuous(&schedule.row);
     let (source, name) = (&schedule.row.source.clone(), &schedule.name().to_owned());
     if !options.asked.plan {
-        strongroom_operations::source::continuous::set_paused(app, schedule, is_paused)?;
+        strongroom_operations::sources::continuous::set_paused(app, schedule, is_paused)?;
     }
     app.output.say(format!("{name} will run {says} from now on."));
     if stops_journal {

@@ -2,8 +2,8 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::search::{Deletion, SearchDocument, SearchRequest, search, search_with_deleted};
-use strongroom_operations::source::write_login;
+use strongroom_operations::installation::write_login;
+use strongroom_operations::read::search::{Deletion, SearchDocument, SearchRequest, search, search_with_deleted};
 
 use crate::app::App;
 use crate::args::Search;

@@ -1,7 +1,7 @@
 //! `set`: recovery sets.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::set::{self, RecoverySet, SetChange, SetSnapshot};
+use strongroom_operations::sources::recovery_sets::{self, RecoverySet, SetChange, SetSnapshot};
 
 use crate::app::App;
 use crate::args::set::{SetLs, SetVerb};
@@ -14,9 +14,14 @@ use crate::render::{Output, text};
 pub(super) fn run(verb: &SetVerb, app: &App) -> Result<Exit, Failure> {
     match verb {
         SetVerb::Add(it) => {
-            show_change(&app.output, &set::add(&app.at(&it.asked.cluster), &it.name, &it.sources, it.asked.plan)?);
+            show_change(
+                &app.output,
+                &recovery_sets::add(&app.at(&it.asked.cluster), &it.name, &it.sources, it.asked.plan)?,
+            );
         }
-        SetVerb::Rm(it) => show_change(&app.output, &set::remove(&app.at(&it.asked.cluster), &it.name, it.asked.plan)?),
+        SetVerb::Rm(it) => {
+            show_change(&app.output, &recovery_sets::remove(&app.at(&it.asked.cluster), &it.name, it.asked.plan)?)
+        }
         SetVerb::Ls(options) => ls(options, app)?,
     }
     Ok(Exit::Done)
@@ -41,7 +46,7 @@ fn show_change(output: &Output, change: &SetChange) {
 fn ls(options: &SetLs, app: &App) -> Result<(), Failure> {
     let (app, output) = (&app.reading(&options.stored), &app.output);
     let Some(name) = &options.name else {
-        let sets = set::list(app)?;
+        let sets = recovery_sets::list(app)?;
         let mut table = Table::new(&["set", "members in restore order"]);
         for it in &sets {
             table.row([it.set.clone(), it.members.join(", ")]);
@@ -54,8 +59,8 @@ fn ls(options: &SetLs, app: &App) -> Result<(), Failure> {
         output.documents(Schema::Set, &sets);
         return Ok(());
     };
-    let mut found: RecoverySet = set::find(app, name)?;
-    let snapshots = set::snapshots(app, &found)?;
+    let mut found: RecoverySet = recovery_sets::find(app, name)?;
+    let snapshots = recovery_sets::snapshots(app, &found)?;
     let mut table = Table::new(&["snapshot", "taken", "state", "#window", "members"]);
     for it in &snapshots {
         let state = if it.complete { "complete".to_owned() } else { format!("lacks {}", it.lacking()) };

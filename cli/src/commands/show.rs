@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_backup::anomaly::{self, Anomaly, Comparison};
-use strongroom_backup::scan::{self, Scan};
+use strongroom_backup::capture::anomaly;
+use strongroom_backup::capture::comparison::{Anomaly, Comparison};
+use strongroom_backup::capture::scan::{self, Scan};
 use strongroom_connector::server_clock::ServerClock;
 use strongroom_core::id::{ClassRoot, HeadHash};
 use strongroom_core::manifest::{
     AbsorbedJournal, BlobEntry, ClassEntry, Finding, IntegrationState, JournalCheck, ManifestBody, Severity,
 };
 use strongroom_model::failure::Failure;
-use strongroom_operations::list::{self, SnapshotDetails, SnapshotFacts};
-use strongroom_operations::suspect::{self, Assessment, SuspectChange};
+use strongroom_operations::read::list::{self, SnapshotDetails, SnapshotFacts};
+use strongroom_operations::read::suspect::{self, Assessment, SuspectChange};
 
 use crate::app::App;
 use crate::args::Show;
@@ -119,7 +120,7 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
     let SnapshotDetails { facts, head_hash, mut body, packs_needed, packs_needed_bytes } =
         list::details(app, &app.snapshot(&options.snapshot))?;
     let anomalies = Comparison::of(&body).unwrap_or_default().anomalies;
-    body.source_position.remove(anomaly::MANIFEST_KEY);
+    body.source_position.remove(strongroom_backup::capture::comparison::MANIFEST_KEY);
     let scan = Scan::of(&body);
     body.source_position.remove(scan::MANIFEST_KEY);
     let journal = body.journal().map(Journal::from);

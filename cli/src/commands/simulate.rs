@@ -2,9 +2,11 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::simulate::export::export;
-use strongroom_operations::simulate::report::{BreachKind, SourceReport, Statistic};
-use strongroom_operations::simulate::{Report, SimulateRequest, duration_text, simulate, size_text, time_text};
+use strongroom_operations::protect::simulate::export::export;
+use strongroom_operations::protect::simulate::report::{BreachKind, SourceReport, Statistic};
+use strongroom_operations::protect::simulate::{
+    Report, SimulateRequest, duration_text, simulate, size_text, time_text,
+};
 
 use crate::app::App;
 use crate::args::simulate::{Simulate, SimulateVerb};

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::sites::{NewSite, SiteLine};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::sites::{NewSite, SiteLine};
 
 use super::confirm;
 use crate::app::App;

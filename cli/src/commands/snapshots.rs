@@ -1,7 +1,7 @@
 //! `snapshots`: lists snapshots. Needs a key only to filter by tags that the coordinator does not know.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::list;
+use strongroom_operations::read::list;
 
 use crate::app::App;
 use crate::args::Snapshots;

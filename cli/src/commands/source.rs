@@ -1,19 +1,20 @@
 //! `source add`, `source set`, `source ls`, `source rm`, `source readopt`, `source inspect`.
 
-use strongroom_backup::inspection::{InspectionReport, Refusal};
+use strongroom_backup::capture::inspection::{InspectionReport, Refusal};
 use strongroom_model::failure::Failure;
-use strongroom_node::new_source::{DrillChange, SourceAddition, SourceSettings};
+use strongroom_node::new_source::{SourceAddition, SourceChanges, SourceSettings};
 use strongroom_node::readopt::{self, ReadoptReport};
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::policy::format::summary;
-use strongroom_operations::policy::stored::KeyChange;
-use strongroom_operations::profiles::{is_masking, with_masking};
-use strongroom_operations::source::write_login::{self, WriteLoginUpdate};
+use strongroom_operations::govern::policy::format::summary;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::stored_policy::KeyChange;
+use strongroom_operations::installation::write_login;
+use strongroom_operations::read::profiles::{is_masking, with_masking};
+use strongroom_operations::sources::write_login_change::WriteLoginUpdate;
 
-use strongroom_operations::source::remove::Removal;
-use strongroom_operations::source::set::{ConnectionUpdate, SourceChange, SourcePlan, SourceUpdate, StandbyUpdate};
+use strongroom_operations::sources::remove::Removal;
+use strongroom_operations::sources::set::{ConnectionUpdate, SourceChange, SourcePlan, SourceUpdate, StandbyUpdate};
 
-use strongroom_operations::source::{self, NewSource, Registration};
+use strongroom_operations::sources::{self, NewSource, Registration};
 
 use super::confirm::confirm;
 use super::policy::approve;
@@ -120,23 +121,9 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
         time_zone: options.time_zone.as_deref(),
         continuous: (options.continuous || options.no_continuous).then_some(options.continuous),
     };
-    let drill =
-        options.recovery.drill.as_deref().map(|interval| DrillChange::plan(&app, name, interval)).transpose()?;
-    let write = options.recovery.write_login();
-    let mut change = if drill.is_some() && update.is_empty() && write == WriteLoginUpdate::default() {
-        Coordinator::look(&app)?.source_rows(Some(name))?;
-        SourceChange {
-            source: name.clone(),
-            changes: Vec::new(),
-            residency: None,
-            done: !is_plan,
-            has_connection: false,
-        }
-    } else {
-        source::set::change(&app, name, &update, write, &ask)?
-    };
-    drill.as_ref().filter(|_| !is_plan).map(|it| it.save(&app)).transpose()?;
-    change.changes.extend(drill.as_ref().map(DrillChange::change));
+    let changes =
+        SourceChanges { update, write: options.recovery.write_login(), drill: options.recovery.drill.as_deref() };
+    let change = changes.apply(&app, name, &ask)?;
     show_change(options, &app, &change);
     output.document(Schema::SourceChange, &change);
     Ok(Exit::Done)
@@ -161,15 +148,15 @@ fn show_change(options: &SourceSet, app: &App, change: &SourceChange) {
         output.say("A PostgreSQL replication slot is dropped with it; `strongroom status` warns while one remains.");
     } else if change.has_connection {
         output.say(format!("To run it now: strongroom backup {name}"));
-    } else if !app.has_scheduler() {
-        output.say("Scheduled backups run only while `strongroom up` is running.");
+    } else {
+        app.note_if_stopped("Scheduled backups run");
     }
 }
 
 /// Lists the sources.
 pub(super) fn ls(options: &SourceLs, app: &App) -> Result<Exit, Failure> {
     let app = app.at(&options.cluster).with_agent(&options.keeper);
-    let sources = source::list(&app)?;
+    let sources = sources::list(&app)?;
     let mut columns = vec!["name", "engine", "url", "state", "agent", "host group", "profile", "added"];
     columns.extend(sources.iter().any(|it| it.owner.is_some()).then_some("owner"));
     let mut table = Table::new(&columns);
@@ -271,12 +258,12 @@ pub(super) fn readopt(options: &SourceReadopt, app: &App) -> Result<Exit, Failur
 pub(super) fn inspect(options: &SourceInspect, app: &App) -> Result<Exit, Failure> {
     let app = app.through(&options.access).with_tools(&options.tools);
     let workload =
-        options.kubernetes.as_deref().map(|it| source::kubernetes::inspect(it, options.data_path.as_deref()));
+        options.kubernetes.as_deref().map(|it| sources::kubernetes::inspect(it, options.data_path.as_deref()));
     let (profile, password_file) = (options.profile.as_deref(), options.password_file.as_deref());
     let kubernetes = workload.transpose()?;
     let inspect = |name| {
-        let report = source::inspect::inspect(&app, name, profile, password_file);
-        report.map(|report| source::access::with_coverage(&app, name, report))
+        let report = sources::inspect::inspect(&app, name, profile, password_file);
+        report.map(|report| sources::access::with_coverage(&app, name, report))
     };
     let seen = options.source.as_deref().map(inspect).transpose()?;
     if let Some(seen) = &seen {

@@ -2,7 +2,7 @@
 
 use strongroom_connector::checks::CheckStatus;
 use strongroom_model::failure::Failure;
-use strongroom_operations::source::test::{TestPlan, TestReport, TestRequest, WritePlan};
+use strongroom_operations::sources::test::{TestPlan, TestReport, TestRequest, WritePlan};
 
 use super::confirm::confirm;
 use crate::app::App;

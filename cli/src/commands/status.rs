@@ -17,15 +17,15 @@ use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text::rough;
 use strongroom_node::readiness::{self, Advice};
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::forecast::reason;
-use strongroom_operations::finding::{Finding, Gravity};
-use strongroom_operations::keys::listing;
-use strongroom_operations::status::findings::code;
-use strongroom_operations::status::model::{
+use strongroom_operations::govern::keys::listing;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::forecast::reason;
+use strongroom_operations::installation::finding::{Finding, Gravity};
+use strongroom_operations::protect::status::findings::code;
+use strongroom_operations::protect::status::model::{
     AgentSeen, AuditSeen, CertificateSeen, DepotSeen, GapSeen, MemberSeen, Overview, RegionSeen, SourceSeen,
 };
-use strongroom_operations::status::{self, residency, retention};
+use strongroom_operations::protect::status::{self, residency, retention};
 
 use crate::app::App;
 use crate::args::status::{Status, Topic};

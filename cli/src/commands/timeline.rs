@@ -1,8 +1,8 @@
 //! `timeline`: the merged change history of several sources.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::timeline::{
-    Timeline, TimelineChange, TimelineFilter, TimelineRequest, TimelineSource, timeline_filtered,
+use strongroom_operations::read::timeline::{
+    Timeline, TimelineChange, TimelineFilter, TimelineRequest, TimelineSource, timeline,
 };
 
 use crate::app::App;
@@ -41,7 +41,7 @@ pub(super) fn run(options: &Options, app: &App) -> Result<Exit, Failure> {
         limit: options.limit,
     };
     let filter = TimelineFilter { classes: &options.classes, users: &options.users, changes: &options.changes };
-    let found = timeline_filtered(&app.reading(&options.stored), &request, &filter)?;
+    let found = timeline(&app.reading(&options.stored), &request, &filter)?;
     show(&app.output, &found);
     app.output.document(Schema::Timeline, &found);
     Ok(Exit::Done)

@@ -3,7 +3,7 @@
 use strongroom_core::error::Code;
 use strongroom_drill::junit;
 use strongroom_model::failure::Failure;
-use strongroom_operations::verify::{Severity, VerifyReport, VerifyRequest, failed, verify};
+use strongroom_operations::restore::verify::{Severity, VerifyReport, VerifyRequest, failed, verify};
 
 use crate::app::App;
 use crate::args::Verify;

@@ -1,8 +1,8 @@
 //! The output of `source inspect --kubernetes`.
 
 use serde::Serialize;
-use strongroom_backup::inspection::InspectionReport;
-use strongroom_operations::source::kubernetes::{Storage, WorkloadStorage};
+use strongroom_backup::capture::inspection::InspectionReport;
+use strongroom_operations::sources::kubernetes::{Storage, WorkloadStorage};
 
 use crate::render::table::Table;
 use crate::render::{Output, text};

@@ -10,7 +10,7 @@ of a daemon or a room also takes a duration such as `\"10m\"`.
 ";
 const APPLY: &str = "crates/apply/src/file.rs";
 const PLAYBOOK: &str = "crates/drill/src/playbook.rs";
-const ACCESS_CHECKS: &str = "crates/drill/src/access/spec.rs";
+const ACCESS_CHECKS: &str = "crates/drill/src/access_spec.rs";
 const CONSOLE: &str = "console/src/settings.rs";
 const POLICY: &str = "crates/core/src/contract.rs";
 const CALENDAR: &str = "crates/core/src/contract/calendar.rs";
@@ -25,7 +25,7 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ),
     ("### `[sites.NAME]`", APPLY, "SiteEntry"),
     ("### `[sources.NAME]`", APPLY, "SourceEntry"),
-    ("### `[failover]`", "crates/operations/src/failover/settings.rs", "SettingsUpdate"),
+    ("### `[failover]`", "crates/operations/src/protect/failover/settings.rs", "SettingsUpdate"),
     ("### `[notifications]`", APPLY, "NotificationsEntry"),
     ("### `[notifications.sources.NAME]`", APPLY, "RecipientsEntry"),
     ("## Playbook\n\nThe file that `strongroom drill run` and `strongroom drill add` read.", PLAYBOOK, "Playbook"),
@@ -58,7 +58,7 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ),
     ("## Depot\n\n`config.toml` in the depot's directory.", "depot/src/daemon/settings.rs", "Settings"),
     ("## Coordinator\n\n`config.toml` in the member's directory.", "coordinator/src/daemon/settings.rs", "Settings"),
-    ("## Policy\n\nThe document that `strongroom schedule show SOURCE --toml` prints.", POLICY, "Contract"),
+    ("## Policy\n\nThe document that `strongroom schedule show SOURCE --toml` prints.", POLICY, "BackupPolicy"),
     ("### `[cadence.every]`", CALENDAR, "Every"),
     ("### `[cadence.calendar]`", CALENDAR, "Calendar"),
     ("### `[[windows]]` and `[blackouts.weekly]`", CALENDAR, "Window"),

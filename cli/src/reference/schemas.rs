@@ -8,20 +8,23 @@ use strongroom_apply::show;
 use strongroom_drill::{listing, schedule};
 use strongroom_node::recovery::{report, state_backup};
 use strongroom_node::{doctor, import, init, invitation, join, readopt};
-use strongroom_operations::access::{self, approvals};
-use strongroom_operations::bundle::{create, verify};
-use strongroom_operations::erasure::{ErasureChange, ErasureLine};
-use strongroom_operations::failover::{plan, run, settings, stop, unsent};
+use strongroom_operations::govern::access::{self, approvals};
+use strongroom_operations::govern::audit;
+use strongroom_operations::govern::erasure::{ErasureChange, ErasureLine};
+use strongroom_operations::govern::keys::{self, change};
+use strongroom_operations::govern::residency::{self, defaults, explain, lock, placement};
+use strongroom_operations::govern::retention::{accept, erase, forget, gc, holds, undo};
 use strongroom_operations::installation::agents;
-use strongroom_operations::keys::{self, change};
-use strongroom_operations::residency::{self, defaults, explain, lock, placement};
+use strongroom_operations::installation::guards;
+use strongroom_operations::protect::bundle::{create, verify};
+use strongroom_operations::protect::failover::{plan, run, settings, stop, unsent};
+use strongroom_operations::protect::status::clocks;
+use strongroom_operations::protect::{runs, simulate};
+use strongroom_operations::read::{diff, export, find, list, search, timeline, transactions};
 use strongroom_operations::restore::full;
-use strongroom_operations::retention::{accept, erase, forget, gc, holds, undo};
-use strongroom_operations::source::{self, remove};
-use strongroom_operations::status::clocks;
-use strongroom_operations::{
-    audit, diff, drift, export, find, guards, list, rescue, runs, search, set, simulate, timeline, transactions,
-};
+use strongroom_operations::restore::rescue;
+use strongroom_operations::sources::{self, remove};
+use strongroom_operations::sources::{drift, recovery_sets};
 use strongroom_report::period;
 
 use crate::commands;
@@ -37,7 +40,11 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Access, "The settings for approvals and one-time passwords", &[document::<access::AccessSettings>]),
     (Schema::Agents, "The agents of a cluster", &[document::<commands::agent::AgentsDocument>]),
     (Schema::Apply, "The changes that `apply` made, or would make", &[document::<strongroom_apply::Plan>]),
-    (Schema::AuditEvent, "One event of the audit log", &[document::<strongroom_operations::events::ShownEvent>]),
+    (
+        Schema::AuditEvent,
+        "One event of the audit log",
+        &[document::<strongroom_operations::govern::events::ShownEvent>],
+    ),
     (
         Schema::AuditExported,
         "An audit log that was written to a file",
@@ -109,7 +116,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Forget, "The decisions of `forget`", &[document::<forget::ForgetPlan>]),
     (Schema::Accept, "Suspect snapshots whose changes were intended", &[document::<accept::AcceptPlan>]),
     (Schema::ForgetUndo, "Snapshots that come back from the trash", &[document::<undo::UndoPlan>]),
-    (Schema::DumpImport, "The result of `import`", &[summary::<strongroom_operations::import::ImportReport>]),
+    (Schema::DumpImport, "The result of `import`", &[summary::<strongroom_operations::protect::import::ImportReport>]),
     (Schema::Gc, "The space that `gc` frees", &[document::<gc::GcPlan>]),
     (Schema::Hold, "A legal hold; `hold ls` prints an array of these", &[document::<holds::HoldLine>]),
     (Schema::ErasedRecord, "An erasure; `erasure ls` prints an array of these", &[document::<ErasureLine>]),
@@ -118,8 +125,8 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Host, "A host that has joined", &[document::<join::JoinDocument>]),
     (Schema::HostToken, "A host's join token", &[document::<invitation::InvitationDocument>]),
     (Schema::Inspection, "The result of `source inspect`", &[document::<commands::workload::Inspected>]),
-    (Schema::SourceTest, "The report of `source test`", &[document::<source::test::TestReport>]),
-    (Schema::SourceTestPlan, "The plan of `source test`", &[document::<source::test::TestPlan<'static>>]),
+    (Schema::SourceTest, "The report of `source test`", &[document::<sources::test::TestReport>]),
+    (Schema::SourceTestPlan, "The plan of `source test`", &[document::<sources::test::TestPlan<'static>>]),
     (Schema::KeyChange, "A key that is added, rotated or revoked", &[document::<change::KeyOutcome>]),
     (Schema::Keyring, "The keys that `key create` made", &[document::<keys::KeyringDocument>]),
     (
@@ -222,18 +229,18 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Scenario, "An installation as a scenario", &[document::<simulate::export::ScenarioDocument>]),
     (Schema::Simulation, "The result of a simulation", &[document::<simulate::Report>]),
     (Schema::Search, "Records that were found by name", &[document::<search::SearchDocument>]),
-    (Schema::Set, "A recovery set; `set ls` prints an array of these", &[document::<set::RecoverySet>]),
-    (Schema::SetBackup, "The last line of a recovery set's backup", &[summary::<set::SetSnapshot>]),
-    (Schema::SetChange, "A change of a recovery set", &[document::<set::SetChange>]),
+    (Schema::Set, "A recovery set; `set ls` prints an array of these", &[document::<recovery_sets::RecoverySet>]),
+    (Schema::SetBackup, "The last line of a recovery set's backup", &[summary::<recovery_sets::SetSnapshot>]),
+    (Schema::SetChange, "A change of a recovery set", &[document::<recovery_sets::SetChange>]),
     (Schema::Site, "A site that was added or removed", &[document::<commands::site::SiteDocument<'_>>]),
     (Schema::Sites, "The sites of a cluster", &[document::<commands::site::SitesDocument>]),
     (Schema::Snapshot, "A snapshot; `snapshots` prints an array of these", &[document::<list::SnapshotFacts>]),
     (
         Schema::Source,
         "A registered source; `source ls` prints an array of these",
-        &[document::<source::SourceDocument>],
+        &[document::<sources::SourceDocument>],
     ),
-    (Schema::SourceChange, "Changes to a source", &[document::<source::set::SourceChange>]),
+    (Schema::SourceChange, "Changes to a source", &[document::<sources::set::SourceChange>]),
     (Schema::SourceErasure, "The result of `source erase`", &[document::<erase::ErasureReport>]),
     (Schema::SourceReadoption, "The result of `source readopt`", &[document::<readopt::ReadoptReport>]),
     (Schema::SourceRemoval, "The result of `source rm`", &[document::<remove::Removal>]),
@@ -246,7 +253,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (
         Schema::Verify,
         "The lines of a verification",
-        &[status::<Progress>, summary::<strongroom_operations::verify::VerifyReport>],
+        &[status::<Progress>, summary::<strongroom_operations::restore::verify::VerifyReport>],
     ),
     (Schema::Version, "The version of the program", &[document::<commands::version::Version>]),
 ];

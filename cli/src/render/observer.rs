@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_connector::source::Finding;
-use strongroom_operations::observer::{Activity, Observer, Operation, Tracker};
+use strongroom_operations::installation::observer::{Activity, Observer, Operation, Tracker};
 use strongroom_platform::clock::{Clock, SystemClock};
 
 use super::json::Schema;

@@ -1,10 +1,10 @@
 //! Removes the secrets of the command line from messages.
 
-use strongroom_operations::connect;
+use strongroom_operations::installation::source_url;
 
 /// A command-line argument without its secrets.
 pub(crate) fn shown_word(word: &str) -> String {
-    connect::redact_word(&strongroom_connectors::builtin(), word)
+    source_url::redact_word(&strongroom_connectors::builtin(), word)
 }
 
 /// A message without the secrets of this process's command line, for messages that quote an argument whatever it is.

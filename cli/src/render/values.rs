@@ -1,10 +1,10 @@
 //! Renders findings and field values.
 
 use serde_json::Value;
-use strongroom_backup::view::FieldValue;
+use strongroom_backup::snapshot::view::FieldValue;
 use strongroom_connector::similar;
 use strongroom_connector::source::{Finding, Severity};
-use strongroom_operations::policy::stored::KeyChange;
+use strongroom_operations::installation::stored_policy::KeyChange;
 
 use super::table::Table;
 use super::{Output, text};

@@ -12,6 +12,7 @@ mod rules;
 mod search_indices;
 mod servicenow;
 mod source_test;
+mod cluster;
 
 use std::fmt::Debug;
 

@@ -7,7 +7,7 @@ use strongroom_testkit::port;
 use strongroom_testkit::wait;
 
 use crate::harness::{Place, Ran};
-use crate::schema::check;
+use crate::support::schema::check;
 
 const LOG_KEY: &str = "example.org/strongroom/audit+c767d896+AYqI4910CfGV/VLbLTy6XXLKZwm/HZQSG/N0iAG0D29c";
 

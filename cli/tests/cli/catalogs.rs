@@ -9,7 +9,7 @@ use strongroom_testkit::postgres::clusters;
 
 use crate::harness::Ran;
 use crate::mysql::{Protected, assert_prints};
-use crate::partial_postgres::Live;
+use crate::partial::postgres::Live;
 
 pub(crate) const DATAHUB_TABLE: &str = "CREATE TABLE metadata_aspect_v2 (urn varchar(500), aspect varchar(200), version bigint,
     metadata longtext NOT NULL, createdon datetime(6) NOT NULL DEFAULT '2024-01-01', createdby varchar(255) NOT NULL DEFAULT 'ingest',

@@ -11,7 +11,6 @@ mod policy;
 mod postgres_replace;
 mod points;
 mod omitted_columns;
-mod tiers;
 mod sets;
 mod unattended;
 mod key_changes;

@@ -5,8 +5,8 @@ use std::process::Command;
 use strongroom_testkit::not_run::not_run;
 use strongroom_testkit::postgres::is_installed;
 
+use crate::console::visitor::{Visitor, serve};
 use crate::harness::{Place, Ran};
-use crate::restore_outcomes::console::visitor::{Visitor, serve};
 
 #[test]
 fn the_demonstration_proves_what_it_shows() {

@@ -1,5 +1,9 @@
 //! The runbooks for a lost region and for a cluster that was powered off, followed on real processes.
 
+mod moves;
+mod standby_access;
+mod storage;
+
 use std::path::Path;
 use std::process::Command;
 

@@ -15,8 +15,8 @@ use strongroom_sample::{SampleSize, apply_day, create_sqlite};
 use strongroom_testkit::copy_dir::copy_dir;
 use strongroom_testkit::{faketime, port, wait};
 
-use crate::network::Network;
-use crate::schema;
+use crate::support::network::Network;
+use crate::support::schema;
 
 /// Where commands run that no host has to itself.
 const OPERATOR: &str = "operator";

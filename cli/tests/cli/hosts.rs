@@ -9,8 +9,8 @@ use std::process::Command;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::harness::{Place, Ran, holding};
+use crate::support::webhook::Webhook;
 use crate::up::{Running, free_address, voters, wait_for};
-use crate::webhook::Webhook;
 
 const ROOT_KEY: &str = "room/up/coordinator/root/root-key.pem";
 

@@ -2,7 +2,6 @@
 
 mod catalogs;
 mod check;
-mod erasure;
 
 use serde_json::Value;
 use strongroom_testkit::corpora::{nautobot, netbox};

@@ -9,6 +9,7 @@ mod partial;
 mod products;
 mod settings;
 mod targets;
+mod cluster;
 
 use serde_json::Value;
 use strongroom_testkit::mysql::Server;

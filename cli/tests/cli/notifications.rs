@@ -7,8 +7,8 @@ mod routing;
 mod settings;
 
 use crate::harness::{Place, holding, sample};
+use crate::support::webhook::Webhook;
 use crate::up::{Running, wait_for};
-use crate::webhook::Webhook;
 
 fn move_file(place: &Place, from: &str, to: &str) {
     std::fs::rename(place.path(from), place.path(to)).unwrap();

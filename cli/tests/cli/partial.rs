@@ -2,9 +2,13 @@
 
 mod changed_targets;
 mod checks;
+mod cluster;
 mod deletions;
 mod fixture;
+mod postgres;
 mod reverts;
+mod side_effects;
+mod type_changes;
 
 use rusqlite::Connection;
 use serde_json::Value;

@@ -1,5 +1,7 @@
 //! Recovery sets in a room.
 
+mod cluster;
+
 use crate::harness::Place;
 use crate::mysql::assert_prints;
 use crate::up::Running;

@@ -5,13 +5,15 @@
 mod console;
 mod controls;
 mod fixture;
+mod golden;
 mod history;
 mod installations;
 mod interface;
 mod protobuf;
+mod rolling_upgrade;
+mod room_upgrade;
 mod sources;
 pub(crate) mod version;
-mod rolling_upgrade;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,5 @@
 //! Rescue: a depot's folder and a key file, and everything else deleted.
 
-mod bundles;
-
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 

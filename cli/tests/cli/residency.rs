@@ -1,5 +1,7 @@
 //! Residency rules, defaults, locks, environments and evidence, in a room.
 
+mod cluster;
+
 use serde_json::{Value, json};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 

@@ -2,6 +2,7 @@
 
 mod history;
 mod tags;
+mod pruning;
 
 use serde_json::{Value, json};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};

@@ -1,5 +1,7 @@
 //! Sources that come and go: what is forgotten with one, and what is not.
 
+mod readopt;
+
 use strongroom_testkit::postgres::clusters;
 
 use crate::harness::{Place, files_below};

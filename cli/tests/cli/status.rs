@@ -1,10 +1,11 @@
 //! `status` and `schedule` against a member that runs as a process, and in a stopped room.
 
 mod outages;
+mod protection;
 
 use crate::audit::Member;
 use crate::harness::Place;
-use crate::schema::check;
+use crate::support::schema::check;
 
 #[test]
 fn a_group_that_is_well_has_a_status_without_findings() {

@@ -8,7 +8,7 @@ use strongroom_testkit::postgres::clusters;
 use crate::catalogs::DATAHUB_TABLE;
 use crate::harness::Place;
 use crate::mysql::assert_prints;
-use crate::partial_postgres::Live;
+use crate::partial::postgres::Live;
 use crate::up::Running;
 
 /// GLPI's history, whose times are whole seconds, and the tables by which the profile is recognised.

@@ -10,7 +10,7 @@ use rawzip::ReaderAt as _;
 use redb::backends::FileBackend;
 use redb::{Database, ReadableDatabase as _, TableDefinition};
 use strongroom_connector::source::SourceError;
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_platform::rng::{SystemEntropy, random_array};
 
 use crate::encrypted_file::{EncryptedFile, failed, temporary_file};
@@ -43,7 +43,7 @@ impl Spool {
         let mut spool = Self {
             file: EncryptedFile::new(directory)?,
             index: redb::Builder::new().set_cache_size(CACHE_BYTES).create_with_backend(index).map_err(failed)?,
-            digests: IdFunctions::new(Profile::Blake3, &key),
+            digests: IdFunctions::new(CipherSuite::Blake3, &key),
             pending: Vec::new(),
             pending_bytes: 0,
             classes: BTreeMap::new(),

@@ -61,13 +61,13 @@ pub(super) fn plan(root: &OwnedFd, previous: &Stamp) -> ClassChanges {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_core::digest::{IdKey, Profile};
+    use strongroom_core::digest::{CipherSuite, IdKey};
 
     use super::*;
 
     #[test]
     fn a_recent_or_future_ctime_gives_no_version() {
-        let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
+        let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32]));
         let stat = rustix::fs::fstat(tempfile::tempfile().unwrap()).unwrap();
         let at = |age: i64| revision(&ids, &TreePath::root(), &stat, WallTime((stat.st_ctime + age) * 1_000_000));
         assert_eq!([-60, 0, 1, 2].map(|age| at(age).is_some()), [false, false, false, true]);

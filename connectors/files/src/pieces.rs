@@ -120,7 +120,7 @@ pub fn parse(list: &[u8], size: u64) -> Result<Vec<Piece>, Malformed> {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_core::digest::{IdKey, Profile};
+    use strongroom_core::digest::{CipherSuite, IdKey};
 
     use super::*;
 
@@ -152,7 +152,7 @@ mod tests {
     }
 
     fn pieces(content: &[u8]) -> (Vec<Piece>, Vec<u8>) {
-        let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]));
+        let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]));
         let (mut found, mut rebuilt) = (Vec::new(), vec![0; content.len()]);
         let give = |piece: Piece, bytes: &[u8]| {
             let from = usize::try_from(piece.offset).unwrap();

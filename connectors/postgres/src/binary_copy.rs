@@ -200,7 +200,7 @@ fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+    use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
     use strongroom_core::record::{ClassSchema, Encoded, KeySpec};
 
     use super::*;
@@ -209,7 +209,7 @@ mod tests {
         let (columns, references) = (Vec::new(), Vec::new());
         let schema = ClassSchema { name: "t".into(), columns, key: KeySpec::Keyless, references, dropped_id_max: 0 };
         let mut discard = |_: &Encoded<'_>| Ok(());
-        let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]));
+        let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]));
         let mut rows = RowWriter::new(ids, &schema, &mut discard);
         let decoders = [decoder];
         let mut parser = BinaryParser::new("t", &decoders, true);

@@ -55,6 +55,7 @@ mod table_scan;
 mod target;
 mod tls;
 mod type_changes;
+mod text_format;
 
 pub use connector::PostgresConnector;
 pub use conninfo::{is_connection_string, redacted, resolve};

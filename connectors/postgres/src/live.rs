@@ -35,9 +35,9 @@ use super::marker;
 use super::names::{parse_class_name, qualified};
 use super::options::PostgresOptions;
 use super::session::Session;
-use super::target::text_format::RowFormat;
 use crate::encoding::raw_encoding;
 use crate::large_objects::LARGE_OBJECT_CLASS;
+use crate::text_format::RowFormat;
 
 /// What is noted as committed must survive a loss of power, whatever the login or the database is set to.
 const LASTING: &str = "SELECT set_config('synchronous_commit', 'on', true) \

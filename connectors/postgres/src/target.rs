@@ -27,7 +27,6 @@ mod finish;
 mod keywords;
 mod large_objects;
 mod lexer;
-pub(super) mod text_format;
 mod load;
 mod locale;
 mod numeric;

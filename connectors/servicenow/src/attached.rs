@@ -13,7 +13,7 @@ use strongroom_api::document::{self, Document, field};
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::server_owned::SERVER_OWNED;
 use strongroom_connector::source::Finding;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::graph::rules::ANY_CLASS;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::record::{ClassSchema, Reference};
@@ -142,7 +142,7 @@ impl Owners {
 
 /// 128 bits of a hash, in the form of a `sys_id`.
 pub(crate) fn digest(content: &[u8]) -> String {
-    hex::encode(labelled_hash(Profile::Fips, "servicenow", content).split_at(16).0)
+    hex::encode(labelled_hash(CipherSuite::Fips, "servicenow", content).split_at(16).0)
 }
 
 /// The text with which a journal entry is restored.

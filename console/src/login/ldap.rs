@@ -7,7 +7,7 @@ use ldap3::{LdapConn, LdapConnSettings, Scope, SearchEntry, ldap_escape};
 use strongroom_api::connection::{root_cause, tls_config};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::secret::first_line_of_file;
+use strongroom_operations::installation::secret::first_line_of_file;
 
 use super::Authenticated;
 use crate::settings::{Ldap, is_loopback};

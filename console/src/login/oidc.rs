@@ -3,8 +3,6 @@
 //! The ID token comes straight from the provider's token endpoint over TLS, which authenticates it in place of its
 //! signature (OIDC Core 1.0, section 3.1.3.7).
 
-use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -17,12 +15,12 @@ use strongroom_api::connection::{ConnectionSettings, root_cause};
 use strongroom_api::retry;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::secret::first_line_of_file;
-use strongroom_platform::clock::MonotonicTime;
+use strongroom_operations::installation::secret::first_line_of_file;
 use url::{Url, form_urlencoded};
 
 use super::Authenticated;
 use crate::http::{Request, Response};
+use crate::login_state::Started;
 use crate::settings::{Oidc, is_private};
 use crate::{Console, locked, new_secret, sessions};
 
@@ -31,18 +29,6 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const LOGIN_TIME_MAX: Duration = Duration::from_mins(10);
 const PENDING_MAX: usize = 1_000;
 const EXPLANATION_CHARS_MAX: usize = 1_000;
-
-/// A login that is at the provider.
-struct Started {
-    state: String,
-    nonce: String,
-    verifier: String,
-    time: MonotonicTime,
-}
-
-/// The logins that are at the provider, the oldest first.
-#[derive(Default)]
-pub(super) struct Pending(Mutex<VecDeque<Started>>);
 
 #[derive(Deserialize)]
 struct Discovery {

@@ -3,7 +3,7 @@
 use maud::html;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::access::approvals::{self, RequestLine};
+use strongroom_operations::govern::access::approvals::{self, RequestLine};
 
 use super::widgets::{Tone, badge, empty, table};
 use super::{Context, layout};

@@ -4,7 +4,7 @@ use maud::html;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::events::{self, EventPage};
+use strongroom_operations::govern::events::{self, EventPage};
 
 use super::widgets::{Tone, badge, empty, page_range, pager, table};
 use super::{Context, layout};

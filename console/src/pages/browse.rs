@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::browse::listing::{self, ClassLine, Query, RecordPage};
-use strongroom_operations::list;
-use strongroom_operations::vocabulary::field_label;
+use strongroom_operations::read::browse::listing::{self, ClassLine, Query, RecordPage};
+use strongroom_operations::read::list;
+use strongroom_operations::read::vocabulary::field_label;
 
 use super::records::{clipped_value, record_link, tick, tick_all};
 use super::widgets::{empty, page_range, pager, snapshot_choice, table, warnings};

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use strongroom_backup::view::RecordChange;
+use strongroom_backup::snapshot::view::RecordChange;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::incident::ChangeGroup;
-use strongroom_operations::incident::changes::{self, Changes};
-use strongroom_operations::incident::selection::{Groups, Selection, Span};
-use strongroom_operations::vocabulary::field_label;
+use strongroom_operations::read::incident::ChangeGroup;
+use strongroom_operations::read::incident::changes::{self, Changes};
+use strongroom_operations::read::incident::selection::{Groups, Selection, Span};
+use strongroom_operations::read::vocabulary::field_label;
 
 use super::records::{class_and_key, field_changes, record_link, tick, tick_all, value};
 use super::widgets::{Tone, badge, empty, form_pager, table, with_commands};

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use strongroom_core::time::WallTime;
 use strongroom_model::text;
-use strongroom_operations::list::SnapshotFacts;
+use strongroom_operations::read::list::SnapshotFacts;
 
 /// `part` of `whole`, scaled to `0..=scale`.
 pub(super) fn scaled(part: u64, whole: u64, scale: u64) -> u64 {

@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 use strongroom_model::failure::Failure;
-use strongroom_operations::incident::selection::Span;
-use strongroom_operations::{diff, incident, list};
+use strongroom_operations::read::incident::selection::Span;
+use strongroom_operations::read::{diff, incident, list};
 
 use super::changes::{self, ChangeForm};
 use super::widgets::{empty, page_range, snapshot_choice, table, warnings};

@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::dashboard;
-use strongroom_operations::failover::plan::{self, RegionPlan};
-use strongroom_operations::failover::{Outcome, SourcePlan};
+use strongroom_operations::protect::dashboard;
+use strongroom_operations::protect::failover::plan::{self, RegionPlan};
+use strongroom_operations::protect::failover::{Outcome, SourcePlan};
 
 use super::widgets::{Tone, badge, empty, table, with_commands};
 use super::{Context, layout};

@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 use strongroom_model::text;
-use strongroom_operations::browse::Link;
-use strongroom_operations::vocabulary::{Labels, field_label};
+use strongroom_operations::read::browse::Link;
+use strongroom_operations::read::vocabulary::{Labels, field_label};
 
 use super::widgets::{record_address, record_label};
 

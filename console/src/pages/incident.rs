@@ -1,16 +1,16 @@
 //! A suspect snapshot: what changed, how unusual that is, and the ways to revert or accept it.
 
 use maud::{Markup, html};
-use strongroom_backup::anomaly::AnomalyKind;
+use strongroom_backup::capture::comparison::AnomalyKind;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::incident::changes::Changes;
-use strongroom_operations::incident::selection::{Groups, Span};
-use strongroom_operations::incident::{self, Incident};
-use strongroom_operations::list::{self, SnapshotFacts};
-use strongroom_operations::retention::accept::AcceptPlan;
-use strongroom_operations::suspect::{Assessment, describe_totals};
+use strongroom_operations::govern::retention::accept::AcceptPlan;
+use strongroom_operations::read::incident::changes::Changes;
+use strongroom_operations::read::incident::selection::{Groups, Span};
+use strongroom_operations::read::incident::{self, Incident};
+use strongroom_operations::read::list::{self, SnapshotFacts};
+use strongroom_operations::read::suspect::{Assessment, describe_totals};
 
 use super::changes::{self, ChangeForm};
 use super::widgets::{Tone, badge, empty, page_range, warnings};

@@ -9,8 +9,8 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::access::approvals::{self, RequestLine};
-use strongroom_operations::access::pending::{self, JobForm};
+use strongroom_operations::govern::access::approvals::{self, RequestLine};
+use strongroom_operations::govern::access::pending::{self, JobForm};
 
 use super::widgets::{Tone, badge, warnings};
 use super::{Context, layout};

@@ -4,10 +4,10 @@ use maud::{Markup, html};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::browse::listing;
-use strongroom_operations::status::model::{GapSeen, JournalSeen};
-use strongroom_operations::transactions::{self, LogRequest, LoggedTransaction, TransactionLog};
-use strongroom_operations::vocabulary::Labels;
+use strongroom_operations::protect::status::model::{GapSeen, JournalSeen};
+use strongroom_operations::read::browse::listing;
+use strongroom_operations::read::transactions::{self, LogRequest, LoggedTransaction, TransactionLog};
+use strongroom_operations::read::vocabulary::Labels;
 
 use super::charts::{percent, scaled};
 use super::widgets::{empty, page_range, table, warnings};

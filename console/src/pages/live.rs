@@ -1,12 +1,13 @@
 //! Compares a snapshot with the live system: all classes by their counts, or one class by its records.
 
 use maud::{Markup, html};
-use strongroom_backup::partial::Action;
+use strongroom_backup::repair::partial::Action;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::browse::listing;
+use strongroom_operations::Client;
+use strongroom_operations::read::browse::listing;
 use strongroom_operations::restore::preview;
-use strongroom_operations::{Client, drift};
+use strongroom_operations::sources::drift;
 
 use super::records::{field_changes, name, record_link, tick, tick_all};
 use super::widgets::{Tone, badge, empty, page_range, pager, table, warnings};

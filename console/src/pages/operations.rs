@@ -11,7 +11,8 @@ use maud::{Markup, html};
 use strongroom_connector::source::Finding;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::{Client, dashboard};
+use strongroom_operations::Client;
+use strongroom_operations::protect::dashboard;
 
 use super::Context;
 use super::widgets::{warnings, with_commands};

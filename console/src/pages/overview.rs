@@ -9,11 +9,11 @@ use strongroom_node::readiness;
 use maud::{Markup, html};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::access::{self, approvals};
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::dashboard::{self, Dashboard, SAMPLED_SOURCES_MAX, stored_bytes};
-use strongroom_operations::finding::Finding;
-use strongroom_operations::status::model::{DepotSeen, Overview, SourceSeen};
+use strongroom_operations::govern::access::{self, approvals};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::finding::Finding;
+use strongroom_operations::protect::dashboard::{self, Dashboard, SAMPLED_SOURCES_MAX, stored_bytes};
+use strongroom_operations::protect::status::model::{DepotSeen, Overview, SourceSeen};
 
 use super::widgets::{Tone, badge, drill_badge, empty, page_range, pager, table};
 use super::{Context, charts, layout, setup};

@@ -1,16 +1,16 @@
 //! The plan of a restore, a revert or an undo, and its confirmation.
 
 use maud::{Markup, html};
-use strongroom_backup::partial::Plan;
+use strongroom_backup::repair::partial::Plan;
 use strongroom_connector::source::Severity;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::access::{self, people};
-use strongroom_operations::browse::listing::record_download;
-use strongroom_operations::incident::selection::Groups;
-use strongroom_operations::observer::{Activity, Operation};
+use strongroom_operations::govern::access::{self, people};
+use strongroom_operations::installation::observer::{Activity, Operation};
+use strongroom_operations::read::browse::listing::record_download;
+use strongroom_operations::read::incident::selection::Groups;
 use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::{ConflictRule, PartialReport, conflicts, preview, require_possible};
 
@@ -139,7 +139,7 @@ fn finish(client: &Client, order: &Order, report: &PartialReport) -> Outcome {
     };
     let (records, took) = (text::plural(written, "record was", "records were"), text::span(report.took));
     let is_blocked =
-        plan.records.iter().flat_map(|it| &it.conflicts).any(strongroom_backup::partial::Conflict::is_blocking);
+        plan.records.iter().flat_map(|it| &it.conflicts).any(strongroom_backup::repair::partial::Conflict::is_blocking);
     Outcome {
         summary: format!("{records} written, read back and verified in {took}."),
         details,

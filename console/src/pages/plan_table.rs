@@ -1,12 +1,12 @@
 //! The tables of a plan: its totals by class, and its records.
 
 use maud::{Markup, html};
-use strongroom_backup::partial::{Action, Origin, Plan};
+use strongroom_backup::repair::partial::{Action, Origin, Plan};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
+use strongroom_operations::read::vocabulary::{Labels, field_label};
 use strongroom_operations::restore::preview::PlanLine;
 use strongroom_operations::restore::summary;
-use strongroom_operations::vocabulary::{Labels, field_label};
 
 use super::records::{class_and_key, field_changes, name, value};
 use super::widgets::{Tone, badge, table};

@@ -3,10 +3,10 @@
 use maud::{Markup, html};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::browse::details::{self, RecordDetails};
-use strongroom_operations::browse::{self, Link, RecordView};
-use strongroom_operations::secrets;
-use strongroom_operations::vocabulary::{Labels, Named, field_label};
+use strongroom_operations::read::browse::details::{self, RecordDetails};
+use strongroom_operations::read::browse::{self, Link, RecordView};
+use strongroom_operations::read::secret_columns;
+use strongroom_operations::read::vocabulary::{Labels, Named, field_label};
 
 use super::graph::Graph;
 use super::records::{field_changes, name, record_link, value};
@@ -21,9 +21,9 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
         (context.typed("snapshot").unwrap_or_else(|| format!("{source}@latest")), context.required("record")?);
     let (client, monitor) = context.watched();
     let selected = super::open(&client, source, &snapshot)?;
-    let mut view = browse::record_in(&client, &selected, &snapshot, selector, context.field("referrers").is_some())?;
+    let mut view = browse::record(&client, &selected, &snapshot, selector, context.field("referrers").is_some())?;
     if context.request.is_post {
-        secrets::reveal(&client, &snapshot, vec![format!("{}:{}", view.record.class, view.record.key)])?;
+        secret_columns::reveal(&client, &snapshot, vec![format!("{}:{}", view.record.class, view.record.key)])?;
     }
     let found = details::read(&selected, &view.record, context.request.is_post)?;
     let mut record =

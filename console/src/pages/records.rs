@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use strongroom_model::text;
-use strongroom_operations::vocabulary::{FieldChange, Labels, Named, ShownValue, field_label};
+use strongroom_operations::read::vocabulary::{FieldChange, Labels, Named, ShownValue, field_label};
 
 use super::widgets::{record_address, record_label};
 

@@ -10,10 +10,11 @@ use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::restores::RestoreKind;
 use strongroom_model::text;
-use strongroom_operations::browse::{details, listing};
+use strongroom_operations::protect::dashboard;
+use strongroom_operations::read::browse::{details, listing};
+use strongroom_operations::read::vocabulary::Named;
+use strongroom_operations::restore;
 use strongroom_operations::restore::history::{self, PastRestore};
-use strongroom_operations::vocabulary::Named;
-use strongroom_operations::{dashboard, restore};
 
 use super::records::record_link;
 use super::widgets::{Tone, badge, empty, page_range, pager, table, warnings};

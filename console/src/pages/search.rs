@@ -5,11 +5,12 @@ use strongroom_core::id::SnapshotId;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::browse::{deleted, details, listing};
-use strongroom_operations::incident::selection::group_id;
-use strongroom_operations::search::{Deletion, SearchRequest, search};
-use strongroom_operations::vocabulary::{Labels, Named, field_label};
-use strongroom_operations::{Client, list};
+use strongroom_operations::Client;
+use strongroom_operations::read::browse::{deleted, details, listing};
+use strongroom_operations::read::incident::selection::group_id;
+use strongroom_operations::read::list;
+use strongroom_operations::read::search::{Deletion, SearchRequest, search};
+use strongroom_operations::read::vocabulary::{Labels, Named, field_label};
 
 use super::records::{class_and_key, record_link, tick, tick_all};
 use super::widgets::{Tone, badge, empty, page_range, pager, snapshot_choice, table, warnings};

@@ -9,7 +9,8 @@ use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_node::readiness::{self, Advice};
 use strongroom_notify::routes::{CLUSTER, Routes};
-use strongroom_operations::status::{self, model::Overview};
+use strongroom_operations::protect::status;
+use strongroom_operations::protect::status::model::Overview;
 
 use super::widgets::{Tone, badge, warnings};
 use super::{Context, layout, operations};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use maud::html;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::simulate::{self, SimulateRequest};
+use strongroom_operations::protect::simulate::{self, SimulateRequest};
 
 use super::widgets::empty;
 use super::{Context, layout};

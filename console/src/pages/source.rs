@@ -4,11 +4,12 @@ use maud::{Markup, html};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::list::{self, SnapshotFacts};
-use strongroom_operations::residency::placement::{self, PlacementReport};
-use strongroom_operations::runs::{self, RunLine};
-use strongroom_operations::suspect::Assessment;
-use strongroom_operations::{Client, dashboard};
+use strongroom_operations::Client;
+use strongroom_operations::govern::residency::placement::{self, PlacementReport};
+use strongroom_operations::protect::dashboard;
+use strongroom_operations::protect::runs::{self, RunLine};
+use strongroom_operations::read::list::{self, SnapshotFacts};
+use strongroom_operations::read::suspect::Assessment;
 
 use super::widgets::{Tone, badge, drill_badge, empty, measured, table, with_commands};
 use super::{Context, charts, layout, operations};

@@ -6,9 +6,11 @@ use axum::http::StatusCode;
 use maud::{Markup, html};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::secret::{Passphrase, Secret};
-use strongroom_operations::source::write_login;
-use strongroom_operations::{Client, browse, dashboard};
+use strongroom_operations::Client;
+use strongroom_operations::installation::secret::{Passphrase, Secret};
+use strongroom_operations::installation::write_login;
+use strongroom_operations::protect::dashboard;
+use strongroom_operations::read::browse;
 
 use super::{Context, layout};
 use crate::http::Response;

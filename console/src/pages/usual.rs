@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::browse::listing;
-use strongroom_operations::incident::usual::{self, Step};
+use strongroom_operations::read::browse::listing;
+use strongroom_operations::read::incident::usual::{self, Step};
 
 use super::charts::{percent, scaled};
 use super::{Context, layout};

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use maud::{Markup, html};
 use strongroom_model::text;
-use strongroom_operations::list::SnapshotFacts;
-use strongroom_operations::status::drills::DrillSeen;
+use strongroom_operations::protect::status::drills::DrillSeen;
+use strongroom_operations::read::list::SnapshotFacts;
 
 use super::Context;
 use crate::http::link;

@@ -15,7 +15,7 @@ use strongroom_coordinator::state::enrolment::tokens::Enrolment;
 use strongroom_coordinator::state::placement::{ActiveDepots, DepotConditions, Placement};
 use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::registry::agents::NewAgent;
-use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::contracts::BackupPolicyDocument;
 use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
 use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use strongroom_coordinator::state::registry::sources::{RegisterSource, SourceFacts};
@@ -56,7 +56,7 @@ fn add_source(bench: &mut Bench, number: u64) -> Result<(), Failure> {
     let (source, upload, agent) = (SourceId(id(number)), UploadId(id(number)), AgentId([site; 16]));
     let facts = SourceFacts { name: SourceName::new(&format!("source-{number}"))?, agent, ..source_facts()? };
     bench.apply(
-        RegisterSource { source, facts, contract: ContractDocument::new(serde_json::from_value(policy)?)? }.into(),
+        RegisterSource { source, facts, contract: BackupPolicyDocument::new(serde_json::from_value(policy)?)? }.into(),
     )?;
     bench.apply(OpenUpload { upload, source, agent, run: None }.into())?;
     let numbers = number * PACKS..(number + 1) * PACKS;

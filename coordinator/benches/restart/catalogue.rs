@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_coordinator::id::{LogIndex, Position, Term};
-use strongroom_coordinator::member::{Heritage, MemberConfig};
+use strongroom_coordinator::member::{MemberConfig, RecoveredState};
 use strongroom_coordinator::recovery::Survivor;
 use strongroom_coordinator::state::base::bytes::{PublicKey, Signature};
 use strongroom_coordinator::state::base::text::{Address, Name, SourceName, Subject};
@@ -17,7 +17,7 @@ use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
 use strongroom_coordinator::state::registry::agents::NewAgent;
-use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::contracts::BackupPolicyDocument;
 use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
 use strongroom_coordinator::state::registry::sources::{Engine, RegisterSource, SourceFacts};
 use strongroom_coordinator::state::schedule::open_upload::OpenUpload;
@@ -44,7 +44,7 @@ const CONTRACT: &str = r#"{"rpo_s": 14400, "rto_s": 7200, "retention": {"daily":
     "copies": 1, "regions": 1, "cadence": {"every": {"minutes": 60}}}"#;
 
 /// Extends the state of a bootstrapped cluster until it holds `snapshots` snapshots.
-pub(crate) fn fill(from: &Path, to: &Path, snapshots: u64) -> (Heritage, Machine) {
+pub(crate) fn fill(from: &Path, to: &Path, snapshots: u64) -> (RecoveredState, Machine) {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(from).expect("the founded group"));
     let mut survivor = Survivor::look(&disk, &MemberConfig::LAN).expect("its member");
     let heritage = survivor.heritage().expect("its state");
@@ -68,7 +68,7 @@ pub(crate) fn fill(from: &Path, to: &Path, snapshots: u64) -> (Heritage, Machine
     builder.flush();
     let (last, digest) = (builder.machine.position(), builder.machine.digest());
     let notes = builder.machine.notes_digest().expect("its state");
-    let heritage = Heritage { last, committed: last, term: last.term, digest, notes, ..heritage };
+    let heritage = RecoveredState { last, committed: last, term: last.term, digest, notes, ..heritage };
     (heritage, builder.machine)
 }
 
@@ -137,7 +137,7 @@ impl CatalogueBuilder {
                 signer: PublicKey::new(&[1; 32]).expect("a key"),
                 tags: ClassTags::TIER_1,
             };
-            let contract = ContractDocument::decode(CONTRACT.as_bytes()).expect("a contract");
+            let contract = BackupPolicyDocument::decode(CONTRACT.as_bytes()).expect("a contract");
             let (source, upload) = (SourceId(id(number)), UploadId(id(number)));
             self.apply(RegisterSource { source, facts, contract });
             self.apply(OpenUpload { upload, source, agent: AgentId([1; 16]), run: None });

@@ -9,7 +9,7 @@ use std::path::Path;
 use strongroom_host::{Home, HostError};
 use strongroom_platform::tls::{Identity, RootAuthority, SpiffeId};
 
-use super::beginning::{Keys, commit_alone, leaf, notes};
+use super::initial_setup::{Keys, commit_alone, leaf, notes};
 use super::recover::details;
 use super::{DaemonError, Machine, Settings, home};
 use crate::member::Member;

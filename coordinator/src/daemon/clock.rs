@@ -31,7 +31,7 @@ use strongroom_platform::clock::{Clock, MonotonicTime};
 use strongroom_platform::tls::HotIdentity;
 use tokio::sync::watch as channel;
 
-use vote::{Reading, VoteResult, PeerTime, distance, check_clock};
+use vote::{PeerTime, Reading, VoteResult, check_clock, distance};
 
 /// Two clocks agree if they differ by less than this. A smaller adjustment is followed immediately.
 const TOLERANCE: Duration = Duration::from_mins(1);
@@ -111,8 +111,9 @@ impl MemberClock {
         let (at, wall) = (self.machine.monotonic(), self.machine.wall());
         let not_valid_before = self.own.current().certificate().validity.not_before();
         let is_possible = |time: &WallTime| *time >= not_valid_before;
-        let say =
-            |of: fn(&PeerTime) -> Reading| peer_times.iter().map(|peer_time| of(peer_time).on(at)).filter(is_possible).collect::<Vec<_>>();
+        let say = |of: fn(&PeerTime) -> Reading| {
+            peer_times.iter().map(|peer_time| of(peer_time).on(at)).filter(is_possible).collect::<Vec<_>>()
+        };
         let (own, machines) = (is_voter.then_some(wall).filter(is_possible), say(|peer_time| peer_time.machine));
         let verdict = match check_clock(voters, own, &machines, wall, TOLERANCE) {
             VoteResult::None => check_clock(voters, None, &say(|peer_time| peer_time.member), wall, TOLERANCE),
@@ -303,7 +304,8 @@ mod tests {
     fn corrected_peer_times_are_used_when_all_machine_clocks_are_wrong() {
         let (machine, clock) = clocks();
         machine.set_wall(WallTime(NOON.0 + YEARS));
-        let others = [peer_time(&clock, WallTime(0), NOON), peer_time(&clock, WallTime(NOON.0 + 2 * YEARS), after(NOON, 3))];
+        let others =
+            [peer_time(&clock, WallTime(0), NOON), peer_time(&clock, WallTime(NOON.0 + 2 * YEARS), after(NOON, 3))];
         assert_eq!(clock.apply_vote(3, true, &others[..1]), VoteResult::None, "one of three is no majority");
         assert!(matches!(clock.apply_vote(3, true, &others), VoteResult::Wrong(_)));
         assert!(distance(clock.wall(), NOON) < TOLERANCE);

@@ -7,7 +7,7 @@ use strongroom_host::HostError;
 use strongroom_platform::tls::AuthorityError;
 use strongroom_platform::tls::spiffe::SpiffeError;
 
-use crate::member::{MemberError, OpenError, RefoundError};
+use crate::member::{ForceNewClusterError, MemberError, OpenError};
 use crate::server::RunError;
 use crate::server::forward::ForwardError;
 use crate::state::Refusal;
@@ -93,7 +93,7 @@ pub enum DaemonError {
     Forward(#[source] ForwardError),
     /// Forcing a new cluster failed.
     #[error("failed to force a new cluster")]
-    Refound(#[source] RefoundError),
+    Refound(#[source] ForceNewClusterError),
 }
 
 impl DaemonError {
@@ -102,12 +102,12 @@ impl DaemonError {
         match self {
             Self::Host(error) => error.code(),
             Self::NoMember { .. } | Self::Open(OpenError::Absent) => Code::NoMember,
-            Self::MemberExists { .. } | Self::Refound(RefoundError::Occupied) => Code::MemberExists,
-            Self::Refound(RefoundError::OtherState | RefoundError::Rows(_)) => Code::StateBackupDamaged,
+            Self::MemberExists { .. } | Self::Refound(ForceNewClusterError::Occupied) => Code::MemberExists,
+            Self::Refound(ForceNewClusterError::OtherState | ForceNewClusterError::Rows(_)) => Code::StateBackupDamaged,
             Self::Option { .. } | Self::Name { .. } => Code::Usage,
             Self::Open(_)
             | Self::Member(_)
-            | Self::Refound(RefoundError::Open(_))
+            | Self::Refound(ForceNewClusterError::Open(_))
             | Self::Defect
             | Self::NotTaken(_)
             | Self::Listen { .. }
@@ -117,7 +117,7 @@ impl DaemonError {
             Self::IssuersPending { .. } => Code::IssuersPending,
             Self::Forward(ForwardError::NotDone) => Code::NoLeader,
             Self::Forward(ForwardError::Unknown) => Code::GroupUnknown,
-            Self::Rejected(_) | Self::Refound(RefoundError::Refused(_)) => Code::GroupRefused,
+            Self::Rejected(_) | Self::Refound(ForceNewClusterError::Refused(_)) => Code::GroupRefused,
             Self::Forward(_) => Code::Internal,
         }
     }

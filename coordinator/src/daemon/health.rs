@@ -123,7 +123,8 @@ impl Health for Pages {
 
     async fn page(&self) -> Result<Page, &'static str> {
         let tally = self.engine.tally();
-        let selected = select_sources(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow(), self.clock.wall());
+        let selected =
+            select_sources(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow(), self.clock.wall());
         let mut sources = Vec::new();
         for some in selected.chunks(LOOKUP_BATCH).map(<[_]>::to_vec) {
             let (depots, journals, wall) = (self.liveness.depots(), self.liveness.journals(), self.clock.wall());

@@ -7,17 +7,17 @@
 
 use std::path::Path;
 
-use strongroom_host::desk::Desk;
 use strongroom_host::enrol::senseless_name;
+use strongroom_host::enrolment_client::EnrolmentService;
 use strongroom_host::{Home, HostError};
 use strongroom_platform::tls::{JoinToken, Role, SpiffeId, SubjectId};
 use strongroom_proto::enrolment::v1::enrol_request::Joins;
 use strongroom_proto::enrolment::v1::{Description, JoiningMember};
 
 use super::home;
-use super::{DaemonError, Machine, Settings, found};
+use super::{DaemonError, Machine, Settings, bootstrap};
 use crate::id::{ClusterEpoch, ClusterId, GroupIdentity, MemberId};
-use crate::member::{Founding, Member, MemberIdentity};
+use crate::member::{Member, MemberIdentity, MemberOrigin};
 use crate::server::engine::subject_of;
 
 /// The parameters of a join.
@@ -37,7 +37,7 @@ pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<Me
     if home.is_finished()? {
         return Err(DaemonError::MemberExists { path: path.to_owned() });
     }
-    let desk = Desk::new(&token, endpoints, machine)?;
+    let desk = EnrolmentService::new(&token, endpoints, machine)?;
     let description = desk.describe().await?;
     if description.is_wan {
         settings.timing = super::settings::Timing::Wan;
@@ -62,7 +62,7 @@ pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<Me
     home.write_identity(home::OWN, &own)?;
     settings.region.clone_from(&description.region);
     let known = description.members.iter().filter_map(|it| Some((it.member.parse().ok()?, it.peer_address.clone())));
-    settings.known = found::known(&known.collect::<Vec<(MemberId, String)>>());
+    settings.known = bootstrap::known(&known.collect::<Vec<(MemberId, String)>>());
     home::write_settings(&home, &settings)?;
     home.forget_pending(home::OWN)?;
     Ok(identity)
@@ -82,8 +82,12 @@ fn make(
         what: "the id of a cluster's first member must be 16 hexadecimal digits",
     })?;
     let group = GroupIdentity { cluster, epoch: ClusterEpoch(description.epoch), founder };
-    let made =
-        Member::create(&home.data()?, Founding::Joining(group), &settings.timing.member(), machine.entropy.as_ref());
+    let made = Member::create(
+        &home.data()?,
+        MemberOrigin::Joining(group),
+        &settings.timing.member(),
+        machine.entropy.as_ref(),
+    );
     let identity = made.map_err(DaemonError::Open)?;
     if identity.group() != group {
         return Err(DaemonError::MemberExists { path: home.path().to_owned() });

@@ -14,7 +14,7 @@ use strongroom_platform::tls;
 use zeroize::Zeroizing;
 
 use super::arguments::{Init, Issuer, Join, Verb};
-use super::found::{Beginning, found};
+use super::bootstrap::{BootstrapOptions, found};
 use super::join::{Joining, join};
 use super::{DaemonError, Machine, ceremony, home, run};
 use crate::server::capacity::raise_descriptors;
@@ -84,7 +84,7 @@ fn runtime() -> Result<tokio::runtime::Runtime, DaemonError> {
 
 async fn init(options: &Init, machine: &Machine) -> Result<Done, DaemonError> {
     let settings = options.place.settings(&options.region);
-    let beginning = Beginning {
+    let beginning = BootstrapOptions {
         trust_domain: options.trust_domain.clone(),
         jurisdiction: options.jurisdiction.clone(),
         countries: options.countries.clone(),

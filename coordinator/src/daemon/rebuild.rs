@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::adopt::{Adopting, certify_under};
 use super::recover::details;
 use super::{DaemonError, Machine, home};
-use crate::member::{Heritage, Member, MemberConfig};
+use crate::member::{Member, MemberConfig, RecoveredState};
 use crate::server::Engine;
 use crate::state::base::rows::RawRows;
 
@@ -48,7 +48,7 @@ pub fn member_count(home: &Home) -> Option<usize> {
 pub fn from_backup<E: std::error::Error + Send + Sync + 'static>(
     home: &Home,
     disk: &Arc<dyn Disk>,
-    heritage: &Heritage,
+    heritage: &RecoveredState,
     pages: impl Iterator<Item = Result<RawRows, E>>,
     machine: &Machine,
 ) -> Result<(), DaemonError> {

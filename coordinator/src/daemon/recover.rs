@@ -12,9 +12,9 @@ use std::path::Path;
 
 use strongroom_platform::tls::{Region, RootAuthority, SpiffeId};
 
-use super::beginning::{Keys, commit_alone, notes};
+use super::initial_setup::{Keys, commit_alone, notes};
 use super::{DaemonError, Machine, Settings, home};
-use crate::member::{Heritage, Member, MemberIdentity, RefoundError};
+use crate::member::{ForceNewClusterError, Member, MemberIdentity, RecoveredState};
 use crate::state::base::rows::RawRows;
 use crate::state::base::text::{Address, Name};
 use crate::state::identity::denials::Denial;
@@ -75,7 +75,7 @@ impl Successor {
     pub async fn begin<E>(
         self,
         path: &Path,
-        heritage: &Heritage,
+        heritage: &RecoveredState,
         pages: impl Iterator<Item = Result<RawRows, E>>,
         machine: &Machine,
     ) -> Result<Recovered, DaemonError>
@@ -135,5 +135,5 @@ fn option(option: &'static str, what: String) -> DaemonError {
 }
 
 fn unreadable(error: Unreadable) -> DaemonError {
-    DaemonError::Refound(RefoundError::Rows(Box::new(error)))
+    DaemonError::Refound(ForceNewClusterError::Rows(Box::new(error)))
 }

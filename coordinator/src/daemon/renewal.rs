@@ -12,7 +12,7 @@ use std::time::Duration;
 use strongroom_host::renewal::{ask, take};
 use strongroom_host::{Home, HostError, Transport, chain_of};
 use strongroom_platform::clock::{Clock, pause};
-use strongroom_platform::tls::{CertificateChain, Identity, PendingIdentity, Standing, SubjectId};
+use strongroom_platform::tls::{CertificateChain, CertificateStatus, Identity, PendingIdentity, SubjectId};
 
 use super::{DaemonError, home};
 use crate::server::certifier::{Certifier, serial_of};
@@ -40,13 +40,13 @@ impl Renewal {
         loop {
             let standing = self.transport.own.current().standing(self.clock.wall());
             let mut again_after = CHECK_INTERVAL;
-            if standing != Standing::Fresh {
+            if standing != CertificateStatus::Fresh {
                 match self.renew().await {
                     Ok(()) => {
                         tracing::info!("this member has its next certificate");
                         logged = None;
                     }
-                    Err(error) if standing == Standing::RenewalDue => {
+                    Err(error) if standing == CertificateStatus::RenewalDue => {
                         tracing::warn!(error = chain_of(&error), "the certificate was not renewed yet");
                     }
                     Err(error) => {

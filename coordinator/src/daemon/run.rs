@@ -24,12 +24,12 @@ use super::issuer::{keeper, service};
 use super::recover::details;
 use super::renewal::Renewal;
 use super::settings::Settings;
-use super::{DaemonError, Machine, doors, home};
+use super::{DaemonError, Machine, home, listeners};
 use crate::member::{Event, Member};
 use crate::raft::Role;
 use crate::server::certifier::Certifier;
 use crate::server::forward::Forwarder;
-use crate::server::{self, Desk, Engine, Extras, Running, run_with_services};
+use crate::server::{self, Engine, IssuanceSettings, NetworkSettings, Running, run_with_services};
 use crate::state::base::text::Subject;
 use crate::state::cluster::membership::HandOver;
 use crate::state::registry::members::{MemberBooted, PutMember};
@@ -76,7 +76,8 @@ pub async fn run(
     let own = own_name(&transport)?;
     spawn_background_tasks(&mut tasks, &home, &transport, &running, &clock)?;
     let store = issuer_store(&home, &transport, running.certifier());
-    tasks.spawn(after_clock_vote(&clock, keeper::maintain_issuers(store, Arc::clone(running.links()), machine.clone())));
+    tasks
+        .spawn(after_clock_vote(&clock, keeper::maintain_issuers(store, Arc::clone(running.links()), machine.clone())));
     tracing::info!(member = %identity.member, boot = identity.boot, address = %running.address(), "coordinator member started");
     notify.ready();
     let forwarder = forwarder(&running, own, machine);
@@ -111,8 +112,8 @@ async fn start(
     let listener = listen(&settings.listen).await?;
     let desk = match home::issuer(home)? {
         Some(issuer) => {
-            let (doors, entropy) = (doors::desk_doors(transport)?, Arc::clone(&machine.entropy));
-            Some(Desk { doors, issuer, actor: own_name(transport)?, entropy })
+            let (doors, entropy) = (listeners::desk_doors(transport)?, Arc::clone(&machine.entropy));
+            Some(IssuanceSettings { doors, issuer, actor: own_name(transport)?, entropy })
         }
         None => None,
     };
@@ -120,13 +121,14 @@ async fn start(
         tick: settings.timing.tick(),
         disk: home.data()?,
         clock: Arc::clone(&machine.clock),
-        server: doors::door(transport)?,
+        server: listeners::door(transport)?,
         client: transport.to_other_members()?,
         listener,
         known: settings.members()?,
     };
     let (denied, machine) = (Arc::clone(&transport.denied), Some(Arc::clone(clock.machine())));
-    let extras = Extras { denied, desk, routes: settings.routes.clone(), machine, grace: Some(transport.grace) };
+    let extras =
+        NetworkSettings { denied, desk, routes: settings.routes.clone(), machine, grace: Some(transport.grace) };
     run_with_services(member, shell, extras, |engine, certifier| {
         service::routes(issuer_store(home, transport, certifier), engine.clone())
     })
@@ -268,7 +270,7 @@ async fn hand_over(engine: &Engine) {
         return;
     }
     // The transfer appears in the audit log if this entry commits in time, and goes ahead either way.
-    let noted = engine.submit(server::of_the_group(HandOver { from, to }.into()));
+    let noted = engine.submit(server::system_request(HandOver { from, to }.into()));
     let noted = tokio::time::timeout(TRANSFER_TIMEOUT, noted).await;
     tracing::debug!(?noted, "the hand-over is noted");
     if engine.standing().role != Role::Leader || engine.event(Event::Transfer { to }).is_err() {

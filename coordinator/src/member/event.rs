@@ -8,9 +8,9 @@ use strongroom_proto::peers::v1::Envelope;
 use super::incoming::{StageError, Staged};
 use super::job::Job;
 use super::packing::{PackError, Packed};
-use super::passing::PassingFile;
+use super::temporary_file::TemporaryFile;
 use crate::id::{MemberId, Position};
-use crate::raft::{Change, Standing, Unchanged};
+use crate::raft::{Change, RaftStatus, Unchanged};
 use crate::state::request::RequestTooLong;
 use crate::state::{Outcome, Refusal, Request, Rows, Unreadable};
 use crate::store::{Counted, StoreError};
@@ -76,7 +76,7 @@ pub enum Event {
     /// Copying the state finished.
     Copied {
         /// The job's result.
-        result: Result<PassingFile, StoreError>,
+        result: Result<TemporaryFile, StoreError>,
     },
     /// Packing a copy finished.
     Packed {
@@ -141,11 +141,11 @@ pub trait Outbox {
     fn work(&mut self, job: Job);
     /// Delivers a requested copy of the state. The file is removed when `copy` is dropped, so immediately if no caller
     /// is waiting.
-    fn copy_ready(&mut self, ticket: Ticket, copy: PassingFile);
+    fn copy_ready(&mut self, ticket: Ticket, copy: TemporaryFile);
     /// Sends a snapshot. The result returns as [`Event::SnapshotSent`].
     fn send_snapshot(&mut self, job: SnapshotJob);
     /// Reports a change of role, term or leader.
-    fn standing(&mut self, standing: Standing);
+    fn standing(&mut self, standing: RaftStatus);
     /// Reports an applied entry to observers.
     fn applied(&mut self, at: Position, outcome: &Outcome);
 }

@@ -12,7 +12,7 @@ use super::event::Outbox;
 use super::job::{FlushJob, Job};
 use super::{Core, Member, MemberError};
 use crate::id::{LogIndex, Position};
-use crate::raft::log::Floor;
+use crate::raft::log::CompactionPoint;
 use crate::state::Frozen;
 use crate::store::StoreError;
 
@@ -124,7 +124,8 @@ impl Member {
         }
         let index = LogIndex(wanted);
         if let Some(term) = self.group.term_at(index) {
-            self.group.compact(Floor { position: Position { index, term }, generation: self.core.generation })?;
+            self.group
+                .compact(CompactionPoint { position: Position { index, term }, generation: self.core.generation })?;
         }
         Ok(())
     }

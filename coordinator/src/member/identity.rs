@@ -33,7 +33,7 @@ pub struct MemberIdentity {
 
 /// How a new member is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Founding {
+pub enum MemberOrigin {
     /// As the first member of a new cluster.
     Group,
     /// As the first member of a forced new cluster, with the cluster's id and the new epoch.
@@ -56,11 +56,11 @@ struct File {
 
 impl MemberIdentity {
     /// Generates the identity of a new member.
-    pub(super) fn mint(founding: Founding, entropy: &dyn Entropy) -> Result<Self, EntropyError> {
+    pub(super) fn mint(founding: MemberOrigin, entropy: &dyn Entropy) -> Result<Self, EntropyError> {
         let (cluster, epoch, founder) = match founding {
-            Founding::Group => (ClusterId::mint(entropy)?, ClusterEpoch(1), None),
-            Founding::Anew(cluster, epoch) => (cluster, epoch, None),
-            Founding::Joining(GroupIdentity { cluster, epoch, founder }) => (cluster, epoch, Some(founder)),
+            MemberOrigin::Group => (ClusterId::mint(entropy)?, ClusterEpoch(1), None),
+            MemberOrigin::Anew(cluster, epoch) => (cluster, epoch, None),
+            MemberOrigin::Joining(GroupIdentity { cluster, epoch, founder }) => (cluster, epoch, Some(founder)),
         };
         let member = MemberId::mint(entropy)?;
         Ok(Self { cluster, epoch, founder: founder.unwrap_or(member), member, boot: 0 })
@@ -72,7 +72,11 @@ impl MemberIdentity {
     }
 
     /// Generates a new identity, and removes the stored one, which must never have been used.
-    pub(super) fn renew(disk: &Arc<dyn Disk>, founding: Founding, entropy: &dyn Entropy) -> Result<Self, OpenError> {
+    pub(super) fn renew(
+        disk: &Arc<dyn Disk>,
+        founding: MemberOrigin,
+        entropy: &dyn Entropy,
+    ) -> Result<Self, OpenError> {
         if Self::read(disk.as_ref())?.is_some() {
             disk.remove(PATH)?;
         }

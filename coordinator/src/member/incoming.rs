@@ -19,12 +19,12 @@ use strongroom_proto::peers::v1::{Envelope, LogMessage, SnapshotFacts};
 
 use super::lock::FolderLock;
 use super::packing::{MAGIC, VERSION};
-use super::passing::PassingFile;
+use super::temporary_file::TemporaryFile;
 use crate::id::{LogIndex, Position, Term};
 use crate::portable::{PortableError, RowsReader};
-use crate::state::base::transfer::Carried;
+use crate::state::base::transfer::TransferDigests;
 use crate::state::{Base, Layer, Machine, Unreadable};
-use crate::store::{self, Building, Store, StoreError};
+use crate::store::{self, StateBuilder, Store, StoreError};
 
 /// Size of each read from a received file.
 const PIECE_BYTES: usize = 256 * 1024;
@@ -86,7 +86,7 @@ impl From<DiskError> for StageError {
 pub struct Incoming {
     envelope: Envelope,
     facts: SnapshotFacts,
-    file: PassingFile,
+    file: TemporaryFile,
     to: Box<dyn DiskFile>,
     bytes: u64,
     hasher: blake3::Hasher,
@@ -98,7 +98,7 @@ pub struct Staged {
     pub(super) envelope: Envelope,
     pub(super) store: Arc<Store>,
     pub(super) machine: Machine,
-    pub(super) file: PassingFile,
+    pub(super) file: TemporaryFile,
 }
 
 impl Incoming {
@@ -110,7 +110,7 @@ impl Incoming {
         let (facts, name) = (facts.clone(), format!("incoming-{number}"));
         let path = store::staged_path(&name);
         store::discard(disk, &path)?;
-        let file = PassingFile::new(disk, path, lock);
+        let file = TemporaryFile::new(disk, path, lock);
         let to = disk.create_new(file.path())?;
         Ok(Self { envelope, facts, file, to, bytes: 0, hasher: blake3::Hasher::new(), name })
     }
@@ -149,7 +149,7 @@ impl Incoming {
 }
 
 /// Writes the rows of a received file into a new local database.
-fn build(file: &PassingFile, own: &PassingFile) -> Result<(Building, Carried), StageError> {
+fn build(file: &TemporaryFile, own: &TemporaryFile) -> Result<(StateBuilder, TransferDigests), StageError> {
     let source = file.disk().open_read(file.path())?;
     let mut from = ChunkReader { pieces: Pieces::of(source.as_ref(), PIECE_BYTES)?, piece: Vec::new(), at: 0 };
     let mut start = [0; MAGIC.len() + 1];
@@ -160,7 +160,7 @@ fn build(file: &PassingFile, own: &PassingFile) -> Result<(Building, Carried), S
         _ => return Err(StageError::Foreign),
     }
     let mut rows = RowsReader::new(from)?;
-    let building = Building::begin(own.shared_disk(), own.path().to_owned(), &Layer::default())?;
+    let building = StateBuilder::begin(own.shared_disk(), own.path().to_owned(), &Layer::default())?;
     let mut next = || -> Result<_, StageError> {
         if rows.is_over() {
             return Ok(None);
@@ -176,7 +176,7 @@ fn build(file: &PassingFile, own: &PassingFile) -> Result<(Building, Carried), S
 }
 
 /// Whether the state's position, configuration and digest match the metadata, and its rows match that digest.
-fn is_announced(facts: &SnapshotFacts, machine: &Machine, counted: &Carried) -> bool {
+fn is_announced(facts: &SnapshotFacts, machine: &Machine, counted: &TransferDigests) -> bool {
     let position = Position { index: LogIndex(facts.index), term: Term(facts.term) };
     let configuration = facts.configuration.as_ref().and_then(|it| crate::raft::configuration_from_wire(it).ok());
     machine.position() == position

@@ -10,8 +10,8 @@ use strongroom_platform::disk::Disk;
 use super::event::Event;
 use super::lock::FolderLock;
 use super::packing::PackJob;
-use super::passing::PassingFile;
 use super::quarantine;
+use super::temporary_file::TemporaryFile;
 use crate::state::Frozen;
 use crate::store::{self, Store};
 
@@ -74,7 +74,7 @@ impl FlushJob {
 /// Copies the state's file. No flush runs until the copy is complete.
 pub struct CopyJob {
     pub(super) from: String,
-    pub(super) to: PassingFile,
+    pub(super) to: TemporaryFile,
 }
 
 impl CopyJob {

@@ -11,13 +11,13 @@ use strongroom_platform::disk::durable::clear_temporaries;
 use strongroom_platform::mutant::{self, Mutant};
 
 use super::config::MemberConfig;
+use super::corruption::is_damage;
 use super::error::{MemberError, OpenError};
-use super::identity::{Founding, MemberIdentity};
+use super::identity::{MemberIdentity, MemberOrigin};
 use super::job::SCAN_STEP_ROWS;
-use super::rot::is_damage;
 use super::{Core, FolderLock, Member, quarantine};
 use crate::id::{LogIndex, Position, Term};
-use crate::raft::log::{Floor, Hard, Log, LogError, LogIdentity};
+use crate::raft::log::{CompactionPoint, DurableRaftState, Log, LogError, LogIdentity};
 use crate::raft::{Group, OpenedLog};
 use crate::state::{Base, Configuration, Layer, Machine};
 use crate::store::{self, Store};
@@ -29,7 +29,7 @@ impl Member {
     /// Creates a member in a directory that has none. Files left by an interrupted attempt are removed.
     pub fn create(
         disk: &Arc<dyn Disk>,
-        founding: Founding,
+        founding: MemberOrigin,
         config: &MemberConfig,
         entropy: &dyn Entropy,
     ) -> Result<MemberIdentity, OpenError> {
@@ -49,8 +49,8 @@ impl Member {
             None => (MemberIdentity::mint(founding, entropy).map_err(|_| OpenError::NoIdentity)?, true),
         };
         let (position, configuration) = match founding {
-            Founding::Group => (BOOTSTRAP_POSITION, Configuration::single(identity.member)),
-            Founding::Anew(..) | Founding::Joining(..) => (Position::default(), Configuration::default()),
+            MemberOrigin::Group => (BOOTSTRAP_POSITION, Configuration::single(identity.member)),
+            MemberOrigin::Anew(..) | MemberOrigin::Joining(..) => (Position::default(), Configuration::default()),
         };
         for entry in disk.list(store::DIR)? {
             disk.remove(&format!("{}/{}", store::DIR, entry.name))?;
@@ -61,8 +61,14 @@ impl Member {
         if is_new {
             identity.write_new(disk)?;
         }
-        let hard = Hard { term: position.term, vote: None, commit: position.index };
-        Log::create(disk, log_identity(&identity), config.segment_bytes, hard, Floor { position, generation: 1 })?;
+        let hard = DurableRaftState { term: position.term, vote: None, commit: position.index };
+        Log::create(
+            disk,
+            log_identity(&identity),
+            config.segment_bytes,
+            hard,
+            CompactionPoint { position, generation: 1 },
+        )?;
         Ok(identity)
     }
 
@@ -87,7 +93,8 @@ impl Member {
             Err(error) => return Err(error.into()),
         };
         let generation = log.floor().generation;
-        let opened = store::with_panic_callback(quarantine::on_store_panic(Arc::clone(disk)), || open_state(disk, generation));
+        let opened =
+            store::with_panic_callback(quarantine::on_store_panic(Arc::clone(disk)), || open_state(disk, generation));
         let (store, machine) = match opened {
             Err(OpenError::Member(error)) if is_damage(&error) => return Err(quarantine_on_open(disk, error)),
             opened => opened?,
@@ -135,7 +142,7 @@ impl Member {
             flush_ticks: 0,
             joint_ticks: 0,
             count_ticks: 0,
-            scan_phase: super::rot::ScanPhase::First,
+            scan_phase: super::corruption::ScanPhase::First,
         })
     }
 }

@@ -15,8 +15,8 @@ use std::sync::Weak;
 use strongroom_platform::disk::{DiskError, DiskFile};
 
 use super::event::Event;
-use super::hindrance::is_environment_error;
-use super::passing::PassingFile;
+use super::open_error::is_environment_error;
+use super::temporary_file::TemporaryFile;
 use crate::portable::{PortableError, RowsWriter};
 use crate::state::{StateDigest, Unreadable};
 use crate::store::{Store, StoreError};
@@ -26,8 +26,8 @@ pub(super) const VERSION: u8 = 1;
 
 /// A job that packs a copy. It is cancelled when the member is dropped.
 pub struct PackJob {
-    pub(super) copy: PassingFile,
-    pub(super) to: PassingFile,
+    pub(super) copy: TemporaryFile,
+    pub(super) to: TemporaryFile,
     pub(super) generation: u64,
     pub(super) digest: StateDigest,
     pub(super) wanted: Weak<()>,
@@ -35,7 +35,7 @@ pub struct PackJob {
 
 /// A packed copy that is ready to send.
 pub struct Packed {
-    pub(super) file: PassingFile,
+    pub(super) file: TemporaryFile,
     pub(super) bytes: u64,
     pub(super) digest: [u8; 32],
 }

@@ -8,7 +8,7 @@ use strongroom_platform::mutant::{self, Mutant};
 
 use super::event::{Answer, Outbox, Ticket};
 use crate::id::{LogIndex, Position, Term};
-use crate::raft::Unproposed;
+use crate::raft::ProposeError;
 use crate::state::Outcome;
 
 /// Proposals of this member that are not applied yet.
@@ -26,15 +26,15 @@ struct Waiting {
 
 impl Proposals {
     /// Tracks an accepted proposal, or answers a refused one.
-    pub(super) fn note(&mut self, proposed: Result<Position, Unproposed>, ticket: Ticket, out: &mut dyn Outbox) {
+    pub(super) fn note(&mut self, proposed: Result<Position, ProposeError>, ticket: Ticket, out: &mut dyn Outbox) {
         match proposed {
             Ok(at) => {
                 if let Some(lost) = self.waiting.insert(at.index, Waiting { term: at.term, ticket, ticks: 0 }) {
                     out.answer(lost.ticket, unknown());
                 }
             }
-            Err(Unproposed::NotLeader { leader }) => out.answer(ticket, Answer::NotLeader { leader }),
-            Err(Unproposed::Busy) => out.answer(ticket, Answer::Busy),
+            Err(ProposeError::NotLeader { leader }) => out.answer(ticket, Answer::NotLeader { leader }),
+            Err(ProposeError::Busy) => out.answer(ticket, Answer::Busy),
         }
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 use strongroom_platform::mutant::{self, Mutant};
 
-use crate::store::{Contradiction, StoreError};
+use crate::store::{DatabasePanic, StoreError};
 
 const PATH: &str = "quarantine";
 const NOTE_BYTES_MAX: u64 = 64 * 1024;
@@ -33,7 +33,7 @@ pub(super) fn note(disk: &Arc<dyn Disk>, why: &dyn Error) -> Result<(), DiskErro
 /// the process first.
 pub(super) fn on_store_panic(disk: Arc<dyn Disk>) -> impl FnOnce() + 'static {
     move || {
-        if let Err(error) = note(&disk, &StoreError::from(Contradiction)) {
+        if let Err(error) = note(&disk, &StoreError::from(DatabasePanic)) {
             tracing::error!(%error, "failed to record the corruption");
         }
     }

@@ -10,7 +10,7 @@ use strongroom_platform::mutant::{self, Mutant};
 
 use super::event::{Answer, Outbox, Ticket};
 use crate::id::{LogIndex, MemberId, Term};
-use crate::raft::{Group, Role, Unproposed};
+use crate::raft::{Group, ProposeError, Role};
 use crate::state::Machine;
 
 /// Maximum number of read-index requests in flight. Further reads wait for the next one.
@@ -58,12 +58,13 @@ impl Reads {
             Ok(()) => {
                 let tickets = std::mem::take(&mut self.waiting);
                 self.waiting_ticks = 0;
-                self.in_flight.insert(self.counter, ReadIndexRequest { term: group.standing().term, ticks: 0, tickets });
+                self.in_flight
+                    .insert(self.counter, ReadIndexRequest { term: group.standing().term, ticks: 0, tickets });
                 return true;
             }
-            Err(Unproposed::NotLeader { leader }) => self.fail_all(leader, out),
+            Err(ProposeError::NotLeader { leader }) => self.fail_all(leader, out),
             // A new leader has not committed an entry in its term yet. The reads wait until it has.
-            Err(Unproposed::Busy) => {}
+            Err(ProposeError::Busy) => {}
         }
         false
     }

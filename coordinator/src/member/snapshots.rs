@@ -14,13 +14,13 @@ use std::sync::Arc;
 use strongroom_proto::peers::v1::envelope::Content;
 use strongroom_proto::peers::v1::{Envelope, LogMessage, SnapshotFacts};
 
+use super::corruption::Integrity;
 use super::event::{Answer, Outbox, SnapshotJob, Ticket};
 use super::flush::RETRY_TICKS;
 use super::incoming::Staged;
 use super::job::{CopyJob, Job};
 use super::packing::{PackError, PackJob, Packed};
-use super::passing::PassingFile;
-use super::rot::Integrity;
+use super::temporary_file::TemporaryFile;
 use super::{Core, Member, MemberError};
 use crate::id::{MemberId, Position};
 use crate::raft::Role;
@@ -67,7 +67,7 @@ struct Packing {
 /// A copy that can be sent.
 struct Prepared {
     facts: SnapshotFacts,
-    file: PassingFile,
+    file: TemporaryFile,
     idle_ticks: u32,
 }
 
@@ -178,7 +178,7 @@ impl Member {
         }
     }
 
-    pub(super) fn copied(&mut self, result: Result<PassingFile, StoreError>, out: &mut dyn Outbox) {
+    pub(super) fn copied(&mut self, result: Result<TemporaryFile, StoreError>, out: &mut dyn Outbox) {
         let Some(Copying { facts, generation, digest, asked }) = self.core.snapshots.copying.take() else { return };
         match (result, asked) {
             (Ok(copy), Some(ticket)) => out.copy_ready(ticket, copy),
@@ -250,9 +250,9 @@ impl Core {
     }
 
     /// Returns a temporary file with a unique name.
-    fn new_temporary_file(&mut self, kind: &str) -> PassingFile {
+    fn new_temporary_file(&mut self, kind: &str) -> TemporaryFile {
         self.snapshots.counter += 1;
         let name = format!("{kind}-{:016x}-{}", self.identity.boot, self.snapshots.counter);
-        PassingFile::new(&self.disk, store::staged_path(&name), self.lock.clone())
+        TemporaryFile::new(&self.disk, store::staged_path(&name), self.lock.clone())
     }
 }

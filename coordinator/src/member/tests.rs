@@ -1,8 +1,8 @@
 //! Tests that drive a single member directly, covering its directory, its disk and its peers.
 
-mod folder;
+mod directory;
 mod neighbours;
-mod rot;
+mod corruption;
 mod snapshots;
 mod space;
 mod world;

@@ -9,13 +9,13 @@ use strongroom_platform::mutant::{self, Mutant};
 use strongroom_proto::peers::v1::envelope::Content;
 use strongroom_proto::peers::v1::{DigestReport, LogMessage};
 
+use super::corruption::Integrity;
 use super::event::Outbox;
 use super::incoming::Staged;
-use super::rot::Integrity;
 use super::{Core, MemberConfig, MemberError};
 use crate::id::{LogIndex, MemberId, Position};
 use crate::raft::Handler;
-use crate::raft::log::Floor;
+use crate::raft::log::CompactionPoint;
 use crate::state::{Configuration, Outcome, Request, Stamp};
 use crate::store;
 
@@ -58,7 +58,7 @@ impl Handler for Turn<'_> {
         self.core.reads.answered(token, index);
     }
 
-    fn install(&mut self, at: Position) -> Result<Floor, MemberError> {
+    fn install(&mut self, at: Position) -> Result<CompactionPoint, MemberError> {
         let Some(staged) = self.core.take_staged(at) else { return Err(MemberError::NotStaged) };
         let generation = self.core.generation + 1;
         let disk = &self.core.disk;
@@ -68,7 +68,7 @@ impl Handler for Turn<'_> {
         disk.rename_no_replace(staged.file.path(), &path)?;
         disk.sync_dir(store::DIR)?;
         self.core.snapshots.staged = Some(staged);
-        Ok(Floor { position: at, generation })
+        Ok(CompactionPoint { position: at, generation })
     }
 
     fn installed(&mut self) -> Result<(), MemberError> {

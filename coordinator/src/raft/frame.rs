@@ -47,7 +47,7 @@ const KNOWN_FLAGS: u8 = HARD | FLOOR | RESET | ENTRIES;
 
 /// Raft's hard state, which must survive a crash: the current term, the vote and the commit index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Hard {
+pub struct DurableRaftState {
     /// The newest term that the member has seen.
     pub term: Term,
     /// The member that it voted for in that term.
@@ -58,7 +58,7 @@ pub struct Hard {
 
 /// The compaction point: all entries up to `position` are in the state of `generation`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Floor {
+pub struct CompactionPoint {
     /// The last compacted entry.
     pub position: Position,
     /// The generation of the state file that contains it.
@@ -68,8 +68,8 @@ pub struct Floor {
 /// The content of one frame.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Payload {
-    pub(super) hard: Option<Hard>,
-    pub(super) floor: Option<Floor>,
+    pub(super) hard: Option<DurableRaftState>,
+    pub(super) floor: Option<CompactionPoint>,
     /// Whether this frame discards all earlier entries, because the whole state was replaced.
     pub(super) is_reset: bool,
     pub(super) entries: Vec<Entry>,
@@ -198,11 +198,12 @@ impl Payload {
         if flags & HARD != 0 {
             let (term, vote, commit) = (number(&mut reader)?, reader.varint()?, number(&mut reader)?);
             let vote = MemberId::from_number(vote);
-            payload.hard = Some(Hard { term: Term(term), vote, commit: LogIndex(commit) });
+            payload.hard = Some(DurableRaftState { term: Term(term), vote, commit: LogIndex(commit) });
         }
         if flags & FLOOR != 0 {
             let (index, term, generation) = (number(&mut reader)?, number(&mut reader)?, number(&mut reader)?);
-            payload.floor = Some(Floor { position: Position { index: LogIndex(index), term: Term(term) }, generation });
+            payload.floor =
+                Some(CompactionPoint { position: Position { index: LogIndex(index), term: Term(term) }, generation });
         }
         if flags & ENTRIES != 0 {
             payload.entries = decode_entries(&mut reader)?;

@@ -12,17 +12,21 @@ use strongroom_proto::peers::v1::{LogMessage, SnapshotFacts};
 
 use super::frame::Payload;
 use super::ingress::{self, Verdict};
-use super::log::{Floor, Hard, Log, LogError};
+use super::log::{CompactionPoint, DurableRaftState, Log, LogError};
+use super::log_cache::LogCache;
 use super::opened::OpenedLog;
 #[cfg(feature = "mutants")]
 use super::ready::Writable;
-use super::ready::{Started, Stage};
-use super::shelf::LogCache;
+use super::ready::{Stage, Started};
 use super::timing::{Jitter, Timing};
-use super::wire::{self, Meaningless};
+use super::wire::{self, InvalidMessage};
 use crate::id::{LogIndex, MemberId, Position, Term};
 use crate::state::Configuration;
 use crate::state::request::REQUEST_BYTES_MAX;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{ProposeError as Unproposed, RaftStatus as Standing};
 
 /// Maximum bytes of entries in one message.
 const BATCH_BYTES_MAX: u64 = 1024 * 1024;
@@ -53,7 +57,7 @@ pub trait Handler {
 
     /// Makes the snapshot staged at `at` durable as a new generation, and returns the new compaction point. The
     /// snapshot must not be used yet.
-    fn install(&mut self, at: Position) -> Result<Floor, Self::Error>;
+    fn install(&mut self, at: Position) -> Result<CompactionPoint, Self::Error>;
 
     /// The log has switched to the installed snapshot, so the previous state is obsolete.
     fn installed(&mut self) -> Result<(), Self::Error>;
@@ -72,7 +76,7 @@ pub enum Role {
 
 /// A member's current Raft status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct RaftStatus {
     /// Its role.
     pub role: Role,
     /// Its term.
@@ -87,7 +91,7 @@ pub struct Standing {
 
 /// Why a proposal was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unproposed {
+pub enum ProposeError {
     /// This member is not the leader.
     #[error("this member is not the leader")]
     NotLeader {
@@ -170,14 +174,14 @@ impl Group {
     }
 
     /// Returns the member's current Raft status.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> RaftStatus {
         let raft = &self.node.raft;
         let role = match raft.state {
             StateRole::Leader => Role::Leader,
             StateRole::Follower => Role::Follower,
             StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
         };
-        Standing {
+        RaftStatus {
             role,
             term: Term(raft.term),
             leader: MemberId::from_number(raft.leader_id),
@@ -212,7 +216,7 @@ impl Group {
     }
 
     /// The hard state as it is on disk.
-    pub const fn durable(&self) -> Hard {
+    pub const fn durable(&self) -> DurableRaftState {
         self.log.hard()
     }
 
@@ -241,7 +245,7 @@ impl Group {
 
     /// Handles a message from an authenticated member. New entries are accepted only if there is room for them.
     pub fn receive(&mut self, from: MemberId, message: LogMessage, takes_entries: bool) -> Result<(), Verdict> {
-        let malformed = |error: Meaningless| Verdict::Malformed { what: error.what };
+        let malformed = |error: InvalidMessage| Verdict::Malformed { what: error.what };
         let mut message = wire::from_wire(message, from, self.me).map_err(malformed)?;
         ingress::check(&mut message, &self.node.raft)?;
         let is_append = message.get_msg_type() == MessageType::MsgAppend && !message.entries.is_empty();
@@ -254,7 +258,7 @@ impl Group {
     }
 
     /// Proposes a command, and returns the log position that it will have if it commits.
-    pub fn propose(&mut self, bytes: Vec<u8>) -> Result<Position, Unproposed> {
+    pub fn propose(&mut self, bytes: Vec<u8>) -> Result<Position, ProposeError> {
         self.require_leader()?;
         self.require_uncommitted_room(bytes.len())?;
         self.propose_urgent(bytes)
@@ -262,28 +266,28 @@ impl Group {
 
     /// Proposes a command that unblocks the pending entries, ignoring the uncommitted limit. There is room for only a
     /// few.
-    pub fn propose_urgent(&mut self, bytes: Vec<u8>) -> Result<Position, Unproposed> {
+    pub fn propose_urgent(&mut self, bytes: Vec<u8>) -> Result<Position, ProposeError> {
         self.require_room()?;
         let proposed = self.node.propose(Vec::new(), bytes);
         self.proposed(proposed.is_ok())
     }
 
     /// Proposes a membership change. An empty change leaves a joint configuration.
-    pub(super) fn propose_change(&mut self, change: ConfChangeV2, context: Vec<u8>) -> Result<Position, Unproposed> {
+    pub(super) fn propose_change(&mut self, change: ConfChangeV2, context: Vec<u8>) -> Result<Position, ProposeError> {
         self.require_room()?;
         self.require_uncommitted_room(context.len())?;
         if self.node.raft.has_pending_conf() {
-            return Err(Unproposed::Busy);
+            return Err(ProposeError::Busy);
         }
         let proposed = self.node.propose_conf_change(context, change);
         self.proposed(proposed.is_ok())
     }
 
     /// Requests a read index for a linearizable read. The response arrives through the [`Handler`], or not at all.
-    pub fn read(&mut self, token: Vec<u8>) -> Result<(), Unproposed> {
+    pub fn read(&mut self, token: Vec<u8>) -> Result<(), ProposeError> {
         self.require_leader()?;
         if !self.node.raft.commit_to_current_term() {
-            return Err(Unproposed::Busy);
+            return Err(ProposeError::Busy);
         }
         self.node.read_index(token);
         Ok(())
@@ -291,7 +295,7 @@ impl Group {
 
     /// Transfers leadership, if the target can take over within an election timeout. This is allowed on a full disk,
     /// since the target may have space.
-    pub fn transfer(&mut self, to: MemberId) -> Result<(), Unproposed> {
+    pub fn transfer(&mut self, to: MemberId) -> Result<(), ProposeError> {
         self.require_leader()?;
         self.node.transfer_leader(to.number());
         Ok(())
@@ -311,7 +315,7 @@ impl Group {
     }
 
     /// Offers a prepared snapshot to members that need one. `None` withdraws it.
-    pub fn offer(&mut self, facts: Option<&SnapshotFacts>) -> Result<(), Meaningless> {
+    pub fn offer(&mut self, facts: Option<&SnapshotFacts>) -> Result<(), InvalidMessage> {
         let snapshot = facts.map(wire::snapshot_from_wire).transpose()?;
         self.node.mut_store().offer(snapshot);
         Ok(())
@@ -328,12 +332,12 @@ impl Group {
             return Ok(());
         }
         // Change only the commit index: the node's in-memory hard state may depend on entries that are not durable.
-        let hard = Hard { commit: index, ..self.log.hard() };
+        let hard = DurableRaftState { commit: index, ..self.log.hard() };
         self.log.append(&Payload { hard: Some(hard), ..Payload::default() })
     }
 
     /// Removes the entries up to `floor`, which the state contains.
-    pub fn compact(&mut self, floor: Floor) -> Result<(), LogError> {
+    pub fn compact(&mut self, floor: CompactionPoint) -> Result<(), LogError> {
         if floor.position.index <= self.log.floor().position.index {
             return Ok(());
         }
@@ -445,32 +449,32 @@ impl Group {
         self.set_election_timeout();
     }
 
-    fn proposed(&mut self, is_done: bool) -> Result<Position, Unproposed> {
+    fn proposed(&mut self, is_done: bool) -> Result<Position, ProposeError> {
         if !is_done {
-            return Err(Unproposed::Busy);
+            return Err(ProposeError::Busy);
         }
         let raft = &self.node.raft;
         Ok(Position { index: LogIndex(raft.raft_log.last_index()), term: Term(raft.term) })
     }
 
-    fn require_leader(&self) -> Result<(), Unproposed> {
+    fn require_leader(&self) -> Result<(), ProposeError> {
         if self.node.raft.state == StateRole::Leader {
             return Ok(());
         }
-        Err(Unproposed::NotLeader { leader: self.standing().leader })
+        Err(ProposeError::NotLeader { leader: self.standing().leader })
     }
 
     /// Requires that this member is the leader and has disk space for new entries.
-    fn require_room(&self) -> Result<(), Unproposed> {
+    fn require_room(&self) -> Result<(), ProposeError> {
         self.require_leader()?;
-        if self.log.has_room() { Ok(()) } else { Err(Unproposed::Busy) }
+        if self.log.has_room() { Ok(()) } else { Err(ProposeError::Busy) }
     }
 
     /// Requires that `bytes` more fit within the uncommitted limit, or that nothing is uncommitted.
-    fn require_uncommitted_room(&self, bytes: usize) -> Result<(), Unproposed> {
+    fn require_uncommitted_room(&self, bytes: usize) -> Result<(), ProposeError> {
         let held = self.node.raft.uncommitted_size();
         let is_much = held > 0 && (held + bytes) as u64 > self.uncommitted_bytes_max;
-        if is_much { Err(Unproposed::Busy) } else { Ok(()) }
+        if is_much { Err(ProposeError::Busy) } else { Ok(()) }
     }
 
     /// Sets the node's election timeout from our seeded generator. The crate's own random choice can't be replayed.

@@ -8,7 +8,7 @@ use raft::Raft;
 use raft::eraftpb::{Message, MessageType};
 
 use super::frame::NUMBER_MAX;
-use super::shelf::LogCache;
+use super::log_cache::LogCache;
 use crate::id::LogIndex;
 
 /// Maximum size of a message's context, which is a campaign type or a read token.

@@ -33,10 +33,14 @@ use strongroom_platform::disk::{Disk, DiskError, DiskUpdate};
 use strongroom_platform::mutant::{self, Mutant};
 
 use super::frame::{self, Address, Link, Payload};
-pub use super::frame::{Floor, Hard};
+pub use super::frame::{CompactionPoint, DurableRaftState};
 use crate::id::{ClusterId, LogIndex, MemberId};
 use register::Register;
 use segment::Spare;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{CompactionPoint as Floor, DurableRaftState as Hard};
 
 /// The log's directory.
 const DIR: &str = "log";
@@ -122,8 +126,8 @@ impl From<DiskError> for LogError {
 /// The contents of a log, as read when it is opened.
 #[derive(Debug, Default)]
 pub(super) struct Recovered {
-    pub(super) hard: Hard,
-    pub(super) floor: Floor,
+    pub(super) hard: DurableRaftState,
+    pub(super) floor: CompactionPoint,
     /// The contiguous entries after the compaction index.
     pub(super) entries: VecDeque<raft::eraftpb::Entry>,
 }
@@ -141,8 +145,8 @@ pub struct Log {
     link: Link,
     spare: Spare,
     register: Register,
-    hard: Hard,
-    floor: Floor,
+    hard: DurableRaftState,
+    floor: CompactionPoint,
 }
 
 /// The properties of a segment that compaction needs.
@@ -158,8 +162,8 @@ impl Log {
         disk: &Arc<dyn Disk>,
         identity: LogIdentity,
         segment_bytes: u64,
-        hard: Hard,
-        floor: Floor,
+        hard: DurableRaftState,
+        floor: CompactionPoint,
     ) -> Result<(), LogError> {
         disk.create_dir_all(DIR)?;
         clear_temporaries(disk.as_ref(), DIR)?;
@@ -178,12 +182,12 @@ impl Log {
     }
 
     /// The hard state as it was last written.
-    pub const fn hard(&self) -> Hard {
+    pub const fn hard(&self) -> DurableRaftState {
         self.hard
     }
 
     /// The compaction point as it was last written.
-    pub const fn floor(&self) -> Floor {
+    pub const fn floor(&self) -> CompactionPoint {
         self.floor
     }
 
@@ -222,13 +226,13 @@ impl Log {
     }
 
     /// Discards the entries up to `floor`, and removes the segments that hold no later ones.
-    pub fn compact(&mut self, floor: Floor) -> Result<(), LogError> {
+    pub fn compact(&mut self, floor: CompactionPoint) -> Result<(), LogError> {
         self.append(&Payload { floor: Some(floor), ..Payload::default() })?;
         self.drop_segments()
     }
 
     /// Discards all entries, because the state was replaced by a snapshot at `floor`.
-    pub fn reset(&mut self, hard: Hard, floor: Floor) -> Result<(), LogError> {
+    pub fn reset(&mut self, hard: DurableRaftState, floor: CompactionPoint) -> Result<(), LogError> {
         let payload = Payload { hard: Some(hard), floor: Some(floor), is_reset: true, entries: Vec::new() };
         self.append(&payload)?;
         self.drop_segments()

@@ -11,7 +11,7 @@ use prost::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
 use strongroom_platform::mutant::{self, Mutant};
 
-use super::group::{Group, Unproposed};
+use super::group::{Group, ProposeError};
 use crate::id::{MemberId, Position};
 use crate::state::Configuration;
 
@@ -116,7 +116,7 @@ impl Change {
 
 impl Group {
     /// Proposes a membership change. `context` is the request that the state machine applies with it.
-    pub fn change(&mut self, change: &Change, context: Vec<u8>) -> Result<Position, Unproposed> {
+    pub fn change(&mut self, change: &Change, context: Vec<u8>) -> Result<Position, ProposeError> {
         self.propose_change(change.to_raft(), context)
     }
 }

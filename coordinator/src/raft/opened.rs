@@ -10,8 +10,8 @@ use raft::{Config, RawNode};
 use strongroom_platform::disk::Disk;
 
 use super::group::apply_change_entry;
-use super::log::{Floor, Hard, Log, LogError, LogIdentity, Recovered};
-use super::shelf::LogCache;
+use super::log::{CompactionPoint, DurableRaftState, Log, LogError, LogIdentity, Recovered};
+use super::log_cache::LogCache;
 use super::wire;
 use crate::id::{LogIndex, MemberId, Position, Term};
 use crate::state::Configuration;
@@ -30,12 +30,12 @@ impl OpenedLog {
     }
 
     /// The compaction point.
-    pub const fn floor(&self) -> Floor {
+    pub const fn floor(&self) -> CompactionPoint {
         self.log.floor()
     }
 
     /// The hard state.
-    pub const fn hard(&self) -> Hard {
+    pub const fn hard(&self) -> DurableRaftState {
         self.log.hard()
     }
 
@@ -52,8 +52,8 @@ impl OpenedLog {
 
 /// A log opened for inspection only: all of it, or the part before the corruption if it is corrupt.
 pub struct ReadLog {
-    hard: Hard,
-    floor: Floor,
+    hard: DurableRaftState,
+    floor: CompactionPoint,
     cache: LogCache,
 }
 
@@ -76,12 +76,12 @@ impl ReadLog {
     }
 
     /// The compaction point.
-    pub const fn floor(&self) -> Floor {
+    pub const fn floor(&self) -> CompactionPoint {
         self.floor
     }
 
     /// The hard state.
-    pub const fn hard(&self) -> Hard {
+    pub const fn hard(&self) -> DurableRaftState {
         self.hard
     }
 

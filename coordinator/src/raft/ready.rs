@@ -19,8 +19,8 @@ use raft::{RawNode, ReadState, Ready};
 use strongroom_platform::mutant::{self, Mutant};
 
 use super::frame::Payload;
-use super::log::{Floor, Hard, Log, LogError};
-use super::shelf::LogCache;
+use super::log::{CompactionPoint, DurableRaftState, Log, LogError};
+use super::log_cache::LogCache;
 use super::wire::hard_from_raft;
 
 /// An iteration that has started. The node must not be touched until the iteration is advanced.
@@ -93,13 +93,13 @@ impl PendingSnapshot {
 
     /// Switches the log to the snapshot in one frame. The snapshot must already be durable as the generation in
     /// `floor`.
-    pub(super) fn install(self, log: &mut Log, floor: Floor) -> Result<Writable, LogError> {
+    pub(super) fn install(self, log: &mut Log, floor: CompactionPoint) -> Result<Writable, LogError> {
         let Self { ready } = self;
         if !mutant::is_active(Mutant::LogKeptAtInstall) {
             let hard = ready.hs().map_or(log.hard(), hard_from_raft);
             // Entries that came with the snapshot are not written yet, so the commit index must not cover them.
             let commit = hard.commit.min(floor.position.index);
-            log.reset(Hard { commit, ..hard }, floor)?;
+            log.reset(DurableRaftState { commit, ..hard }, floor)?;
         }
         Ok(Writable { ready, is_installed: true })
     }
@@ -129,7 +129,7 @@ impl Writable {
 /// Maximum bytes of entries in one frame, unless a single entry is larger.
 const FRAME_BYTES: usize = 4 * 1024 * 1024;
 
-fn append(log: &mut Log, hard: Option<Hard>, entries: &[Entry]) -> Result<(), LogError> {
+fn append(log: &mut Log, hard: Option<DurableRaftState>, entries: &[Entry]) -> Result<(), LogError> {
     let mut rest = entries;
     loop {
         let mut bytes = 0;
@@ -139,7 +139,7 @@ fn append(log: &mut Log, hard: Option<Hard>, entries: &[Entry]) -> Result<(), Lo
         });
         let (now, later) = rest.split_at(fitting.count().max(1).min(rest.len()));
         let commit = log.hard().commit;
-        let hard = if later.is_empty() { hard } else { hard.map(|hard| Hard { commit, ..hard }) };
+        let hard = if later.is_empty() { hard } else { hard.map(|hard| DurableRaftState { commit, ..hard }) };
         log.append(&Payload { hard, entries: now.to_vec(), ..Payload::default() })?;
         if later.is_empty() {
             return Ok(());

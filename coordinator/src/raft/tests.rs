@@ -6,8 +6,8 @@ use proptest::prelude::*;
 use strongroom_platform::disk::{Disk, SimDisk};
 use strongroom_proto::peers::v1::{Configuration as WireConfiguration, LogEntry, LogMessage, SnapshotFacts};
 
-use super::log::{Floor, Hard, Log, LogError, LogIdentity};
-use super::{Group, GroupConfig, Handler, OpenedLog, Role, Timing, Unproposed, Verdict};
+use super::log::{CompactionPoint, DurableRaftState, Log, LogError, LogIdentity};
+use super::{Group, GroupConfig, Handler, OpenedLog, ProposeError, Role, Timing, Verdict};
 use crate::id::{ClusterId, LogIndex, MemberId, Position, Term};
 use crate::state::Configuration;
 
@@ -49,8 +49,8 @@ impl Handler for Recorder {
         self.reads.push((token.to_vec(), index));
     }
 
-    fn install(&mut self, at: Position) -> Result<Floor, LogError> {
-        Ok(Floor { position: at, generation: 2 })
+    fn install(&mut self, at: Position) -> Result<CompactionPoint, LogError> {
+        Ok(CompactionPoint { position: at, generation: 2 })
     }
 
     fn installed(&mut self) -> Result<(), LogError> {
@@ -63,8 +63,8 @@ fn group(voters: u64) -> (Group, Arc<dyn Disk>) {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     let identity = LogIdentity { cluster: ClusterId([1; 16]), member: id(1) };
     let position = Position { index: LogIndex(1), term: Term(1) };
-    let hard = Hard { term: Term(1), vote: None, commit: LogIndex(1) };
-    Log::create(&disk, identity, SEGMENT_BYTES, hard, Floor { position, generation: 1 }).unwrap();
+    let hard = DurableRaftState { term: Term(1), vote: None, commit: LogIndex(1) };
+    Log::create(&disk, identity, SEGMENT_BYTES, hard, CompactionPoint { position, generation: 1 }).unwrap();
     let opened = OpenedLog::open(&disk, identity, SEGMENT_BYTES).unwrap();
     let configuration = Configuration { voters: (1..=voters).map(id).collect(), ..Configuration::default() };
     let config = GroupConfig { timing: Timing::LAN, uncommitted_bytes_max: UNCOMMITTED_BYTES_MAX };
@@ -83,7 +83,7 @@ fn tick(group: &mut Group, recorder: &mut Recorder, ticks: u32) {
 fn a_group_of_one_leads_and_applies_in_order() {
     let (mut group, _disk) = group(1);
     let mut recorder = Recorder::default();
-    assert_eq!(group.propose(b"early".to_vec()), Err(Unproposed::NotLeader { leader: None }));
+    assert_eq!(group.propose(b"early".to_vec()), Err(ProposeError::NotLeader { leader: None }));
     tick(&mut group, &mut recorder, 25);
     assert_eq!(group.standing().role, Role::Leader);
     let first = group.propose(b"one".to_vec()).unwrap();

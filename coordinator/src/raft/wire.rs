@@ -9,14 +9,14 @@ use raft::eraftpb::{ConfState, Entry, HardState, Message, MessageType, Snapshot}
 use strongroom_proto::peers::v1;
 
 use super::frame::{kind_from_byte, kind_to_byte};
-use super::log::Hard;
+use super::log::DurableRaftState;
 use crate::id::{LogIndex, MemberId, Term};
 use crate::state::Configuration;
 
 /// A wire message that can't be converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid message from a peer: {what}")]
-pub struct Meaningless {
+pub struct InvalidMessage {
     /// The invalid part.
     pub what: &'static str,
 }
@@ -60,8 +60,8 @@ pub(super) fn to_wire(mut message: Message) -> Option<v1::LogMessage> {
 }
 
 /// Converts a message from the wire.
-pub(super) fn from_wire(wire: v1::LogMessage, from: MemberId, to: MemberId) -> Result<Message, Meaningless> {
-    let kind = KINDS.iter().find(|(_, number)| *number == wire.kind).ok_or(Meaningless { what: "kind" })?;
+pub(super) fn from_wire(wire: v1::LogMessage, from: MemberId, to: MemberId) -> Result<Message, InvalidMessage> {
+    let kind = KINDS.iter().find(|(_, number)| *number == wire.kind).ok_or(InvalidMessage { what: "kind" })?;
     let mut message = Message::default();
     message.set_msg_type(kind.0);
     message.from = from.number();
@@ -78,10 +78,10 @@ pub(super) fn from_wire(wire: v1::LogMessage, from: MemberId, to: MemberId) -> R
     message.request_snapshot = wire.request_snapshot;
     let numbered = wire.entries.into_iter().zip(1_u64..);
     let entries = numbered.map(|(entry, number)| {
-        let index = wire.index.checked_add(number).ok_or(Meaningless { what: "index of an entry" })?;
+        let index = wire.index.checked_add(number).ok_or(InvalidMessage { what: "index of an entry" })?;
         entry_from_wire(entry, index)
     });
-    message.set_entries(entries.collect::<Result<Vec<Entry>, Meaningless>>()?.into());
+    message.set_entries(entries.collect::<Result<Vec<Entry>, InvalidMessage>>()?.into());
     if let Some(snapshot) = wire.snapshot {
         message.set_snapshot(snapshot_from_wire(&snapshot)?);
     }
@@ -106,8 +106,9 @@ fn entry_to_wire(mut entry: Entry) -> v1::LogEntry {
     v1::LogEntry { term: entry.term, kind, data: entry.take_data(), context: entry.take_context() }
 }
 
-fn entry_from_wire(wire: v1::LogEntry, index: u64) -> Result<Entry, Meaningless> {
-    let kind = u8::try_from(wire.kind).ok().and_then(kind_from_byte).ok_or(Meaningless { what: "kind of an entry" })?;
+fn entry_from_wire(wire: v1::LogEntry, index: u64) -> Result<Entry, InvalidMessage> {
+    let kind =
+        u8::try_from(wire.kind).ok().and_then(kind_from_byte).ok_or(InvalidMessage { what: "kind of an entry" })?;
     let v1::LogEntry { term, data, context, .. } = wire;
     Ok(Entry { entry_type: kind, term, index, data, context, ..Entry::default() })
 }
@@ -123,8 +124,8 @@ fn snapshot_to_wire(snapshot: &Snapshot) -> v1::SnapshotFacts {
 }
 
 /// Converts snapshot metadata to a Raft snapshot, whose data holds the remaining metadata.
-pub(super) fn snapshot_from_wire(facts: &v1::SnapshotFacts) -> Result<Snapshot, Meaningless> {
-    let configuration = facts.configuration.as_ref().ok_or(Meaningless { what: "configuration" })?;
+pub(super) fn snapshot_from_wire(facts: &v1::SnapshotFacts) -> Result<Snapshot, InvalidMessage> {
+    let configuration = facts.configuration.as_ref().ok_or(InvalidMessage { what: "configuration" })?;
     let mut snapshot = Snapshot::default();
     let metadata = snapshot.mut_metadata();
     metadata.index = facts.index;
@@ -146,7 +147,7 @@ pub fn configuration_to_wire(configuration: &Configuration) -> v1::Configuration
 }
 
 /// Converts a configuration from the wire.
-pub fn configuration_from_wire(wire: &v1::Configuration) -> Result<Configuration, Meaningless> {
+pub fn configuration_from_wire(wire: &v1::Configuration) -> Result<Configuration, InvalidMessage> {
     Ok(Configuration {
         voters: members(&wire.voters)?,
         learners: members(&wire.learners)?,
@@ -160,8 +161,8 @@ fn numbers(ids: &BTreeSet<MemberId>) -> Vec<u64> {
     ids.iter().map(|id| id.number()).collect()
 }
 
-fn members(numbers: &[u64]) -> Result<BTreeSet<MemberId>, Meaningless> {
-    numbers.iter().map(|number| MemberId::from_number(*number).ok_or(Meaningless { what: "member" })).collect()
+fn members(numbers: &[u64]) -> Result<BTreeSet<MemberId>, InvalidMessage> {
+    numbers.iter().map(|number| MemberId::from_number(*number).ok_or(InvalidMessage { what: "member" })).collect()
 }
 
 /// Converts a configuration to the `raft` crate's type.
@@ -189,7 +190,7 @@ pub(super) fn configuration(state: &ConfState) -> Configuration {
 }
 
 /// Converts a hard state to the `raft` crate's type.
-pub(super) fn hard_to_raft(hard: Hard) -> HardState {
+pub(super) fn hard_to_raft(hard: DurableRaftState) -> HardState {
     HardState {
         term: hard.term.0,
         vote: hard.vote.map_or(0, MemberId::number),
@@ -199,6 +200,6 @@ pub(super) fn hard_to_raft(hard: Hard) -> HardState {
 }
 
 /// Converts a hard state from the `raft` crate's type.
-pub(super) fn hard_from_raft(state: &HardState) -> Hard {
-    Hard { term: Term(state.term), vote: MemberId::from_number(state.vote), commit: LogIndex(state.commit) }
+pub(super) fn hard_from_raft(state: &HardState) -> DurableRaftState {
+    DurableRaftState { term: Term(state.term), vote: MemberId::from_number(state.vote), commit: LogIndex(state.commit) }
 }

@@ -18,12 +18,12 @@ use strongroom_core::time::WallTime;
 use strongroom_platform::disk::Disk;
 
 use crate::id::{ClusterEpoch, ClusterId, MemberId, Position};
-use crate::member::{Heritage, MemberIdentity};
+use crate::member::{MemberIdentity, RecoveredState};
 use crate::portable::{PortableError, RowsReader, RowsWriter};
 use crate::state::base::rows::{RawRows, Rows};
-use crate::state::base::transfer::{Carried, NotesDigest};
+use crate::state::base::transfer::{MetadataDigest, TransferDigests};
 use crate::state::cluster::forced_bootstrap;
-use crate::state::cluster::forced_bootstrap::RefoundedFrom;
+use crate::state::cluster::forced_bootstrap::ForcedBootstrapOrigin;
 use crate::state::{Base, Layer, Machine, MemoryBase, StateDigest, Unreadable};
 use crate::store::{Store, StoreError};
 
@@ -51,17 +51,17 @@ pub struct Header {
 
 impl Header {
     /// Returns the starting point of a new epoch based on this backup.
-    pub fn heritage(&self) -> Result<Heritage, BackupError> {
+    pub fn heritage(&self) -> Result<RecoveredState, BackupError> {
         let damaged = || BackupError::Damaged { what: "its header" };
         let (mut cluster, mut digest) = ([0; 16], [0; 32]);
         hex::decode_to_slice(&self.cluster, &mut cluster).map_err(|_| damaged())?;
         hex::decode_to_slice(&self.digest, &mut digest).map_err(|_| damaged())?;
-        let notes = NotesDigest::from_text(&self.notes).ok_or_else(damaged)?;
+        let notes = MetadataDigest::from_text(&self.notes).ok_or_else(damaged)?;
         let position = self.position;
-        Ok(Heritage {
+        Ok(RecoveredState {
             cluster: ClusterId(cluster),
             epoch: self.epoch,
-            from: RefoundedFrom::Backup(self.member),
+            from: ForcedBootstrapOrigin::Backup(self.member),
             last: position,
             committed: position,
             term: position.term,
@@ -72,7 +72,7 @@ impl Header {
     }
 
     /// Whether the rows' digests match the header.
-    fn is_of(&self, counted: &Carried) -> bool {
+    fn is_of(&self, counted: &TransferDigests) -> bool {
         counted.digest().to_string() == self.digest && counted.notes().to_string() == self.notes
     }
 }

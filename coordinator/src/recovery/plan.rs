@@ -22,7 +22,7 @@ use serde::Serialize;
 use super::backup::Header;
 use super::survey::{FoundConfiguration, Survey};
 use crate::id::{ClusterEpoch, LogIndex, MemberId, Position};
-use crate::state::cluster::forced_bootstrap::RefoundedFrom;
+use crate::state::cluster::forced_bootstrap::ForcedBootstrapOrigin;
 
 /// A plan to recover the cluster after the loss of its quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
@@ -32,7 +32,7 @@ pub struct Plan {
     /// The epoch that would begin.
     pub epoch: u64,
     /// The origin of the recovered state.
-    pub from: RefoundedFrom,
+    pub from: ForcedBootstrapOrigin,
     /// The log position of the recovered state. Any later entries are lost.
     pub stands: Position,
     /// The state's digest at that position.
@@ -101,7 +101,7 @@ impl Plan {
         Ok(Self {
             cluster: chosen.cluster.clone(),
             epoch: chosen.epoch.saturating_add(1),
-            from: RefoundedFrom::Survivor(chosen.member),
+            from: ForcedBootstrapOrigin::Survivor(chosen.member),
             stands: chosen.stands,
             state_digest: chosen.state_digest.clone(),
             agreed: chosen.agreed,
@@ -126,7 +126,7 @@ impl Plan {
         Self {
             cluster: header.cluster.clone(),
             epoch,
-            from: RefoundedFrom::Backup(header.member),
+            from: ForcedBootstrapOrigin::Backup(header.member),
             stands: header.position,
             state_digest: header.digest.clone(),
             agreed: header.position,

@@ -9,33 +9,39 @@
 //! it can be compared and, if nothing better exists, used. An access error fails the inspection and never counts as
 //! damage.
 
-mod taken;
+mod replay;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use replay::Replay;
 use strongroom_core::entropy::{Entropy, EntropyError};
 use strongroom_platform::disk::{Disk, DiskError, OverlayDisk};
-use taken::Replay;
 
 use super::chain;
 use super::survey::{LogSurvey, Survey};
 use crate::id::Term;
-use crate::member::{FolderLock, Heritage, Member, MemberConfig, MemberError, MemberIdentity, OpenError, is_environment_error};
+use crate::member::{
+    FolderLock, Member, MemberConfig, MemberError, MemberIdentity, OpenError, RecoveredState, is_environment_error,
+};
 use crate::raft::ReadLog;
 use crate::raft::log::LogIdentity;
 use crate::state::base::counters::{Counter, count};
 use crate::state::base::rows::RawRows;
-use crate::state::cluster::forced_bootstrap::RefoundedFrom;
+use crate::state::cluster::forced_bootstrap::ForcedBootstrapOrigin;
 use crate::state::{Base, Machine, Rows, Unreadable};
 use crate::store::{self, Store};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::InspectionError as LookError;
 
 /// Number of rows per page.
 const ROWS_AT_ONCE: usize = 4_096;
 
 /// Why a directory can't be inspected.
 #[derive(Debug, thiserror::Error)]
-pub enum LookError {
+pub enum InspectionError {
     /// The directory contains no member.
     #[error("there is no member in this directory")]
     Absent,
@@ -53,7 +59,7 @@ pub enum LookError {
     Open(OpenError),
 }
 
-impl From<OpenError> for LookError {
+impl From<OpenError> for InspectionError {
     fn from(error: OpenError) -> Self {
         match error {
             OpenError::InUse => Self::Running,
@@ -63,19 +69,19 @@ impl From<OpenError> for LookError {
     }
 }
 
-impl From<DiskError> for LookError {
+impl From<DiskError> for InspectionError {
     fn from(error: DiskError) -> Self {
         OpenError::from(error).into()
     }
 }
 
-impl From<MemberError> for LookError {
+impl From<MemberError> for InspectionError {
     fn from(error: MemberError) -> Self {
         OpenError::from(error).into()
     }
 }
 
-impl From<Unreadable> for LookError {
+impl From<Unreadable> for InspectionError {
     fn from(error: Unreadable) -> Self {
         OpenError::from(error).into()
     }
@@ -95,9 +101,9 @@ pub struct Survivor {
 
 impl Survivor {
     /// Inspects a member's directory.
-    pub fn look(disk: &Arc<dyn Disk>, config: &MemberConfig) -> Result<Self, LookError> {
+    pub fn look(disk: &Arc<dyn Disk>, config: &MemberConfig) -> Result<Self, InspectionError> {
         let overlay: Arc<dyn Disk> = Arc::new(OverlayDisk::over(Arc::clone(disk)));
-        let identity = MemberIdentity::read(overlay.as_ref())?.ok_or(LookError::Absent)?;
+        let identity = MemberIdentity::read(overlay.as_ref())?.ok_or(InspectionError::Absent)?;
         let lock = FolderLock::take(overlay.as_ref())?;
         let quarantine = crate::member::quarantine_of(&overlay)?;
         let unstarted = try_to_start(disk, config)?;
@@ -113,7 +119,7 @@ impl Survivor {
             None => None,
         };
         let damage = broken.or(lost.map(|error| chain(&error))).or(gap.map(|gap| chain(&gap))).or(unstarted);
-        let log = log.map(|log| LogSurvey { term: log.hard().term, last: taken::last_of(&log) });
+        let log = log.map(|log| LogSurvey { term: log.hard().term, last: replay::last_of(&log) });
         Ok(Self { identity, quarantine, damage, log, machine, taken, _lock: lock })
     }
 
@@ -141,11 +147,11 @@ impl Survivor {
     }
 
     /// Returns the starting point of a new epoch based on this directory.
-    pub fn heritage(&self) -> Result<Heritage, Unreadable> {
-        Ok(Heritage {
+    pub fn heritage(&self) -> Result<RecoveredState, Unreadable> {
+        Ok(RecoveredState {
             cluster: self.identity.cluster,
             epoch: self.identity.epoch,
-            from: RefoundedFrom::Survivor(self.identity.member),
+            from: ForcedBootstrapOrigin::Survivor(self.identity.member),
             last: self.machine.position(),
             committed: self.taken.agreed,
             term: self.log.map_or(Term::default(), |log| log.term),
@@ -174,14 +180,14 @@ impl Survivor {
 }
 
 /// Tries to open the member in an overlay that discards all changes. Returns the cause if that fails.
-fn try_to_start(disk: &Arc<dyn Disk>, config: &MemberConfig) -> Result<Option<String>, LookError> {
+fn try_to_start(disk: &Arc<dyn Disk>, config: &MemberConfig) -> Result<Option<String>, InspectionError> {
     let overlay: Arc<dyn Disk> = Arc::new(OverlayDisk::over(Arc::clone(disk)));
     // The inspection already holds the real lock, so the trial start gets its own lock file in the overlay.
     FolderLock::forget(overlay.as_ref())?;
     Ok(match Member::open(&overlay, *config, &ZeroEntropy) {
         // A quarantine is reported separately.
         Ok(_) | Err(OpenError::Quarantined { .. }) => None,
-        Err(error) if is_environment_error(&error) => return Err(LookError::Hindered(error)),
+        Err(error) if is_environment_error(&error) => return Err(InspectionError::Hindered(error)),
         Err(error) => Some(chain(&error)),
     })
 }
@@ -191,19 +197,19 @@ fn read_log(
     disk: &Arc<dyn Disk>,
     identity: &MemberIdentity,
     config: &MemberConfig,
-) -> Result<(Option<ReadLog>, Option<String>), LookError> {
+) -> Result<(Option<ReadLog>, Option<String>), InspectionError> {
     let of = LogIdentity { cluster: identity.cluster, member: identity.member };
     let error = match ReadLog::read(disk, of, config.segment_bytes) {
         Ok(log) => return Ok((Some(log), None)),
         Err(error) => OpenError::from(error),
     };
     if is_environment_error(&error) {
-        return Err(LookError::Hindered(error));
+        return Err(InspectionError::Hindered(error));
     }
     let damage = chain(&error);
     match ReadLog::salvage(disk.as_ref(), of) {
         Ok(salvaged) => Ok((salvaged, Some(damage))),
-        Err(error) if is_environment_error(&error) => Err(LookError::Hindered(error.into())),
+        Err(error) if is_environment_error(&error) => Err(InspectionError::Hindered(error.into())),
         // There are no segments.
         Err(_) => Ok((None, Some(damage))),
     }
@@ -221,7 +227,7 @@ impl Entropy for ZeroEntropy {
 }
 
 /// Opens the state that the log refers to, or else the newest readable one. Also returns the first error, if any.
-fn open_state(disk: &Arc<dyn Disk>, named: Option<u64>) -> Result<(Machine, Option<MemberError>), LookError> {
+fn open_state(disk: &Arc<dyn Disk>, named: Option<u64>) -> Result<(Machine, Option<MemberError>), InspectionError> {
     let mut others = store::generations(disk.as_ref())?;
     others.retain(|generation| Some(*generation) != named);
     let mut lost: Option<MemberError> = None;
@@ -229,9 +235,9 @@ fn open_state(disk: &Arc<dyn Disk>, named: Option<u64>) -> Result<(Machine, Opti
         let opened = Store::open(disk.as_ref(), &store::path(generation)).map_err(MemberError::from);
         match opened.and_then(|store| Ok(Machine::open(Arc::new(store) as Arc<dyn Base>)?)) {
             Ok(machine) => return Ok((machine, lost)),
-            Err(error) if is_environment_error(&error) => return Err(LookError::Hindered(error.into())),
+            Err(error) if is_environment_error(&error) => return Err(InspectionError::Hindered(error.into())),
             Err(error) => lost = lost.or(Some(error)),
         }
     }
-    Err(LookError::NoState(lost))
+    Err(InspectionError::NoState(lost))
 }

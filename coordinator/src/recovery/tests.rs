@@ -12,13 +12,13 @@ use strongroom_platform::disk::{Disk, FailpointDisk, Fault, OverlayDisk, SimDisk
 use strongroom_platform::rng::SimEntropy;
 
 use super::backup::{self, BackupError, Header, Reader};
-use super::{LookError, Plan, PlanRefused, Survivor};
+use super::{InspectionError, Plan, PlanRefused, Survivor};
 use crate::id::{ClusterEpoch, MemberId, Position};
-use crate::member::{Member, MemberConfig, MemberIdentity, OpenError, RefoundError};
+use crate::member::{ForceNewClusterError, Member, MemberConfig, MemberIdentity, OpenError};
 use crate::raft::Role;
 use crate::state::base::counters::{Counter, count};
-use crate::state::base::transfer::Carried;
-use crate::state::cluster::forced_bootstrap::RefoundedFrom;
+use crate::state::base::transfer::TransferDigests;
+use crate::state::cluster::forced_bootstrap::ForcedBootstrapOrigin;
 use crate::state::{Configuration, RawRows, Unreadable, audit, query};
 use crate::store;
 
@@ -47,11 +47,11 @@ fn copies(disk: &Arc<dyn Disk>) -> usize {
     disk.list(store::DIR).unwrap().iter().filter(|entry| entry.name.ends_with(".staged")).count()
 }
 
-fn refound(from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<MemberIdentity, RefoundError> {
+fn refound(from: &Arc<dyn Disk>, to: &Arc<dyn Disk>) -> Result<MemberIdentity, ForceNewClusterError> {
     refound_by(from, to, 99)
 }
 
-fn refound_by(from: &Arc<dyn Disk>, to: &Arc<dyn Disk>, seed: u64) -> Result<MemberIdentity, RefoundError> {
+fn refound_by(from: &Arc<dyn Disk>, to: &Arc<dyn Disk>, seed: u64) -> Result<MemberIdentity, ForceNewClusterError> {
     let mut survivor = look(from);
     let heritage = survivor.heritage().unwrap();
     let entropy = SimEntropy::from_seed(seed);
@@ -73,7 +73,7 @@ fn cluster_of_three_recovers_all_data_of_its_only_survivor() {
     let before = contents(disk.as_ref(), "");
     let survey = look(&disk).survey().unwrap();
     let plan = Plan::of(std::slice::from_ref(&survey)).unwrap();
-    let from = RefoundedFrom::Survivor(survey.member);
+    let from = ForcedBootstrapOrigin::Survivor(survey.member);
     assert_eq!((plan.from, plan.epoch, plan.absent.len()), (from, 2, 2));
     assert!(survey.is_sound() && survey.agreed <= survey.stands, "{survey:?}");
     assert!(others.iter().all(|lost| plan.absent.contains(lost)));
@@ -90,7 +90,7 @@ fn cluster_of_three_recovers_all_data_of_its_only_survivor() {
     assert_eq!(names(machine.rows()).len(), 31);
     assert_eq!(machine.configuration(), &Configuration::single(identity.member));
     let row = query::refounding(machine.rows(), &ClusterEpoch(2)).unwrap().unwrap();
-    assert_eq!((row.member, row.from), (identity.member, RefoundedFrom::Survivor(survey.member)));
+    assert_eq!((row.member, row.from), (identity.member, ForcedBootstrapOrigin::Survivor(survey.member)));
     assert_eq!(row.last, survey.stands);
     assert_eq!(machine.rows().count_digest(64).unwrap(), machine.digest());
     // The audit log continues without a gap, and records the recovery.
@@ -130,17 +130,17 @@ fn directory_with_a_member_is_never_overwritten() {
     let mut group = Group::of(1);
     group.write("one");
     let disks = group.stop();
-    assert!(matches!(restored(&written(&disks[0]), &disks[0]), Err(RefoundError::Occupied)));
+    assert!(matches!(restored(&written(&disks[0]), &disks[0]), Err(ForceNewClusterError::Occupied)));
     // A directory can't be opened while it is being inspected.
     let survivor = look(&disks[0]);
     let opened = Member::open(&disks[0], CONFIG, &SimEntropy::from_seed(1));
     assert!(matches!(opened.map(drop), Err(OpenError::InUse)));
     drop(survivor);
     let running = Member::open(&disks[0], CONFIG, &SimEntropy::from_seed(1)).unwrap();
-    assert!(matches!(Survivor::look(&disks[0], &CONFIG), Err(LookError::Running)));
+    assert!(matches!(Survivor::look(&disks[0], &CONFIG), Err(InspectionError::Running)));
     drop(running);
     let empty: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    assert!(matches!(Survivor::look(&empty, &CONFIG), Err(LookError::Absent)));
+    assert!(matches!(Survivor::look(&empty, &CONFIG), Err(InspectionError::Absent)));
 }
 
 #[test]
@@ -230,7 +230,7 @@ fn io_errors_during_inspection_are_not_corruption() {
         let failing = Arc::new(FailpointDisk::failing(Arc::clone(&disks[0]), at, Fault::Eio));
         let looked = Survivor::look(&(Arc::clone(&failing) as Arc<dyn Disk>), &CONFIG);
         assert!(failing.has_struck(), "operation {at}");
-        assert!(matches!(looked, Err(LookError::Hindered(_))), "{what:?}: {:?}", looked.map(|it| it.survey()));
+        assert!(matches!(looked, Err(InspectionError::Hindered(_))), "{what:?}: {:?}", looked.map(|it| it.survey()));
     }
     assert!(tried.len() > 10);
 }
@@ -267,7 +267,7 @@ fn slow_interrupted_recovery_can_be_retried() {
 fn written(disk: &Arc<dyn Disk>) -> Vec<u8> {
     let mut survivor = look(disk);
     let heritage = survivor.heritage().unwrap();
-    let RefoundedFrom::Survivor(member) = heritage.from else { unreachable!("it was looked at") };
+    let ForcedBootstrapOrigin::Survivor(member) = heritage.from else { unreachable!("it was looked at") };
     let header = Header {
         cluster: heritage.cluster.to_string(),
         epoch: heritage.epoch,
@@ -283,8 +283,8 @@ fn written(disk: &Arc<dyn Disk>) -> Vec<u8> {
     bytes
 }
 
-fn restored(bytes: &[u8], to: &Arc<dyn Disk>) -> Result<MemberIdentity, RefoundError> {
-    let damaged = |error: BackupError| RefoundError::Rows(Box::new(error));
+fn restored(bytes: &[u8], to: &Arc<dyn Disk>) -> Result<MemberIdentity, ForceNewClusterError> {
+    let damaged = |error: BackupError| ForceNewClusterError::Rows(Box::new(error));
     let mut reader = Reader::open(bytes).map_err(damaged)?;
     let heritage = reader.header().heritage().map_err(damaged)?;
     let entropy = SimEntropy::from_seed(98);
@@ -306,7 +306,7 @@ fn cluster_without_disks_recovers_from_its_backup() {
     let rows = recovered.member(0).machine().rows();
     assert_eq!(names(rows).len(), 31);
     let row = query::refounding(rows, &identity.epoch).unwrap().unwrap();
-    assert!(matches!(row.from, RefoundedFrom::Backup(_)));
+    assert!(matches!(row.from, ForcedBootstrapOrigin::Backup(_)));
 }
 
 #[test]
@@ -446,7 +446,7 @@ fn backup_with_changed_metadata_is_refused() {
     let refused = backup::write(&mut Vec::new(), &header, changed());
     assert!(matches!(refused, Err(BackupError::OtherRows)), "{refused:?}");
     // Write a backup of the changed rows, and give it the original header.
-    let mut carried = Carried::default();
+    let mut carried = TransferDigests::default();
     changed().for_each(|page: Result<RawRows, Unreadable>| carried.count(&page.unwrap()));
     assert_eq!(carried.digest().to_string(), header.digest, "the state's own digest leaves the notes out");
     let other = Header { notes: carried.notes().to_string(), ..header.clone() };
@@ -478,7 +478,7 @@ fn recovery_from_rows_with_changed_metadata_is_refused() {
     });
     let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
     let refounded = Member::refound(&fresh, &heritage, pages, None, WallTime(5), &CONFIG, &SimEntropy::from_seed(3));
-    assert!(matches!(refounded, Err(RefoundError::OtherState)), "{refounded:?}");
+    assert!(matches!(refounded, Err(ForceNewClusterError::OtherState)), "{refounded:?}");
 }
 
 /// An intact backup.
@@ -508,15 +508,12 @@ proptest! {
     }
 
     #[test]
-    fn backup_reader_never_panics_on_random_bytes(bytes: Vec<u8>) {
+    fn random_bytes_are_not_a_backup(bytes: Vec<u8>) {
         let mut with_magic = b"strongroom-state\x01\x00\x00\x00\x02{}".to_vec();
         with_magic.extend(&bytes);
         for bytes in [bytes, with_magic] {
-            if let Ok(mut reader) = Reader::open(bytes.as_slice()) {
-                for page in reader.pages() {
-                    let _: Result<_, BackupError> = page;
-                }
-            }
+            let read = Reader::open(bytes.as_slice()).and_then(|mut reader| reader.pages().try_for_each(|page| page.map(drop)));
+            proptest::prop_assert!(read.is_err());
         }
     }
 }

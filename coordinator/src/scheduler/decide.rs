@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_core::error::Code;
 use strongroom_core::id::{AgentId, HostGroup, RunId, SourceId};
 use strongroom_core::schedule::{Caps, Now, Plan, RunRequest, SourceView, StartReason, StartRun as Planned, plan};
-use strongroom_core::time::AccruedMs;
+use strongroom_core::time::ClusterTimeMs;
 
 use super::journal::JournalRequests;
-use super::presence::{Attendance, Presence};
+use super::presence::{ConnectedAgents, Presence};
 use super::replacement::Replacements;
-use super::roll::Roll;
+use super::source_cache::SourceCache;
 use crate::id::ClusterId;
 use crate::state::Command;
 use crate::state::planning::PlannedSource;
@@ -37,7 +37,7 @@ pub struct Forecast {
 pub struct Scheduler {
     cluster: ClusterId,
     /// The cached sources.
-    pub roll: Roll,
+    pub roll: SourceCache,
     presence: Presence,
     replacements: Replacements,
     journals: JournalRequests,
@@ -45,7 +45,7 @@ pub struct Scheduler {
 
 /// The result of a scheduling pass.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Decided {
+pub struct SchedulingResult {
     /// The commands to propose, each with the source that it affects.
     pub commands: Vec<(SourceId, Command)>,
     /// The orders for connected agents.
@@ -78,7 +78,7 @@ pub struct RunOrder {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outlook {
     /// Cluster time of the pass. Zero while this member is not the leader, or has not read all sources yet.
-    pub as_of: AccruedMs,
+    pub as_of: ClusterTimeMs,
     /// The plan.
     pub plan: Plan,
     /// Sources whose agent is disconnected or unresponsive.
@@ -92,7 +92,7 @@ impl Scheduler {
     pub fn new(cluster: ClusterId, now: Now) -> Self {
         Self {
             cluster,
-            roll: Roll::default(),
+            roll: SourceCache::default(),
             presence: Presence::new(now.accrued),
             replacements: Replacements::default(),
             journals: JournalRequests::default(),
@@ -110,10 +110,10 @@ impl Scheduler {
     }
 
     /// Runs one scheduling pass. The result is empty until every source has been read.
-    pub fn decide(&mut self, now: Now, attendance: &Attendance, caps: &Caps) -> Decided {
+    pub fn decide(&mut self, now: Now, attendance: &ConnectedAgents, caps: &Caps) -> SchedulingResult {
         self.presence.note(now.accrued, attendance);
         if !self.roll.is_whole() {
-            return Decided::default();
+            return SchedulingResult::default();
         }
         let unattended = self.defer_unattended(now, attendance);
         let caps = self.caps(caps);
@@ -128,7 +128,7 @@ impl Scheduler {
         }
         // A stale source may have changed, so no orders are sent until it has been reread.
         let orders = if self.roll.is_fresh() { self.orders(attendance) } else { Vec::new() };
-        Decided {
+        SchedulingResult {
             commands,
             orders,
             outlook: Outlook { as_of: now.accrued, plan, unattended, unplannable: self.roll.unplannable() },
@@ -142,7 +142,7 @@ impl Scheduler {
     }
 
     /// Defers and returns the sources whose agent is unavailable. For the others, sets any pending run request.
-    fn defer_unattended(&mut self, now: Now, attendance: &Attendance) -> BTreeSet<SourceId> {
+    fn defer_unattended(&mut self, now: Now, attendance: &ConnectedAgents) -> BTreeSet<SourceId> {
         let mut unattended = BTreeSet::new();
         for planned in self.roll.sources_mut() {
             let is_responsive =
@@ -199,7 +199,7 @@ impl Scheduler {
 
     /// Orders agents to start their runs that they don't have yet, and to cancel those that have ended or are another
     /// agent's.
-    fn orders(&self, attendance: &Attendance) -> Vec<(AgentId, Order)> {
+    fn orders(&self, attendance: &ConnectedAgents) -> Vec<(AgentId, Order)> {
         let mut under_way: BTreeMap<AgentId, BTreeMap<RunId, RunOrder>> = BTreeMap::new();
         for source in self.roll.sources() {
             if let Some((run, row)) = &source.running {

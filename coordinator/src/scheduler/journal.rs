@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::id::{AgentId, SourceId};
 use strongroom_core::schedule::{Now, SourceView};
-use strongroom_core::time::AccruedMs;
+use strongroom_core::time::ClusterTimeMs;
 
 /// The pause between such runs.
 const PAUSE_MS: u64 = 60_000;
@@ -15,7 +15,7 @@ const DOUBLINGS_MAX: u32 = 4;
 pub(super) struct JournalRequests {
     pub(super) wanted: BTreeSet<(AgentId, SourceId)>,
     /// The latest such run of each source.
-    started: BTreeMap<SourceId, AccruedMs>,
+    started: BTreeMap<SourceId, ClusterTimeMs>,
 }
 
 impl JournalRequests {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::id::{AgentId, RunId};
-use strongroom_core::time::AccruedMs;
+use strongroom_core::time::ClusterTimeMs;
 
 /// Interval between an agent's heartbeats.
 pub const ALIVE_EVERY_MS: u32 = 5_000;
@@ -22,7 +22,7 @@ const _: () = assert!(ALIVE_EVERY_MS as u64 * 3 < AGENT_AWAY_MS && AGENT_AWAY_MS
 
 /// An agent that has a stream open to this member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Attending {
+pub struct ConnectedAgent {
     /// Milliseconds since its last message.
     pub heard_ago_ms: u64,
     /// The runs that it has: those that it reported, and those sent to it over this stream.
@@ -32,35 +32,35 @@ pub struct Attending {
 }
 
 /// All connected agents.
-pub type Attendance = BTreeMap<AgentId, Attending>;
+pub type ConnectedAgents = BTreeMap<AgentId, ConnectedAgent>;
 
 /// The time of each agent's last message.
 #[derive(Debug)]
 pub(super) struct Presence {
-    began: AccruedMs,
-    heard: BTreeMap<AgentId, AccruedMs>,
+    began: ClusterTimeMs,
+    heard: BTreeMap<AgentId, ClusterTimeMs>,
 }
 
 impl Presence {
-    pub(super) const fn new(began: AccruedMs) -> Self {
+    pub(super) const fn new(began: ClusterTimeMs) -> Self {
         Self { began, heard: BTreeMap::new() }
     }
 
-    pub(super) fn note(&mut self, now: AccruedMs, attendance: &Attendance) {
+    pub(super) fn note(&mut self, now: ClusterTimeMs, attendance: &ConnectedAgents) {
         for (agent, attending) in attendance {
-            let heard = AccruedMs(now.0.saturating_sub(attending.heard_ago_ms));
+            let heard = ClusterTimeMs(now.0.saturating_sub(attending.heard_ago_ms));
             let newest = self.heard.entry(*agent).or_insert(heard);
             *newest = heard.max(*newest);
         }
     }
 
     /// Whether a connected agent has sent a message recently.
-    pub(super) fn is_responsive(&self, agent: &AgentId, now: AccruedMs) -> bool {
+    pub(super) fn is_responsive(&self, agent: &AgentId, now: ClusterTimeMs) -> bool {
         self.heard.get(agent).is_some_and(|heard| now.since(*heard) < AGENT_AWAY_MS)
     }
 
     /// Whether an agent has been silent for so long that its runs are lost.
-    pub(super) fn is_lost(&self, agent: &AgentId, now: AccruedMs) -> bool {
+    pub(super) fn is_lost(&self, agent: &AgentId, now: ClusterTimeMs) -> bool {
         let heard = self.heard.get(agent).copied().unwrap_or(self.began).max(self.began);
         now.since(heard) >= AGENT_LOST_MS
     }

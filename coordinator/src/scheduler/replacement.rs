@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::{Now, SourceView};
-use strongroom_core::time::AccruedMs;
+use strongroom_core::time::ClusterTimeMs;
 
 /// The first and the longest pause after such a run. A failing disk must not cause one full backup after another.
 const PAUSE_MS_MIN: u64 = 60_000;
@@ -16,7 +16,7 @@ const PAUSE_MS_MAX: u64 = 4 * 3_600_000;
 pub(super) struct Replacements {
     pub(super) needed: BTreeSet<SourceId>,
     /// The latest such run of each source, and the pause after it.
-    started: BTreeMap<SourceId, (AccruedMs, u64)>,
+    started: BTreeMap<SourceId, (ClusterTimeMs, u64)>,
 }
 
 impl Replacements {

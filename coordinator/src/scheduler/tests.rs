@@ -163,7 +163,7 @@ fn nothing_is_decided_before_each_source_was_read() {
     let world = one_source();
     let mut scheduler = world.scheduler();
     let decided = scheduler.decide(world.now(), &world.attendance(), &world.caps);
-    assert_eq!(decided, Decided::default());
+    assert_eq!(decided, SchedulingResult::default());
 }
 
 proptest! {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use strongroom_core::time::AccruedMs;
+use strongroom_core::time::ClusterTimeMs;
 use strongroom_platform::clock::MonotonicTime;
 
 use crate::state::base::actor::ACCRUED_STEP_MS_MAX;
@@ -17,19 +17,19 @@ pub const QUIET: Duration = Duration::from_millis(ACCRUED_STEP_MS_MAX / 2);
 /// The extrapolated cluster time.
 #[derive(Clone, Copy, Debug)]
 pub struct GroupTime {
-    stamp: AccruedMs,
+    stamp: ClusterTimeMs,
     since: MonotonicTime,
-    newest: AccruedMs,
+    newest: ClusterTimeMs,
 }
 
 impl GroupTime {
     /// Creates the clock for a leader term that starts at `stamp`.
-    pub const fn new(stamp: AccruedMs, now: MonotonicTime) -> Self {
+    pub const fn new(stamp: ClusterTimeMs, now: MonotonicTime) -> Self {
         Self { stamp, since: now, newest: stamp }
     }
 
     /// Returns the current cluster time, given the stamp of the newest entry.
-    pub fn read(&mut self, stamp: AccruedMs, now: MonotonicTime) -> AccruedMs {
+    pub fn read(&mut self, stamp: ClusterTimeMs, now: MonotonicTime) -> ClusterTimeMs {
         if stamp != self.stamp {
             (self.stamp, self.since) = (stamp, now);
         }
@@ -54,18 +54,18 @@ mod tests {
 
     #[test]
     fn time_advances_between_entries_and_never_goes_backwards() {
-        let mut time = GroupTime::new(AccruedMs(1_000), at(50));
-        assert_eq!(time.read(AccruedMs(1_000), at(250)), AccruedMs(1_200));
-        assert_eq!(time.read(AccruedMs(1_100), at(260)), AccruedMs(1_200), "an entry that was stamped before");
-        assert_eq!(time.read(AccruedMs(1_100), at(500)), AccruedMs(1_340));
-        assert_eq!(time.read(AccruedMs(1_100), at(1_000_000)), AccruedMs(1_100 + ACCRUED_STEP_MS_MAX));
+        let mut time = GroupTime::new(ClusterTimeMs(1_000), at(50));
+        assert_eq!(time.read(ClusterTimeMs(1_000), at(250)), ClusterTimeMs(1_200));
+        assert_eq!(time.read(ClusterTimeMs(1_100), at(260)), ClusterTimeMs(1_200), "an entry that was stamped before");
+        assert_eq!(time.read(ClusterTimeMs(1_100), at(500)), ClusterTimeMs(1_340));
+        assert_eq!(time.read(ClusterTimeMs(1_100), at(1_000_000)), ClusterTimeMs(1_100 + ACCRUED_STEP_MS_MAX));
     }
 
     #[test]
     fn cluster_without_writes_becomes_quiet() {
-        let mut time = GroupTime::new(AccruedMs(0), at(0));
+        let mut time = GroupTime::new(ClusterTimeMs(0), at(0));
         assert!(!time.is_quiet(at(29_999)) && time.is_quiet(at(30_000)));
-        time.read(AccruedMs(5), at(30_000));
+        time.read(ClusterTimeMs(5), at(30_000));
         assert!(!time.is_quiet(at(59_999)));
     }
 }

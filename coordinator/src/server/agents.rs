@@ -10,7 +10,7 @@ mod links;
 mod sets;
 mod tasks;
 
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,12 +38,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, once};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::asking::{InSession, ask, fixed, in_session, look, no_session, peer_of, sessionless, session};
 use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::{DetectedIncident, answer};
 use super::liveness::{HostLiveness, conditions};
 use super::peers::Links;
+use super::requests::{InSession, ask, fixed, in_session, look, no_session, peer_of, session, sessionless};
 use super::residency::{policy_for, report_of};
 use crate::id::Position;
 use crate::state::catalog::retention::erasures;
@@ -319,7 +319,8 @@ fn own_sources(
     let mut sources = Vec::new();
     for (source, row) in page.rows.into_iter().filter(|(_, row)| row.facts.agent.0 == peer.id.subject.0) {
         // An older agent rejects fields that it does not know.
-        let limited = |it: ContractDocument| ContractDocument::new(it.contract().clone().limited_to(level)).ok();
+        let limited =
+            |it: BackupPolicyDocument| BackupPolicyDocument::new(it.contract().clone().limited_to(level)).ok();
         let contract = query::contract(rows, &source)?.and_then(limited);
         let erasures = Some(erasures::list(rows, source)?).filter(|it| !it.is_empty());
         sources.push(Source {

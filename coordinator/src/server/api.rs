@@ -35,7 +35,7 @@ use super::agents::AgentLinks;
 use super::features;
 use super::peers::Links;
 pub use backup::Backups;
-pub use outlook::Foresight;
+pub use outlook::SchedulerView;
 use std::sync::Arc;
 use strongroom_core::features::FeatureLevel;
 use strongroom_host::problems::Problems;
@@ -66,20 +66,24 @@ use tonic::{Request, Response, Status};
 pub(in crate::server) use watch::Follow;
 use watch::Watches;
 
-use super::asking::fixed;
 use super::checkpoints;
 use super::engine::Engine;
 use super::failure::{engine_failure, not_leader, rejected, unreadable};
+use super::requests::fixed;
 use crate::raft::Role;
 use crate::state::cluster::membership::HandOver;
 use crate::state::registry::places::Jurisdictions;
 use crate::state::{Command, Decision, Verdict};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::SchedulerView as Foresight;
+
 /// The gRPC service for operators.
 pub struct OperatorService {
     engine: Engine,
     watches: Watches,
-    foresight: Foresight,
+    foresight: SchedulerView,
     backups: Option<Backups>,
     agents: Arc<AgentLinks>,
     /// Connections to the other members.
@@ -100,7 +104,7 @@ pub struct OperatorService {
 impl OperatorService {
     /// Creates the service for a member.
     pub fn new(engine: Engine) -> Self {
-        let (watches, foresight) = (Watches::default(), Foresight::default());
+        let (watches, foresight) = (Watches::default(), SchedulerView::default());
         let (agents, leases) = (Arc::default(), leases::Leases::default());
         Self {
             engine,
@@ -121,7 +125,7 @@ impl OperatorService {
 
     /// Gives the service the forecast of the member's scheduler.
     #[must_use]
-    pub fn with_foresight(self, foresight: Foresight) -> Self {
+    pub fn with_foresight(self, foresight: SchedulerView) -> Self {
         Self { foresight, ..self }
     }
 

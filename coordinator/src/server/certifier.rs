@@ -17,7 +17,7 @@ use strongroom_platform::tls::{
 
 use super::forward::{ForwardError, Forwarder};
 use crate::state::base::text::Subject;
-use crate::state::enrolment::issuance::{Ground, IssueCertificate};
+use crate::state::enrolment::issuance::{IssuanceBasis, IssueCertificate};
 use crate::state::identity::absence::latest_certificate;
 use crate::state::identity::denials::Denial;
 use crate::state::{Outcome, Refusal, query};
@@ -125,7 +125,7 @@ impl Certifier {
         request: &CheckedRequest,
         renews: CertificateSerial,
     ) -> Result<CertificateChain, CertifyError> {
-        self.give(self.sign(request)?, Ground::Certificate(renews)).await
+        self.give(self.sign(request)?, IssuanceBasis::Certificate(renews)).await
     }
 
     /// Signs a certificate for an enrolment without releasing it, so that a problem with this member's issuer is
@@ -139,7 +139,7 @@ impl Certifier {
     }
 
     /// Commits a signed certificate to the state, and returns it.
-    pub async fn give(&self, Signed(chain): Signed, ground: Ground) -> Result<CertificateChain, CertifyError> {
+    pub async fn give(&self, Signed(chain): Signed, ground: IssuanceBasis) -> Result<CertificateChain, CertifyError> {
         let note = note_of(&chain, ground).ok_or(CertifyError::Unnameable)?;
         match self.forwarder.ask(note.into(), PATIENCE).await.map_err(CertifyError::Forward)? {
             Outcome::Done(_) => Ok(chain),
@@ -176,7 +176,7 @@ impl Certifier {
 pub struct Signed(CertificateChain);
 
 /// The command that records a certificate in the state.
-pub fn note_of(chain: &CertificateChain, ground: Ground) -> Option<IssueCertificate> {
+pub fn note_of(chain: &CertificateChain, ground: IssuanceBasis) -> Option<IssueCertificate> {
     let facts = NamedCertificate::read(chain.leaf()).ok()?;
     let subject = Subject::new(&facts.id.to_string()).ok()?;
     let (serial, not_after) = (serial_of(&facts.serial)?, facts.validity.not_after());

@@ -28,7 +28,7 @@ use tonic::transport::Channel;
 use super::engine::{Engine, EngineError};
 use super::peers::Links;
 use crate::id::{LogIndex, MemberId};
-use crate::raft::{Role, Standing};
+use crate::raft::{RaftStatus, Role};
 
 /// How long a member may keep serving without contact. An election, a restart or a slow disk takes less.
 pub(super) const CUT_OFF_AFTER: Duration = Duration::from_secs(30);
@@ -100,12 +100,12 @@ impl Leader {
     }
 
     /// This member's Raft status and applied index.
-    async fn local_status(&self) -> Result<(Standing, LogIndex), EngineError> {
+    async fn local_status(&self) -> Result<(RaftStatus, LogIndex), EngineError> {
         self.engine.inspect(|member| (member.standing(), member.machine().position().index)).await
     }
 
     /// The leader's commit index, if there is a leader and it responds.
-    async fn commit_index(&mut self, local_status: Standing) -> Option<LogIndex> {
+    async fn commit_index(&mut self, local_status: RaftStatus) -> Option<LogIndex> {
         if local_status.role == Role::Leader {
             return Some(local_status.committed);
         }

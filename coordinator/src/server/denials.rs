@@ -26,7 +26,7 @@ use strongroom_platform::clock::{MonotonicTime, pause};
 use strongroom_platform::tls::denylist::DENIED_MAX;
 use strongroom_platform::tls::{DenyList, DenyVersion, DenyWatch, Serial, SpiffeId};
 
-use super::contact::{Contact, LogProgress, Leader};
+use super::contact::{Contact, Leader, LogProgress};
 use super::engine::{Engine, EngineError};
 use super::open::{OpenConnections, SWEEP};
 use crate::state::base::counters::{Counter, count};

@@ -3,7 +3,7 @@
 //! Authorises each caller and verifies its signatures: a receipt is proposed only if it is signed with the key that was
 //! registered at the depot's enrolment. A depot may only act for itself, and can't change that key.
 
-mod charges;
+mod assignments;
 mod damage;
 mod erasures;
 mod heartbeat;
@@ -11,7 +11,7 @@ mod keys;
 mod orders;
 mod policies;
 mod reading;
-mod regaining;
+mod recovery;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -43,12 +43,12 @@ use tonic::{Request, Response, Status};
 
 use super::agents::key_of;
 use super::api::{Backups, Follow};
-use super::asking::{ask, fixed, in_session, look, no_session, peer_of, sessionless, session};
 use super::certifier::serial_of;
 use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::answer;
 use super::liveness::HostLiveness;
+use super::requests::{ask, fixed, in_session, look, no_session, peer_of, session, sessionless};
 use crate::id::Position;
 use crate::state::base::bytes::{PublicKey, Signature};
 use crate::state::base::counters::{Counter, count};

@@ -9,7 +9,7 @@ use strongroom_platform::tls::SubjectId;
 use tonic::transport::Channel;
 
 use super::engine::subject_of;
-use super::open::{Lasts, OpenConnections};
+use super::open::{ConnectionLifetime, OpenConnections};
 use crate::id::MemberId;
 
 /// Connects to a member at `host:port`. Fails if the server there has another identity.
@@ -30,7 +30,7 @@ pub async fn dial_member_watched(
         async move {
             let (stream, peer) = connect_to(member, to, tls).await?;
             open.require_current(&peer).map_err(std::io::Error::other)?;
-            Ok(TokioIo::new(open.watch(stream, peer, Lasts::WhileCertified)))
+            Ok(TokioIo::new(open.watch(stream, peer, ConnectionLifetime::WhileCertified)))
         }
     };
     dial_as(address, OF_A_MEMBER, connect).await

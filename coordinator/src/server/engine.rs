@@ -22,17 +22,21 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use super::peers::Links;
 use crate::id::{LogIndex, MemberId, Position};
-use crate::member::{Answer, Event, Job, Member, MemberError, Outbox, PassingFile, SnapshotJob, Ticket};
-use crate::raft::{Change, Standing};
+use crate::member::{Answer, Event, Job, Member, MemberError, Outbox, SnapshotJob, TemporaryFile, Ticket};
+use crate::raft::{Change, RaftStatus};
 use crate::state::{Outcome, Request, Rows, Stamp};
 use backups::Backup;
 pub use backups::BackupCounts;
-use beat::Ticker;
+pub use counters::EngineCounters;
+use counters::family;
 pub use histogram::Histogram;
 #[cfg(feature = "mutants")]
 pub use stepped::Stepped;
-pub use tally::Tally;
-use tally::family;
+use ticker::Ticker;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::EngineCounters as Tally;
 
 /// Maximum queued inputs. Further ones are rejected as overload.
 const INPUTS_MAX: usize = 16 * 1024;
@@ -69,7 +73,7 @@ enum Input {
         reply: oneshot::Sender<Answer>,
     },
     Look(Look),
-    Copy(oneshot::Sender<Result<PassingFile, Answer>>),
+    Copy(oneshot::Sender<Result<TemporaryFile, Answer>>),
     Inspect(Inspect),
     /// A job panicked on its worker.
     JobLost,
@@ -114,9 +118,9 @@ impl Network for Links {
 pub struct Engine {
     inputs: mpsc::Sender<Input>,
     envelope_bytes: Arc<Semaphore>,
-    standing: watch::Receiver<Standing>,
+    standing: watch::Receiver<RaftStatus>,
     applied: watch::Receiver<LogIndex>,
-    tally: Arc<Tally>,
+    tally: Arc<EngineCounters>,
 }
 
 impl Engine {
@@ -149,7 +153,7 @@ impl Engine {
         let (announce, standing) = watch::channel(member.standing());
         let (changed, applied) = watch::channel(member.machine().position().index);
         let now = clock.monotonic();
-        let tally = Arc::new(Tally::new(now));
+        let tally = Arc::new(EngineCounters::new(now));
         let event_loop = EventLoop {
             clock,
             links,
@@ -168,12 +172,12 @@ impl Engine {
     }
 
     /// The member's most recently published Raft status.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> RaftStatus {
         *self.standing.borrow()
     }
 
     /// Subscribes to the member's Raft status.
-    pub fn watch(&self) -> watch::Receiver<Standing> {
+    pub fn watch(&self) -> watch::Receiver<RaftStatus> {
         self.standing.clone()
     }
 
@@ -188,7 +192,7 @@ impl Engine {
     }
 
     /// The counters since this process opened the member.
-    pub fn tally(&self) -> &Tally {
+    pub fn tally(&self) -> &EngineCounters {
         &self.tally
     }
 
@@ -271,7 +275,7 @@ impl Engine {
 
     /// Copies the state as of its last flush. If the caller has gone when the copy is ready, the copy is removed at
     /// once.
-    pub async fn copy(&self) -> Result<Result<PassingFile, Answer>, EngineError> {
+    pub async fn copy(&self) -> Result<Result<TemporaryFile, Answer>, EngineError> {
         let (reply, copied) = oneshot::channel();
         self.enqueue(Input::Copy(reply))?;
         copied.await.map_err(|_| EngineError::Ended)
@@ -314,7 +318,7 @@ fn worker(inputs: &mpsc::Sender<Input>) -> (crossbeam_channel::Sender<Job>, Join
 struct EventLoop {
     clock: Arc<dyn Clock>,
     links: Arc<dyn Network>,
-    announce: watch::Sender<Standing>,
+    announce: watch::Sender<RaftStatus>,
     changed: watch::Sender<LogIndex>,
     jobs: crossbeam_channel::Sender<Job>,
     /// A second worker for long jobs, which must not delay flushes.
@@ -324,7 +328,7 @@ struct EventLoop {
     beat: Ticker,
     /// Set when a job could not be queued because its worker has exited.
     is_worker_gone: bool,
-    tally: Arc<Tally>,
+    tally: Arc<EngineCounters>,
 }
 
 /// Runs `act`, and converts a panic into an error. After a panic, the state that `act` touched must not be used.
@@ -345,7 +349,7 @@ enum Waiting {
     /// Waits for the outcome of a command.
     Answer(oneshot::Sender<Answer>, Proposal),
     Rows(Look),
-    Copy(oneshot::Sender<Result<PassingFile, Answer>>),
+    Copy(oneshot::Sender<Result<TemporaryFile, Answer>>),
 }
 
 impl EventLoop {
@@ -398,7 +402,8 @@ impl EventLoop {
             Input::Submit { mut request, reply } => {
                 request.stamp = self.stamp();
                 let backup = Backup::of(&request.command, member.machine().rows());
-                let asked = Proposal { family: family(request.command.action()), backup, since: self.clock.monotonic() };
+                let asked =
+                    Proposal { family: family(request.command.action()), backup, since: self.clock.monotonic() };
                 let ticket = self.wait(Waiting::Answer(reply, asked));
                 member.take(Event::Submit { ticket, request }, self)
             }
@@ -479,7 +484,7 @@ impl Outbox for EventLoop {
         self.is_worker_gone |= jobs.send(job).is_err();
     }
 
-    fn copy_ready(&mut self, ticket: Ticket, copy: PassingFile) {
+    fn copy_ready(&mut self, ticket: Ticket, copy: TemporaryFile) {
         if let Some(Waiting::Copy(reply)) = self.waiting.remove(&ticket) {
             drop(reply.send(Ok(copy)));
         }
@@ -489,7 +494,7 @@ impl Outbox for EventLoop {
         self.links.send_snapshot(job);
     }
 
-    fn standing(&mut self, standing: Standing) {
+    fn standing(&mut self, standing: RaftStatus) {
         let leader = standing.leader.map(|it| it.to_string());
         tracing::info!(role = ?standing.role, term = standing.term.0, leader, "Raft status changed");
         self.tally.record_leader(standing.leader);
@@ -513,10 +518,10 @@ pub fn member_of(subject: [u8; 16]) -> Option<MemberId> {
 }
 
 mod backups;
-mod beat;
+mod ticker;
 mod histogram;
 #[cfg(feature = "mutants")]
 mod stepped;
-mod tally;
+mod counters;
 #[cfg(test)]
 mod tests;

@@ -14,12 +14,13 @@
 //! are rate-limited by address.
 
 mod joining;
-mod tries;
+mod rate_limit;
 
 use std::sync::Arc;
 use strongroom_core::features::FeatureLevel;
 use strongroom_proto::enrolment::v1::enrol_request::Joins;
 
+use rate_limit::RateLimiter;
 use strongroom_core::id::TokenId;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::token::secret_hash;
@@ -31,16 +32,15 @@ use strongroom_proto::enrolment::v1::{
     Bearer, CertificateReply, DescribeReply, DescribeRequest, Description, EnrolRequest, KnownMember, describe_reply,
 };
 use tonic::{Request, Response, Status};
-use tries::RateLimiter;
 
 use super::certifier::{Certifier, PATIENCE};
 use super::engine::EngineError;
 use super::renewal::{failure, failure_of, forward_failure, refused, reply};
 use crate::id::MemberId;
 use crate::member::Member;
-use crate::raft::Role as Standing;
+use crate::raft::Role as RaftRole;
 use crate::state::base::text::Subject;
-use crate::state::enrolment::issuance::Ground;
+use crate::state::enrolment::issuance::IssuanceBasis;
 use crate::state::enrolment::tokens::{
     JoinRole, KeyDigest, SecretHash, SpendToken, Spent, TokenRow, TokenState, TokenTerms, Tokens, unanswerable,
     worthless,
@@ -120,7 +120,7 @@ impl EnrolmentService {
         let engine = self.certifier.forwarder().engine();
         let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Retry the request.");
         let now_ms = engine.inspect(|member| member.machine().stamp().accrued_ms).await.map_err(again)?;
-        let is_leader = engine.standing().role == Standing::Leader;
+        let is_leader = engine.standing().role == RaftRole::Leader;
         let found = if is_leader {
             match engine.read(move |rows| look_up_token(rows, token, now_ms)).await.map_err(again)? {
                 Ok(found) => found,
@@ -213,7 +213,7 @@ impl EnrolmentService {
                 Outcome::Rejected(refusal) => return Err(self.count_refusal(refusal, from)),
             }
         }
-        let ground = Ground::Token { token: verified.token, key };
+        let ground = IssuanceBasis::Token { token: verified.token, key };
         self.certifier.give(signed, ground).await.map_err(|error| failure_of(&error))
     }
 

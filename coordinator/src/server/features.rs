@@ -11,11 +11,11 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::peers::v1::GetFeaturesRequest;
 use strongroom_proto::peers::v1::neighbours_client::NeighboursClient;
 
-use super::asking::{ask, look, of_the_group};
 use super::engine::Engine;
-use super::failure::{member_row, engine_failure, rejected};
+use super::failure::{engine_failure, member_row, rejected};
 use super::liveness::HostLiveness;
 use super::peers::Links;
+use super::requests::{ask, look, system_request};
 use crate::id::MemberId;
 use crate::state::cluster::features::{EnableFeatures, enabled};
 use crate::state::host_levels::HostLevels;
@@ -49,7 +49,7 @@ pub(super) async fn ensure(engine: &Engine, links: Option<&Links>, level: Featur
             format!("the request needs feature level {level} on every coordinator member: {}", lagging.join(", "));
         return Err(rejected("member-too-old", &message));
     }
-    ask(engine, of_the_group(EnableFeatures { level }.into())).await?;
+    ask(engine, system_request(EnableFeatures { level }.into())).await?;
     tracing::info!(%level, "feature level enabled");
     Ok(())
 }

@@ -14,16 +14,16 @@
 //! refusal after a lost response is also unknown, unless it reveals the outcome of the earlier attempt
 //! (`after_lost_response`).
 
-mod deciding;
+mod authorisation;
 mod housekeeping;
-mod numbers;
+mod sequences;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use deciding::authorise;
+pub(super) use authorisation::authorise;
 pub use housekeeping::Housekeeping;
-use numbers::Numbers;
+use sequences::Numbers;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::id::ClientSession;
 use strongroom_platform::clock::pause;
@@ -286,7 +286,7 @@ mod tests {
 
     use super::*;
     use crate::state::identity::denials::{Denial, Deny};
-    use crate::state::{Answer as Effect, Thing};
+    use crate::state::{Answer as Effect, ResourceKind};
 
     fn request(session: Option<u64>) -> Request {
         Request {
@@ -307,7 +307,7 @@ mod tests {
         for refusal in [Refusal::Forbidden, Refusal::NoSession, Refusal::AlreadyAcknowledged] {
             assert_eq!(after_lost_response(&request(Some(1)), rejected(refusal)), unknown(refusal));
         }
-        let of_the_command = Refusal::Missing(Thing::Agent);
+        let of_the_command = Refusal::Missing(ResourceKind::Agent);
         assert_eq!(after_lost_response(&request(Some(1)), rejected(of_the_command)), Ok(rejected(of_the_command)));
         assert_eq!(after_lost_response(&request(None), rejected(of_the_command)), unknown(of_the_command));
         let done = Outcome::Done(Effect::DenyVersion(1));

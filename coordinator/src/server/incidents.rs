@@ -30,11 +30,11 @@ use strongroom_proto::incidents::v1::{ReportReply, ReportRequest, report_request
 use tonic::{Request, Response, Status};
 pub(super) use watch::{DetectedIncident, Watched, answer};
 
-use super::asking::{ask, fixed, look, of_the_group, sessionless};
 use super::engine::Engine;
 use super::failure::rejected;
 use super::forward::Forwarder;
 use super::peers::Links;
+use super::requests::{ask, fixed, look, sessionless, system_request};
 use super::{agents, depots, features};
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::base::text::Reason;
@@ -108,7 +108,7 @@ impl IncidentService {
 
     async fn request_check(&self, source: SourceId, depot: DepotId) -> Result<(), Failure> {
         features::ensure_implicitly(&self.engine, Some(&self.links), FeatureLevel::DAMAGE).await?;
-        ask(&self.engine, of_the_group(RequestCheck { source, depot: Some(depot) }.into())).await.map(drop)
+        ask(&self.engine, system_request(RequestCheck { source, depot: Some(depot) }.into())).await.map(drop)
     }
 }
 
@@ -138,6 +138,8 @@ impl Incidents for IncidentService {
             request.extensions().get::<PeerIdentity>().and_then(|peer| Some((peer.clone(), suspect_of(&peer.id)?)));
         let (peer, witness) =
             host.ok_or_else(|| Status::permission_denied("only agents and depots may report incidents"))?;
-        Ok(answer(self.record_report(peer, witness, request.into_inner()).await, |heard| ReportReply { failure: heard.err() }))
+        Ok(answer(self.record_report(peer, witness, request.into_inner()).await, |heard| ReportReply {
+            failure: heard.err(),
+        }))
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::id::{AgentId, DepotId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_platform::clock::MonotonicTime;
@@ -168,7 +168,7 @@ impl Observation<'_> {
         rows: &Rows,
         source: SourceId,
         row: &SourceRow,
-        policy: &Contract,
+        policy: &BackupPolicy,
     ) -> Result<Option<JournalStatus>, Unreadable> {
         if !policy.is_continuous() {
             return Ok(None);

@@ -44,11 +44,15 @@ use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 
+use super::cancellable::Timed;
 use super::capacity::Kind;
-use super::ending::Timed;
-use super::goodbye;
-use super::open::{Guarded, Lasts, OpenConnections};
-use super::strangers::{UnauthenticatedSlots, UnauthenticatedSlot};
+use super::goaway;
+use super::open::{ConnectionLifetime, Guarded, OpenConnections};
+use super::unauthenticated::{UnauthenticatedSlot, UnauthenticatedSlots};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{IssuanceListenerConfigs as DeskDoors, ListenerConfigs as Doors, UnauthenticatedConnection as Stranger};
 
 /// A TLS record with the fatal alert `user_canceled` (RFC 8446, sections 5.1, 6 and 6.1).
 const USER_CANCELED_ALERT: [u8; 7] = [21, 3, 3, 0, 2, 2, 90];
@@ -72,16 +76,16 @@ const BACKOFF_DOUBLINGS_MAX: u32 = 5;
 
 /// The TLS configuration of each listener.
 #[derive(Clone)]
-pub struct Doors {
+pub struct ListenerConfigs {
     /// For peers with a valid certificate.
     pub main: Arc<ServerConfig>,
     /// For certificate renewal and enrolment. If `None`, both are disabled.
-    pub desk: Option<DeskDoors>,
+    pub desk: Option<IssuanceListenerConfigs>,
 }
 
 /// The TLS configurations of the listeners that issue certificates.
 #[derive(Clone)]
-pub struct DeskDoors {
+pub struct IssuanceListenerConfigs {
     /// For peers that already have a certificate.
     pub renewal: Arc<ServerConfig>,
     /// For peers that have a join token.
@@ -97,7 +101,7 @@ pub struct Arrivals {
     /// Peers whose certificate is acceptable for a renewal.
     pub renewal: ReceiverStream<io::Result<Connection>>,
     /// Peers without a certificate.
-    pub enrolment: ReceiverStream<io::Result<Stranger>>,
+    pub enrolment: ReceiverStream<io::Result<UnauthenticatedConnection>>,
 }
 
 /// A connection with an authenticated peer.
@@ -107,7 +111,7 @@ pub struct Connection {
 }
 
 /// A connection with an unauthenticated peer.
-pub struct Stranger {
+pub struct UnauthenticatedConnection {
     stream: Timed<TlsStream<TcpStream>>,
     origin: Origin,
     _slot: UnauthenticatedSlot,
@@ -121,7 +125,7 @@ impl Connected for Connection {
     }
 }
 
-impl Connected for Stranger {
+impl Connected for UnauthenticatedConnection {
     type ConnectInfo = Origin;
 
     fn connect_info(&self) -> Origin {
@@ -135,7 +139,7 @@ impl AsyncRead for Connection {
     }
 }
 
-impl AsyncRead for Stranger {
+impl AsyncRead for UnauthenticatedConnection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_read(cx, buffer)
     }
@@ -172,11 +176,11 @@ macro_rules! writes_through {
 }
 
 writes_through!(Connection);
-writes_through!(Stranger);
+writes_through!(UnauthenticatedConnection);
 
 /// Runs handshakes, and routes each connection to its listener's queue.
 struct Dispatcher {
-    doors: Doors,
+    doors: ListenerConfigs,
     open: Arc<OpenConnections>,
     strangers: Arc<UnauthenticatedSlots>,
     /// Limits the connections waiting for leader contact. Each holds a handshake slot, which members also need.
@@ -184,11 +188,11 @@ struct Dispatcher {
     main: mpsc::Sender<io::Result<Connection>>,
     hosts: mpsc::Sender<io::Result<Connection>>,
     renewal: mpsc::Sender<io::Result<Connection>>,
-    enrolment: mpsc::Sender<io::Result<Stranger>>,
+    enrolment: mpsc::Sender<io::Result<UnauthenticatedConnection>>,
 }
 
 /// Accepts connections until the `main` stream is dropped.
-pub fn accept(listener: TcpListener, doors: Doors, open: Arc<OpenConnections>) -> Arrivals {
+pub fn accept(listener: TcpListener, doors: ListenerConfigs, open: Arc<OpenConnections>) -> Arrivals {
     let (main, main_arrivals) = mpsc::channel(ACCEPTED_MAX);
     let (hosts, hosts_arrivals) = mpsc::channel(ACCEPTED_MAX);
     let (renewal, renewal_arrivals) = mpsc::channel(ACCEPTED_MAX);
@@ -280,7 +284,7 @@ enum Arrival {
     Main(Connection),
     Hosts(Connection),
     Renewal(Connection),
-    Enrolment(Stranger),
+    Enrolment(UnauthenticatedConnection),
 }
 
 impl Dispatcher {
@@ -311,7 +315,7 @@ impl Dispatcher {
     async fn admit(
         &self,
         (mut stream, peer): (TlsStream<TcpStream>, PeerIdentity),
-        lasts: Lasts,
+        lasts: ConnectionLifetime,
     ) -> io::Result<Connection> {
         if peer.id.role != Role::Coordinator
             && let Ok(_waiting) = self.waiting.try_acquire()
@@ -322,7 +326,7 @@ impl Dispatcher {
             Ok(slot) => Ok(Connection { stream: slot.guard(stream), peer }),
             Err(turned_away) => {
                 tracing::warn!(peer = %peer.id, %turned_away, "a connection was refused");
-                goodbye::refuse(&mut stream, &turned_away.to_string()).await.ok();
+                goaway::refuse(&mut stream, &turned_away.to_string()).await.ok();
                 Err(io::Error::other(turned_away))
             }
         }
@@ -340,21 +344,21 @@ impl Dispatcher {
                     return turned_away(start.io);
                 }
                 let authenticated = authenticated(start.into_stream(Arc::clone(&desk.renewal)).await?)?;
-                self.admit(authenticated, Lasts::InGrace).await.map(Arrival::Renewal)
+                self.admit(authenticated, ConnectionLifetime::InGrace).await.map(Arrival::Renewal)
             }
             Some(desk) if names(ENROLMENT_ALPN) => {
                 let slot = self.strangers.take(origin);
                 let Some(slot) = slot else { return turned_away(start.io) };
                 let stream = start.into_stream(Arc::clone(&desk.enrolment)).await?;
                 let stream = Timed::new(stream, UNAUTHENTICATED_TIME_MAX);
-                Ok(Arrival::Enrolment(Stranger { stream, origin, _slot: slot }))
+                Ok(Arrival::Enrolment(UnauthenticatedConnection { stream, origin, _slot: slot }))
             }
             _ if names(ALPN) => {
                 if !names(RESERVED_ALPN) && !self.open.has_room(Kind::Hosts) {
                     return turned_away(start.io);
                 }
                 let authenticated = authenticated(start.into_stream(Arc::clone(&self.doors.main)).await?)?;
-                let connection = self.admit(authenticated, Lasts::WhileCertified).await?;
+                let connection = self.admit(authenticated, ConnectionLifetime::WhileCertified).await?;
                 Ok(match connection.peer.id.role {
                     Role::Coordinator | Role::Operator => Arrival::Main(connection),
                     Role::Agent | Role::Depot | Role::Issuer => Arrival::Hosts(connection),

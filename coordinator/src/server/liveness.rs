@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::agents::AgentLinks;
 use super::journals::JournalView;
-use crate::raft::{Role, Standing};
+use crate::raft::{RaftStatus, Role};
 use crate::state::host_levels::HostLevels;
 use crate::state::placement::DepotConditions;
 
@@ -59,8 +59,8 @@ impl Term {
 
 impl HostLiveness {
     /// Starts a task that watches a member's Raft status and its agents, until the member stops.
-    pub fn start(clock: Arc<dyn Clock>, mut status: watch::Receiver<Standing>, agents: Arc<AgentLinks>) -> Arc<Self> {
-        let term_of = |status: &Standing| (status.term, status.role);
+    pub fn start(clock: Arc<dyn Clock>, mut status: watch::Receiver<RaftStatus>, agents: Arc<AgentLinks>) -> Arc<Self> {
+        let term_of = |status: &RaftStatus| (status.term, status.role);
         let mut known = term_of(&status.borrow());
         let liveness = Arc::new(Self {
             term: Mutex::new(Term::new(clock.monotonic(), known.1)),

@@ -36,10 +36,10 @@ use strongroom_proto::peers::v1::Envelope;
 use super::checkpoints::CheckpointSigner;
 use crate::id::{MemberId, Position};
 use crate::member::{
-    Answer as Answered, Event, Founding, Job, Member, MemberConfig, MemberError, OpenError, Outbox, PassingFile,
-    SnapshotJob, Ticket,
+    Answer as Answered, Event, Job, Member, MemberConfig, MemberError, MemberOrigin, OpenError, Outbox, SnapshotJob,
+    TemporaryFile, Ticket,
 };
-use crate::raft::{Role, Standing};
+use crate::raft::{RaftStatus, Role};
 use crate::state::cluster::session::{OUTCOMES_MAX, OpenSession, newest_outcome};
 use crate::state::{Actor, Answer, Command, Decision, Outcome, Refusal, Request, Rows, Sequence, Stamp, Unreadable};
 
@@ -109,7 +109,7 @@ impl LocalMember {
 
     /// Creates the first member of a new cluster, in a directory that has no member.
     pub fn create(disk: &Arc<dyn Disk>, entropy: &dyn Entropy) -> Result<(), LocalError> {
-        Member::create(disk, Founding::Group, &MemberConfig::ALONE, entropy)?;
+        Member::create(disk, MemberOrigin::Group, &MemberConfig::ALONE, entropy)?;
         Ok(())
     }
 
@@ -148,7 +148,8 @@ impl LocalMember {
     ) -> Result<Self, LocalError> {
         let member = Member::open(disk, MemberConfig::ALONE, entropy)?;
         let session = session_of(member.identity().member);
-        let mut local = Self { member, outbox: LocalOutbox::default(), clock, actor, session, next: Sequence(0), signer: None };
+        let mut local =
+            Self { member, outbox: LocalOutbox::default(), clock, actor, session, next: Sequence(0), signer: None };
         local.turn()?;
         let standing = local.member.standing();
         if standing.role != Role::Leader || local.member.machine().position().index < standing.last {
@@ -322,11 +323,11 @@ impl Outbox for LocalOutbox {
         self.jobs.push(job);
     }
 
-    fn copy_ready(&mut self, _ticket: Ticket, _copy: PassingFile) {}
+    fn copy_ready(&mut self, _ticket: Ticket, _copy: TemporaryFile) {}
 
     fn send_snapshot(&mut self, _job: SnapshotJob) {}
 
-    fn standing(&mut self, standing: Standing) {
+    fn standing(&mut self, standing: RaftStatus) {
         tracing::debug!(?standing, "this member's standing");
     }
 

@@ -21,9 +21,9 @@ use strongroom_proto::peers::v1::{LocateReply, LocateRequest, ReadClockReply, Re
 use tokio::task::JoinHandle;
 use tonic::{Request, Response, Status};
 
-use super::asking::peer_of;
 use super::engine::Engine;
 use super::peers::Links;
+use super::requests::peer_of;
 use crate::id::MemberId;
 use crate::state::query;
 

@@ -20,9 +20,13 @@ use strongroom_platform::tls::{DenyWatch, PeerIdentity, Role, Serial, SpiffeId};
 use tokio::sync::{oneshot, watch};
 
 use super::absence::MemberCertificates;
+use super::cancellable::{CancellableStream, Reason};
 use super::capacity::{Capacity, Kind, SlotCounts};
-use super::ending::{Ending, Reason};
 use super::forward::UNDER_WAY_MAX;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ConnectionLifetime as Lasts;
 
 /// Interval between checks of all connections. With the one-second refresh of the deny-list, a revocation reaches open
 /// connections a few seconds after it is committed; the guarantee is 60 s.
@@ -58,22 +62,22 @@ const MEMBER: ConnectionLimits = ConnectionLimits::per_certificate(2 * UNDER_WAY
 
 /// The slot pool of an incoming connection. Members and operators use their own pools for renewals too, so no number of
 /// agents can block them.
-const fn kind(role: Role, lasts: Lasts) -> Kind {
+const fn kind(role: Role, lasts: ConnectionLifetime) -> Kind {
     match (role, lasts) {
         (Role::Coordinator, _) => Kind::Members,
         (Role::Operator, _) => Kind::Operators,
-        (Role::Agent | Role::Depot | Role::Issuer, Lasts::InGrace) => Kind::Renewing,
-        (Role::Agent | Role::Depot | Role::Issuer, Lasts::WhileCertified) => Kind::Hosts,
+        (Role::Agent | Role::Depot | Role::Issuer, ConnectionLifetime::InGrace) => Kind::Renewing,
+        (Role::Agent | Role::Depot | Role::Issuer, ConnectionLifetime::WhileCertified) => Kind::Hosts,
     }
 }
 
 /// The per-peer limits for an incoming connection.
-const fn most(role: Role, lasts: Lasts) -> ConnectionLimits {
+const fn most(role: Role, lasts: ConnectionLifetime) -> ConnectionLimits {
     match (lasts, role) {
-        (Lasts::InGrace, _) => RENEWING,
-        (Lasts::WhileCertified, Role::Coordinator) => MEMBER,
-        (Lasts::WhileCertified, Role::Operator) => OPERATOR,
-        (Lasts::WhileCertified, Role::Agent | Role::Depot | Role::Issuer) => HOST,
+        (ConnectionLifetime::InGrace, _) => RENEWING,
+        (ConnectionLifetime::WhileCertified, Role::Coordinator) => MEMBER,
+        (ConnectionLifetime::WhileCertified, Role::Operator) => OPERATOR,
+        (ConnectionLifetime::WhileCertified, Role::Agent | Role::Depot | Role::Issuer) => HOST,
     }
 }
 
@@ -134,13 +138,18 @@ pub struct OpenConnections {
 struct Open {
     next: u64,
     connections: BTreeMap<u64, Entry>,
-    incoming: BTreeMap<(Lasts, SpiffeId), BTreeMap<Serial, usize>>,
+    incoming: BTreeMap<(ConnectionLifetime, SpiffeId), BTreeMap<Serial, usize>>,
     taken: SlotCounts,
 }
 
 impl Open {
     /// Counts an incoming connection, if it is within all limits.
-    fn count_in(&mut self, peer: &PeerIdentity, lasts: Lasts, capacity: &Capacity) -> Result<Counted, AdmissionError> {
+    fn count_in(
+        &mut self,
+        peer: &PeerIdentity,
+        lasts: ConnectionLifetime,
+        capacity: &Capacity,
+    ) -> Result<Counted, AdmissionError> {
         let kind = kind(peer.id.role, lasts);
         let (most, slots, taken) = (most(peer.id.role, lasts), capacity.slots(kind), self.taken.number(kind));
         if taken >= slots {
@@ -181,7 +190,7 @@ impl Open {
 
 /// The keys under which an incoming connection is counted.
 struct Counted {
-    lasts: Lasts,
+    lasts: ConnectionLifetime,
     name: SpiffeId,
     serial: Serial,
 }
@@ -189,14 +198,14 @@ struct Counted {
 /// The record of an open connection. Dropping it closes the connection.
 struct Entry {
     peer: PeerIdentity,
-    lasts: Lasts,
+    lasts: ConnectionLifetime,
     since: MonotonicTime,
     _close: oneshot::Sender<()>,
 }
 
 /// How long a connection may stay open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lasts {
+pub enum ConnectionLifetime {
     /// Until the peer's certificate expires, plus the grace period for a member.
     WhileCertified,
     /// Briefly, even after expiry, so that the peer can renew its certificate.
@@ -295,16 +304,20 @@ impl OpenConnections {
     }
 
     /// Registers an outgoing connection, so that sweeps can close it.
-    pub fn watch<S>(self: &Arc<Self>, stream: S, peer: PeerIdentity, lasts: Lasts) -> Guarded<S> {
+    pub fn watch<S>(self: &Arc<Self>, stream: S, peer: PeerIdentity, lasts: ConnectionLifetime) -> Guarded<S> {
         self.place(self.lock(), peer, lasts, None).guard(stream)
     }
 
     /// Takes a slot for an incoming connection, if its peer is allowed and within its limits.
-    pub(super) fn admit(self: &Arc<Self>, peer: PeerIdentity, lasts: Lasts) -> Result<Admitted, AdmissionError> {
+    pub(super) fn admit(
+        self: &Arc<Self>,
+        peer: PeerIdentity,
+        lasts: ConnectionLifetime,
+    ) -> Result<Admitted, AdmissionError> {
         if self.is_cut_off() && peer.id.role != Role::Coordinator {
             return Err(AdmissionError::CutOff);
         }
-        if lasts == Lasts::WhileCertified && peer.id.role == Role::Coordinator {
+        if lasts == ConnectionLifetime::WhileCertified && peer.id.role == Role::Coordinator {
             self.require_current(&peer)?;
         }
         let mut open = self.lock();
@@ -316,7 +329,7 @@ impl OpenConnections {
         self: &Arc<Self>,
         mut open: MutexGuard<'_, Open>,
         peer: PeerIdentity,
-        lasts: Lasts,
+        lasts: ConnectionLifetime,
         counted: Option<Counted>,
     ) -> Admitted {
         let (close, closed) = oneshot::channel();
@@ -337,10 +350,10 @@ impl OpenConnections {
                 return false;
             }
             let is_over = match entry.lasts {
-                Lasts::WhileCertified => {
+                ConnectionLifetime::WhileCertified => {
                     entry.peer.is_over_with(self.grace, now) || self.require_current(&entry.peer).is_err()
                 }
-                Lasts::InGrace => monotonic.since(entry.since) >= RENEWAL_TIME_MAX,
+                ConnectionLifetime::InGrace => monotonic.since(entry.since) >= RENEWAL_TIME_MAX,
             };
             !is_over && !entry.peer.is_denied(&list)
         };
@@ -370,12 +383,12 @@ impl Admitted {
     /// Attaches a stream to the slot.
     pub(super) fn guard<S>(self, stream: S) -> Guarded<S> {
         let Self { closed, place } = self;
-        Ending::until(closed, stream, place)
+        CancellableStream::until(closed, stream, place)
     }
 }
 
 /// A connection that can be closed from outside.
-pub type Guarded<S> = Ending<S, Place>;
+pub type Guarded<S> = CancellableStream<S, Place>;
 
 /// A connection's slot in the registry, released when the connection is dropped.
 pub struct Place {
@@ -421,34 +434,35 @@ mod tests {
     }
 
     /// Admits connections until one is refused, up to 2,000.
-    fn fill(open: &Arc<OpenConnections>, peer: &PeerIdentity, lasts: Lasts) -> Vec<Admitted> {
+    fn fill(open: &Arc<OpenConnections>, peer: &PeerIdentity, lasts: ConnectionLifetime) -> Vec<Admitted> {
         (0..2_000).map_while(|_| open.admit(peer.clone(), lasts).ok()).collect()
     }
 
     #[test]
     fn connections_are_limited_per_certificate_and_per_identity() {
         let open = open();
-        let first = fill(&open, &peer(Role::Agent, 1, 1), Lasts::WhileCertified);
+        let first = fill(&open, &peer(Role::Agent, 1, 1), ConnectionLifetime::WhileCertified);
         assert_eq!(first.len(), HOST.per_certificate);
-        let refused = open.admit(peer(Role::Agent, 1, 1), Lasts::WhileCertified).err();
+        let refused = open.admit(peer(Role::Agent, 1, 1), ConnectionLifetime::WhileCertified).err();
         assert_eq!(refused, Some(AdmissionError::Certificate { most: HOST.per_certificate }));
-        let second = fill(&open, &peer(Role::Agent, 1, 2), Lasts::WhileCertified);
+        let second = fill(&open, &peer(Role::Agent, 1, 2), ConnectionLifetime::WhileCertified);
         assert_eq!(second.len(), HOST.per_certificate, "the next certificate finds no room beside the one before it");
-        let refused = open.admit(peer(Role::Agent, 1, 3), Lasts::WhileCertified).err();
+        let refused = open.admit(peer(Role::Agent, 1, 3), ConnectionLifetime::WhileCertified).err();
         assert_eq!(refused, Some(AdmissionError::Name { most: HOST.per_identity }));
         // Other peers can still connect, and this peer can still renew.
-        assert!(open.admit(peer(Role::Agent, 2, 1), Lasts::WhileCertified).is_ok());
-        assert!(open.admit(peer(Role::Depot, 1, 1), Lasts::WhileCertified).is_ok());
-        assert!(open.admit(peer(Role::Agent, 1, 1), Lasts::InGrace).is_ok());
+        assert!(open.admit(peer(Role::Agent, 2, 1), ConnectionLifetime::WhileCertified).is_ok());
+        assert!(open.admit(peer(Role::Depot, 1, 1), ConnectionLifetime::WhileCertified).is_ok());
+        assert!(open.admit(peer(Role::Agent, 1, 1), ConnectionLifetime::InGrace).is_ok());
     }
 
     #[test]
     fn a_member_has_enough_slots_for_all_forwarded_commands() {
         let open = open();
-        assert!(fill(&open, &peer(Role::Coordinator, 1, 1), Lasts::WhileCertified).len() > UNDER_WAY_MAX);
+        assert!(fill(&open, &peer(Role::Coordinator, 1, 1), ConnectionLifetime::WhileCertified).len() > UNDER_WAY_MAX);
         // Outgoing connections are not limited.
-        let own: Vec<_> =
-            (0..2_000).map(|_| open.watch((), peer(Role::Coordinator, 1, 1), Lasts::WhileCertified)).collect();
+        let own: Vec<_> = (0..2_000)
+            .map(|_| open.watch((), peer(Role::Coordinator, 1, 1), ConnectionLifetime::WhileCertified))
+            .collect();
         drop(own);
     }
 
@@ -459,21 +473,21 @@ mod tests {
         let slots = open.capacity().hosts();
         let mut held = Vec::new();
         for name in 0..=u8::MAX {
-            held.extend(fill(&open, &peer(Role::Agent, name, 1), Lasts::WhileCertified));
+            held.extend(fill(&open, &peer(Role::Agent, name, 1), ConnectionLifetime::WhileCertified));
         }
         assert_eq!(held.len(), slots);
         assert!(!open.has_room(Kind::Hosts));
-        let refused = open.admit(peer(Role::Depot, 1, 1), Lasts::WhileCertified).err();
+        let refused = open.admit(peer(Role::Depot, 1, 1), ConnectionLifetime::WhileCertified).err();
         assert_eq!(refused, Some(AdmissionError::Full { most: slots }));
         // An identity that has used its share is refused, and a new identity is accepted.
         drop(held.pop());
-        let refused = open.admit(peer(Role::Agent, 0, 2), Lasts::WhileCertified).err();
+        let refused = open.admit(peer(Role::Agent, 0, 2), ConnectionLifetime::WhileCertified).err();
         assert_eq!(refused, Some(AdmissionError::Share { most: Kind::Hosts.per_identity_share() }));
-        assert!(open.admit(peer(Role::Depot, 9, 1), Lasts::WhileCertified).is_ok());
+        assert!(open.admit(peer(Role::Depot, 9, 1), ConnectionLifetime::WhileCertified).is_ok());
         for (role, lasts) in [
-            (Role::Coordinator, Lasts::WhileCertified),
-            (Role::Operator, Lasts::WhileCertified),
-            (Role::Agent, Lasts::InGrace),
+            (Role::Coordinator, ConnectionLifetime::WhileCertified),
+            (Role::Operator, ConnectionLifetime::WhileCertified),
+            (Role::Agent, ConnectionLifetime::InGrace),
         ] {
             assert!(open.admit(peer(role, 3, 1), lasts).is_ok(), "{role} finds no place");
         }
@@ -486,17 +500,17 @@ mod tests {
         let open = open();
         let all = [Role::Coordinator, Role::Operator, Role::Agent, Role::Depot];
         let held: Vec<_> =
-            all.iter().map(|role| open.admit(peer(*role, 1, 1), Lasts::WhileCertified).unwrap()).collect();
+            all.iter().map(|role| open.admit(peer(*role, 1, 1), ConnectionLifetime::WhileCertified).unwrap()).collect();
         open.cut_off(true);
         assert_eq!(open.sweep(), 3);
         for role in all {
-            for lasts in [Lasts::WhileCertified, Lasts::InGrace] {
+            for lasts in [ConnectionLifetime::WhileCertified, ConnectionLifetime::InGrace] {
                 let refused = open.admit(peer(role, 2, 1), lasts).err();
                 assert_eq!(refused, (role != Role::Coordinator).then_some(AdmissionError::CutOff));
             }
         }
         open.cut_off(false);
-        assert!(open.admit(peer(Role::Agent, 2, 1), Lasts::WhileCertified).is_ok());
+        assert!(open.admit(peer(Role::Agent, 2, 1), ConnectionLifetime::WhileCertified).is_ok());
         drop(held);
     }
 
@@ -505,30 +519,31 @@ mod tests {
         let clock = Arc::new(SimClock::starting_at(WallTime(1)));
         let open = OpenConnections::new(Arc::clone(&clock) as Arc<dyn Clock>, Arc::new(DenyWatch::default()));
         let open = Arc::new(open.within(Capacity::of(256, u64::MAX)));
-        let renewing: Vec<_> =
-            (0..=u8::MAX).flat_map(|name| fill(&open, &peer(Role::Agent, name, 1), Lasts::InGrace)).collect();
+        let renewing: Vec<_> = (0..=u8::MAX)
+            .flat_map(|name| fill(&open, &peer(Role::Agent, name, 1), ConnectionLifetime::InGrace))
+            .collect();
         assert_eq!(renewing.len(), open.capacity().slots(Kind::Renewing));
         for role in [Role::Coordinator, Role::Operator] {
-            assert!(open.admit(peer(role, 1, 1), Lasts::InGrace).is_ok(), "{role} finds no place");
+            assert!(open.admit(peer(role, 1, 1), ConnectionLifetime::InGrace).is_ok(), "{role} finds no place");
         }
         clock.advance(RENEWAL_TIME_MAX / 2);
         assert_eq!(open.sweep(), 0);
         clock.advance(RENEWAL_TIME_MAX / 2);
         assert_eq!(open.sweep(), renewing.len());
         drop(renewing);
-        assert!(open.admit(peer(Role::Agent, 9, 1), Lasts::InGrace).is_ok());
+        assert!(open.admit(peer(Role::Agent, 9, 1), ConnectionLifetime::InGrace).is_ok());
     }
 
     #[test]
     fn a_closed_connection_counts_until_it_is_dropped() {
         let open = open();
         let agent = peer(Role::Agent, 1, 1);
-        let mut held = fill(&open, &agent, Lasts::WhileCertified);
+        let mut held = fill(&open, &agent, ConnectionLifetime::WhileCertified);
         open.denied().close();
         assert_eq!(open.sweep(), HOST.per_certificate);
-        assert!(open.admit(agent.clone(), Lasts::WhileCertified).is_err(), "it holds its descriptor yet");
+        assert!(open.admit(agent.clone(), ConnectionLifetime::WhileCertified).is_err(), "it holds its descriptor yet");
         drop(held.pop());
-        assert!(open.admit(agent, Lasts::WhileCertified).is_ok());
+        assert!(open.admit(agent, ConnectionLifetime::WhileCertified).is_ok());
         drop(held);
         assert!(open.lock().incoming.is_empty(), "places were not given back");
     }

@@ -39,7 +39,7 @@ use super::forward::{Housekeeping, authorise};
 use super::open::OpenConnections;
 use crate::id::MemberId;
 use crate::member::{Answer, Event, FolderLock, FolderShares, Incoming, Member, SnapshotJob, StageError, Staged};
-use crate::raft::Role as Standing;
+use crate::raft::Role as RaftRole;
 use crate::state::base::text::Subject;
 use crate::state::registry::members::is_shut_out;
 use crate::state::{Actor, Command, Decision, Outcome, Refusal, Request as StateRequest};
@@ -383,7 +383,9 @@ impl Peers for PeerService {
         let action = asked.command.action();
         let Some(command) = Housekeeping::of(asked.command) else {
             tracing::warn!(%from, action, "a member sent an invalid request");
-            return Ok(Response::new(ProposeReply { result: Some(outcome_reply(&Outcome::Rejected(Refusal::Forbidden))) }));
+            return Ok(Response::new(ProposeReply {
+                result: Some(outcome_reply(&Outcome::Rejected(Refusal::Forbidden))),
+            }));
         };
         // Ignore the request's own actor and decision: the actor comes from the connection, and is authorised here.
         let StateRequest { session, acknowledged_below, stamp, .. } = asked;
@@ -398,7 +400,7 @@ impl Peers for PeerService {
         let standing = self.engine.inspect(Member::standing).await;
         let standing = standing.map_err(|error| Status::unavailable(error.to_string()))?;
         let result = match standing.role {
-            Standing::Leader => Agreed::Index(standing.committed.0),
+            RaftRole::Leader => Agreed::Index(standing.committed.0),
             _ => Agreed::NotLeader(standing.leader.map_or(0, MemberId::number)),
         };
         Ok(Response::new(GetAgreedReply { result: Some(result) }))
@@ -425,7 +427,7 @@ impl PeerService {
         request: impl FnOnce(Command) -> StateRequest + Send + 'static,
     ) -> Proposed {
         let prepared = self.engine.submit_prepared(move |member| {
-            let is_leader = member.standing().role == Standing::Leader;
+            let is_leader = member.standing().role == RaftRole::Leader;
             if is_leader && !command.may_come_from(from, member.machine().configuration()) {
                 tracing::warn!(%from, ?command, "a member sent a request that its role does not allow");
                 return Err(Answer::Refused(Refusal::Forbidden));

@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 
 use super::certifier::{Certifier, CertifyError, serial_of};
 use super::forward::ForwardError;
-use crate::raft::Role as Standing;
+use crate::raft::Role as RaftRole;
 use crate::state::base::text::Subject;
 use crate::state::enrolment::issuance;
 use crate::state::registry::subjects::registered_name;
@@ -105,7 +105,7 @@ impl RenewalService {
         match prechecked.await {
             Ok(Ok(None)) => Ok(()),
             // A lagging member may not know the identity yet.
-            Ok(Ok(Some(Refusal::Missing(_)))) if engine.standing().role != Standing::Leader => Err(failure(
+            Ok(Ok(Some(Refusal::Missing(_)))) if engine.standing().role != RaftRole::Leader => Err(failure(
                 Class::Retry,
                 "missing",
                 "this member does not know the identity yet",

@@ -7,9 +7,9 @@ use strongroom_proto::common::v1::{Failure, SourceReport};
 use strongroom_proto::operators::v1::ResidencySummary;
 use strongroom_residency::messages::HostReport;
 
-use super::asking::{fixed, look};
 use super::engine::Engine;
 use super::failure::rejected;
+use super::requests::{fixed, look};
 use crate::state::base::text::Name;
 use crate::state::registry::agents::AgentState;
 use crate::state::registry::sources::SourceRow;

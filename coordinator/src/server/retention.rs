@@ -7,19 +7,17 @@ use strongroom_core::id::SourceId;
 use strongroom_platform::clock::{Clock, pause};
 use strongroom_proto::common::v1::Failure;
 use strongroom_retention::HOUR_MS;
-use strongroom_retention::change::Change;
 use strongroom_retention::guard::Now;
-use strongroom_retention::rules::Entry;
-use strongroom_retention::tags::KnownTags;
 
-use super::asking::{ask, look, of_the_group};
 use super::engine::Engine;
 use super::failure::{engine_failure, unreadable};
+use super::requests::{ask, look, system_request};
 use crate::raft::Role;
 use crate::state::catalog::retention::ChangeRetention;
 use crate::state::cluster::time::PassTime;
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::retention;
+use crate::state::retention::pass::RetentionPass;
 
 /// Interval between checks whether a pass is due.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -59,7 +57,7 @@ pub async fn apply_all(engine: &Engine) -> Result<(), Failure> {
         let page = look(engine, move |rows| retention::tracked(rows, after.as_ref(), PAGE_ROWS_MAX).map(Ok)).await?;
         let Some(last) = page.last().copied() else { return Ok(()) };
         if after.replace(last).is_none() {
-            ask(engine, of_the_group(PassTime.into())).await?;
+            ask(engine, system_request(PassTime.into())).await?;
         }
         for source in page {
             if let Err(failure) = apply(engine, source).await {
@@ -72,28 +70,12 @@ pub async fn apply_all(engine: &Engine) -> Result<(), Failure> {
 async fn apply(engine: &Engine, source: SourceId) -> Result<(), Failure> {
     let now = now(engine, None).await?;
     let state = look(engine, move |rows| retention::state(rows, source, now).map(Ok)).await?;
-    let Some(state) = state.filter(|state| state.pause.is_none()) else { return Ok(()) };
-    let mut history: Vec<Entry> = Vec::new();
-    loop {
-        let after = history.last().map_or(0, |entry| entry.sequence);
-        let page = look(engine, move |rows| retention::history(rows, source, after).map(Ok)).await?;
-        let is_last = page.len() < PAGE_ROWS_MAX;
-        history.extend(page);
-        if is_last {
-            break;
-        }
+    let Some(mut pass) = state.map(RetentionPass::new) else { return Ok(()) };
+    while pass.has_more() {
+        pass = look(engine, move |rows| pass.read_page(rows).map(Ok)).await?;
     }
-    let mut tags = KnownTags::new();
-    for page in history.chunks(PAGE_ROWS_MAX) {
-        if state.needs_tags() {
-            let page = page.to_vec();
-            tags.extend(look(engine, move |rows| retention::known_tags(rows, source, &page).map(Ok)).await?);
-        }
-    }
-    let changes = state.scheduled_with_tags(&history, &tags, jiff::tz::db());
-    let needs_pruning = look(engine, move |rows| retention::needs_pruning(rows, source).map(Ok)).await?;
-    for change in changes.into_iter().chain(needs_pruning.then_some(Change::Collect)) {
-        ask(engine, of_the_group(ChangeRetention { source, change, is_stopped_room: false }.into())).await?;
+    for change in pass.changes(jiff::tz::db(), false) {
+        ask(engine, system_request(ChangeRetention { source, change, is_stopped_room: false }.into())).await?;
     }
     Ok(())
 }

@@ -4,6 +4,8 @@
 //! addresses come initially from the settings, and are refreshed from the state once a second. If the leader is not in
 //! the state yet, the other members are asked for its address.
 
+mod compat;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -31,20 +33,20 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 
 use super::agents::{AgentLinks, AgentService};
-use super::api::{Backups, Foresight, OperatorService};
+use super::api::{Backups, OperatorService, SchedulerView};
 use super::capacity::Capacity;
 use super::certifier::Certifier;
 use super::clocks::ClockService;
 use super::contact::{CUT_OFF_AFTER, Contact, Leader};
-use super::denials::{Denials, load_initial, keep_refreshing};
+use super::denials::{Denials, keep_refreshing, load_initial};
 use super::depots::DepotService;
 use super::engine::{Engine, EngineError};
 use super::enrolment::EnrolmentService;
 use super::forward::Forwarder;
 use super::incidents::{IncidentService, Watched};
-use super::listen::{Arrivals, DeskDoors, Doors, accept};
+use super::listen::{Arrivals, IssuanceListenerConfigs, ListenerConfigs, accept};
 use super::liveness::HostLiveness;
-use super::neighbours::{NeighbourService, LeaderLocator};
+use super::neighbours::{LeaderLocator, NeighbourService};
 use super::open::OpenConnections;
 use super::peers::{Links, MESSAGE_BYTES_MAX, PeerService};
 use super::problems::MemberProblems;
@@ -56,6 +58,12 @@ use crate::member::{FolderShares, Member, MemberError};
 use crate::raft::Role;
 use crate::scheduler::{Forecast, Outlook};
 use crate::state::{Actor, query};
+#[doc(hidden)]
+pub use compat::{run, run_with};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{IssuanceSettings as Desk, NetworkSettings as Extras};
 
 /// The HTTP/2 keepalive interval and timeout.
 const KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(5));
@@ -100,11 +108,11 @@ pub struct Settings {
 
 /// Optional settings, for a member that serves more than its own process.
 #[derive(Default)]
-pub struct Extras {
+pub struct NetworkSettings {
     /// The deny-list that this process's handshakes consult. The member keeps it up to date.
     pub denied: Arc<DenyWatch>,
     /// The settings for issuing certificates.
-    pub desk: Option<Desk>,
+    pub desk: Option<IssuanceSettings>,
     /// Address overrides: each key is reached by connecting to its value.
     pub routes: BTreeMap<String, String>,
     /// The system clocks, if the member uses a time corrected by other members.
@@ -114,9 +122,9 @@ pub struct Extras {
 }
 
 /// The settings with which a member issues certificates.
-pub struct Desk {
+pub struct IssuanceSettings {
     /// The TLS configurations for enrolment and renewal.
-    pub doors: DeskDoors,
+    pub doors: IssuanceListenerConfigs,
     /// The issuer whose key the member holds.
     pub issuer: Issuer,
     /// The identity under which the member submits commands.
@@ -147,21 +155,11 @@ pub struct Running {
     stop: watch::Sender<bool>,
 }
 
-/// Runs an open member with the default [`Extras`].
-pub fn run(member: Member, settings: Settings) -> Result<Running, RunError> {
-    run_with(member, settings, Extras::default())
-}
-
-/// Runs an open member.
-pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Running, RunError> {
-    run_with_services(member, settings, extras, |_, _| Routes::default())
-}
-
-/// Like [`run_with`], with further services for peers that have a valid certificate.
+/// Runs an open member, with further services for peers that have a valid certificate.
 pub(crate) fn run_with_services(
     member: Member,
     settings: Settings,
-    extras: Extras,
+    extras: NetworkSettings,
     services: impl FnOnce(&Engine, Option<&Arc<Certifier>>) -> Routes,
 ) -> Result<Running, RunError> {
     let Settings { tick, disk, clock, server, client, listener, known } = settings;
@@ -198,10 +196,10 @@ pub(crate) fn run_with_services(
     let agents =
         agents.with_liveness(Arc::clone(&liveness)).with_sets(scheduler.forecast()).with_members(Arc::clone(&links));
     let now = move || clock.monotonic();
-    let foresight = Foresight::new(scheduler.outlook(), scheduler.forecast(), Arc::clone(&agent_links), now);
+    let foresight = SchedulerView::new(scheduler.outlook(), scheduler.forecast(), Arc::clone(&agent_links), now);
     let (outlook, forecast) = (scheduler.outlook(), scheduler.forecast());
     tokio::spawn(scheduler.keep(tick));
-    let doors = Doors { main: server, desk: doors };
+    let doors = ListenerConfigs { main: server, desk: doors };
     tokio::spawn(serve(Serving {
         services: services(&engine, certifier.as_ref()),
         engine: engine.clone(),
@@ -224,8 +222,8 @@ pub(crate) fn run_with_services(
     Ok(Running { engine, links, certifier, outlook, forecast, liveness, open, thread, address, stop })
 }
 
-fn certifier(desk: Desk, engine: &Engine, links: &Arc<Links>, clock: &Arc<dyn Clock>) -> Arc<Certifier> {
-    let Desk { issuer, actor, entropy, .. } = desk;
+fn certifier(desk: IssuanceSettings, engine: &Engine, links: &Arc<Links>, clock: &Arc<dyn Clock>) -> Arc<Certifier> {
+    let IssuanceSettings { issuer, actor, entropy, .. } = desk;
     let forwarder = Forwarder::new(engine.clone(), Arc::clone(links), actor, Arc::clone(&entropy));
     Arc::new(Certifier::new(issuer, Arc::new(forwarder), Arc::clone(clock), entropy))
 }
@@ -240,11 +238,11 @@ struct Serving {
     disk: Arc<dyn Disk>,
     folder: FolderShares,
     listener: TcpListener,
-    doors: Doors,
+    doors: ListenerConfigs,
     desk: Option<Arc<Certifier>>,
     agents: AgentService,
     agent_links: Arc<AgentLinks>,
-    foresight: Foresight,
+    foresight: SchedulerView,
     liveness: Arc<HostLiveness>,
     open: Arc<OpenConnections>,
     denials: Denials,

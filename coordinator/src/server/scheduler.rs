@@ -10,17 +10,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::tz::TimeZoneDatabase;
-use strongroom_core::contract::Terms;
+use strongroom_core::contract::ValidatedPolicy;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::{Caps, Now};
-use strongroom_core::time::AccruedMs;
+use strongroom_core::time::ClusterTimeMs;
 use strongroom_platform::clock::{Clock, MonotonicTime};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::agents::AgentLinks;
-use super::asking::of_the_group;
 use super::engine::{Engine, EngineError};
+use super::requests::system_request;
 use crate::id::Term;
 use crate::member::Answer;
 use crate::raft::Role;
@@ -28,7 +28,7 @@ use crate::scheduler::{Forecast, GroupTime, Outlook, PAGE_SOURCES, Scheduler};
 use crate::state::cluster::time::PassTime;
 use crate::state::placement::damage::needing_full_backups;
 use crate::state::planning::{TermsCache, WithoutTerms, source_views, sources_named};
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::schedule::runs::HOST_GROUP_CAP_DEFAULT;
 use crate::state::{Command, Outcome, Rows, Unreadable, query};
 
@@ -188,13 +188,13 @@ impl SchedulerLoop {
         leader_term.scheduler.set_damaged(damaged.map_err(|_| Skipped::NotNow)?);
         let monotonic = self.clock.monotonic();
         leader_term.scheduler.set_journal_requests(self.links.journals(|it| it.requests(monotonic)));
-        let accrued = leader_term.time.read(AccruedMs(stamp.accrued_ms), monotonic);
+        let accrued = leader_term.time.read(ClusterTimeMs(stamp.accrued_ms), monotonic);
         let now = Now { accrued, wall: self.clock.wall() };
         let decided = leader_term.scheduler.decide(now, &attendance, &self.caps);
         self.links.send_orders(&decided.orders);
         self.forecast.send_replace(Arc::new(leader_term.scheduler.forecast(now)));
         if decided.commands.is_empty() && leader_term.time.is_quiet(monotonic) {
-            self.engine.submit(of_the_group(PassTime.into())).await?;
+            self.engine.submit(system_request(PassTime.into())).await?;
         }
         self.propose(&mut leader_term.scheduler, decided.commands).await;
         self.outlook.send_replace(Arc::new(decided.outlook));
@@ -206,7 +206,7 @@ impl SchedulerLoop {
         self.read(|_| Ok(())).await?;
         let (cluster, stamp) =
             self.engine.inspect(|member| (member.identity().cluster, member.machine().stamp())).await?;
-        let accrued = AccruedMs(stamp.accrued_ms);
+        let accrued = ClusterTimeMs(stamp.accrued_ms);
         let now = Now { accrued, wall: self.clock.wall() };
         let time = GroupTime::new(accrued, self.clock.monotonic());
         Ok(LeaderTerm { term, scheduler: Scheduler::new(cluster, now), time })
@@ -253,7 +253,11 @@ impl SchedulerLoop {
     }
 
     /// Validates new backup policies and caches their terms. Sources that can't be planned on this host are skipped.
-    async fn validate_policies(&mut self, scheduler: &mut Scheduler, unknown: Vec<WithoutTerms>) -> Result<(), Skipped> {
+    async fn validate_policies(
+        &mut self,
+        scheduler: &mut Scheduler,
+        unknown: Vec<WithoutTerms>,
+    ) -> Result<(), Skipped> {
         let is_unplannable = |it: &WithoutTerms| self.unplannable.get(&it.source) == Some(&it.terms_version);
         let (unplannable, new): (Vec<_>, Vec<_>) = unknown.into_iter().partition(is_unplannable);
         for it in &unplannable {
@@ -290,7 +294,7 @@ impl SchedulerLoop {
         for (source, command) in commands {
             scheduler.roll.touch(source);
             let engine = self.engine.clone();
-            asked.spawn(async move { (source, engine.submit(of_the_group(command)).await) });
+            asked.spawn(async move { (source, engine.submit(system_request(command)).await) });
         }
         while let Some(answered) = asked.join_next().await {
             if let Ok((source, Ok(Answer::Applied { outcome: Outcome::Rejected(refusal), .. }))) = answered {
@@ -309,7 +313,7 @@ impl SchedulerLoop {
 }
 
 /// The backup policies of sources, each with its version.
-fn documents(rows: &Rows, sources: Vec<WithoutTerms>) -> Result<Vec<(WithoutTerms, ContractDocument)>, Unreadable> {
+fn documents(rows: &Rows, sources: Vec<WithoutTerms>) -> Result<Vec<(WithoutTerms, BackupPolicyDocument)>, Unreadable> {
     let mut found = Vec::new();
     for it in sources {
         let row = query::source(rows, &it.source)?;
@@ -322,10 +326,10 @@ fn documents(rows: &Rows, sources: Vec<WithoutTerms>) -> Result<Vec<(WithoutTerm
 }
 
 fn check(
-    documents: Vec<(WithoutTerms, ContractDocument)>,
+    documents: Vec<(WithoutTerms, BackupPolicyDocument)>,
     zones: &TimeZoneDatabase,
-) -> Vec<(WithoutTerms, Option<Terms>)> {
-    let terms = |it: WithoutTerms, document: &ContractDocument| match document.contract().validate(zones) {
+) -> Vec<(WithoutTerms, Option<ValidatedPolicy>)> {
+    let terms = |it: WithoutTerms, document: &BackupPolicyDocument| match document.contract().validate(zones) {
         Ok(terms) => (it, Some(terms)),
         Err(error) => {
             tracing::error!(

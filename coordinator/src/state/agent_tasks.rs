@@ -9,7 +9,7 @@ use strongroom_model::agent_tasks::{AgentTasks, LocalSources, PendingAgents, Pen
 
 use super::base::context::Context;
 use super::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use super::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
+use super::base::outcome::{Answer, ApplyResult, Refusal, ResourceKind, require};
 use super::base::rows::{Listed, Rows, Table, Unreadable};
 use super::base::tables::tables;
 use super::keys::{self, Endorsements};
@@ -71,10 +71,10 @@ impl Effect for ConfirmTask {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Agents>(&self.agent, Thing::Agent)?;
+        cx.need::<Agents>(&self.agent, ResourceKind::Agent)?;
         match &self.task {
             CompletedTask::Switch { epoch, sources, .. } => {
-                require(sources.len() <= CONFIRMED_MAX, Refusal::TooMany(Thing::Source))?;
+                require(sources.len() <= CONFIRMED_MAX, Refusal::TooMany(ResourceKind::Source))?;
                 sources.iter().try_for_each(|source| cx.put::<AgentEpochs>(source, &(self.agent, *epoch)))?;
             }
             CompletedTask::Erasure(source) => {

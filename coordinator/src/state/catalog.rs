@@ -11,3 +11,4 @@ pub mod snapshots;
 pub mod receipts;
 pub mod retention;
 pub mod damage;
+mod policy_change;

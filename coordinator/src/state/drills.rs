@@ -9,7 +9,7 @@ pub use strongroom_model::drills::{DRILL_ACTION, Measured, ReportDrill};
 
 use super::base::context::Context;
 use super::base::effect::{Audited, Effect};
-use super::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
+use super::base::outcome::{Answer, ApplyResult, Refusal, ResourceKind, require};
 use super::base::rows::{Rows, Unreadable};
 use super::base::tables::tables;
 use super::base::text::Name;
@@ -41,7 +41,7 @@ impl Effect for ReportDrill {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Sources>(&self.source, Thing::Source)?;
+        cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let mut rows = cx.change.get::<Drills>(&self.source)?.unwrap_or_default();
         replace(&mut rows, DrillRow { report: self.clone(), time: cx.wall });
         cx.put::<Drills>(&self.source, &rows)?;
@@ -68,11 +68,11 @@ impl Effect for ExpectDrill {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Sources>(&self.source, Thing::Source)?;
+        cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let mut deadlines = cx.change.get::<DrillDeadlines>(&self.source)?.unwrap_or_default();
         deadlines.remove(&self.name);
         deadlines.extend(self.deadline.map(|deadline| (self.name.clone(), deadline)));
-        require(deadlines.len() <= DRILLS_MAX, Refusal::TooMany(Thing::Run))?;
+        require(deadlines.len() <= DRILLS_MAX, Refusal::TooMany(ResourceKind::Run))?;
         cx.put::<DrillDeadlines>(&self.source, &deadlines)?;
         Ok(Answer::Applied)
     }

@@ -17,7 +17,7 @@ use crate::state::base::text::{Name, Subject};
 use crate::state::command::Command;
 use crate::state::identity::subject::{Named, named};
 use crate::state::registry::agents::Agents;
-use crate::state::registry::contracts::{ContractDocument, Contracts};
+use crate::state::registry::contracts::{BackupPolicyDocument, Contracts};
 use crate::state::registry::depots::Depots;
 use crate::state::registry::operators::{OperatorIdentities, OperatorRole, Operators};
 
@@ -29,7 +29,7 @@ tables! {
 /// Data that is read before a command is applied, because the command may remove it.
 pub(crate) struct PendingEvidence {
     names: Vec<(Subject, Name)>,
-    policy: Option<ContractDocument>,
+    policy: Option<BackupPolicyDocument>,
 }
 
 impl PendingEvidence {

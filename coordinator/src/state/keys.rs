@@ -12,7 +12,7 @@ use strongroom_model::constants::keyring_bytes_max;
 use super::audit::printable;
 use super::base::context::Context;
 use super::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use super::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use super::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use super::base::rows::{Rows, Unreadable};
 use super::base::tables::tables;
 use super::query::PAGE_ROWS_MAX;
@@ -70,7 +70,7 @@ impl Effect for ChangeKeys {
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         match &self.0 {
             KeyChange::Endorse(sources) => {
-                require(sources.len() <= ENDORSED_MAX, Refusal::TooMany(Thing::Source))?;
+                require(sources.len() <= ENDORSED_MAX, Refusal::TooMany(ResourceKind::Source))?;
                 sources.iter().try_for_each(|(source, endorsements)| cx.put::<Endorsements>(source, endorsements))?;
             }
             KeyChange::Publish(document) => publish(cx, document)?,
@@ -84,7 +84,7 @@ fn publish(cx: &mut Context<'_>, document: &str) -> Result<(), Fault> {
     let (domain, revision) = (keyring.domain(), keyring.revision());
     let before = stored(cx, domain)?;
     if let Some(before) = &before {
-        require(revision > before.revision(), Refusal::Changed(Thing::Keyring))?;
+        require(revision > before.revision(), Refusal::Changed(ResourceKind::Keyring))?;
         require(before.with_keys_of(&keyring).is_some(), Refusal::BadKeyring)?;
     }
     let added = keys_only_in(&keyring, before.as_ref()).into_iter().map(|key| ("key.add", key));
@@ -121,9 +121,9 @@ impl Effect for ReportKeys {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Depots>(&self.depot, Thing::Depot)?;
-        let mut set = cx.need::<KeySets>(&self.report.domain, Thing::Keyring)?;
-        require(set.revision == self.report.revision, Refusal::Changed(Thing::Keyring))?;
+        cx.need::<Depots>(&self.depot, ResourceKind::Depot)?;
+        let mut set = cx.need::<KeySets>(&self.report.domain, ResourceKind::Keyring)?;
+        require(set.revision == self.report.revision, Refusal::Changed(ResourceKind::Keyring))?;
         set.reports.retain(|(depot, _)| *depot != self.depot);
         set.reports.push((self.depot, self.report));
         cx.put::<KeySets>(&self.report.domain, &set)?;

@@ -7,7 +7,7 @@
 //!                              effect ─► store outcome · audit ─► sweep ─► commit
 //! ```
 //!
-//! It also maintains the metadata (`Notes`) that is flushed with the rows: log position, digest, configuration and
+//! It also maintains the metadata (`StateMetadata`) that is flushed with the rows: log position, digest, configuration and
 //! timestamp. The content of an entry never makes it fail. An unreadable row does, and the machine must then be
 //! discarded: its memory may hold a partly applied entry, although the base is unchanged.
 
@@ -31,7 +31,7 @@ use crate::state::base::memory::MemoryBase;
 use crate::state::base::outcome::{Answer, Fault, Outcome, Refusal};
 use crate::state::base::rows::{Base, Rows, Unreadable, read_row};
 use crate::state::base::tables::tables;
-use crate::state::base::transfer::{Carried, NotesDigest};
+use crate::state::base::transfer::{MetadataDigest, TransferDigests};
 use crate::state::cluster::session::Admission;
 use crate::state::cluster::{membership, session};
 use crate::state::command::Command;
@@ -42,14 +42,19 @@ use crate::state::registry::{members, operators};
 use crate::state::request::Request;
 use crate::state::{access, sensitive};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::StateMetadata as Notes;
+
 tables! {
     /// The state machine's metadata.
-    Meta = META: () => Notes;
+    Meta = META: () => StateMetadata;
 }
 
 /// The metadata that is written with each flush. Its digest covers all other rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Notes {
+#[serde(rename = "Notes")]
+pub struct StateMetadata {
     position: Position,
     digest: StateDigest,
     configuration: Configuration,
@@ -82,13 +87,13 @@ impl Machine {
     pub fn open(base: Arc<dyn Base>) -> Result<Self, Unreadable> {
         let unread = Rows::over(Arc::clone(&base), StateDigest::default());
         let notes = unread.get::<Meta>(&())?.unwrap_or_default();
-        let Notes { position, digest, configuration, stamp } = notes;
+        let StateMetadata { position, digest, configuration, stamp } = notes;
         Ok(Self { rows: Rows::over(base, digest), position, configuration, stamp })
     }
 
     /// Writes the initial rows of a new member's base: the metadata of a machine at `position`, before any command.
     pub fn found(rows: &mut Layer, position: Position, configuration: &Configuration) -> Result<(), Unreadable> {
-        let notes = Notes { position, configuration: configuration.clone(), ..Notes::default() };
+        let notes = StateMetadata { position, configuration: configuration.clone(), ..StateMetadata::default() };
         let mut found = Rows::over(Arc::new(MemoryBase::default()), StateDigest::default());
         found.put_metadata::<Meta>(&(), &notes)?;
         for (key, value) in found.freeze().iter().flat_map(|layer| layer.iter()) {
@@ -209,19 +214,19 @@ impl Machine {
     }
 
     /// The digest of the current metadata, which verifies a transferred state.
-    pub fn notes_digest(&self) -> Result<NotesDigest, Unreadable> {
+    pub fn notes_digest(&self) -> Result<MetadataDigest, Unreadable> {
         let mut rows = Rows::over(Arc::new(MemoryBase::default()), StateDigest::default());
         rows.put_metadata::<Meta>(&(), &self.notes())?;
-        let mut carried = Carried::default();
+        let mut carried = TransferDigests::default();
         for page in rows.pages(1) {
             carried.count(&page?);
         }
         Ok(carried.notes())
     }
 
-    fn notes(&self) -> Notes {
+    fn notes(&self) -> StateMetadata {
         let (position, digest, configuration) = (self.position, self.digest(), self.configuration.clone());
-        Notes { position, digest, configuration, stamp: self.stamp }
+        StateMetadata { position, digest, configuration, stamp: self.stamp }
     }
 
     fn run(&mut self, at: Position, bytes: &[u8]) -> Result<Outcome, Unreadable> {
@@ -274,7 +279,12 @@ pub fn promised_digest(
 }
 
 /// Applies a request unless it is a duplicate, then stores and audits its outcome.
-fn apply_request(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: Stamp) -> Result<Outcome, Fault> {
+fn apply_request(
+    cx: &mut Context<'_>,
+    request: &Request,
+    digest: RequestDigest,
+    stamp: Stamp,
+) -> Result<Outcome, Fault> {
     let effect = request.command.effect();
     let is_denied = request.decision.verdict == Verdict::Denied;
     let session = match request.session {

@@ -4,7 +4,7 @@ mod choice;
 mod compat;
 mod conditions;
 pub mod damage;
-pub(crate) mod keepers;
+pub(crate) mod state_backups;
 pub(crate) mod lost;
 mod protection;
 mod receipted;
@@ -12,11 +12,11 @@ mod receipted;
 pub use choice::{ActiveDepots, Placement, depots_for, holders_of};
 pub use compat::is_lawful;
 pub use conditions::DepotConditions;
-pub use keepers::keepers;
 pub use protection::{
     BaseState, base_state, confirmed_by, confirming, forbidden_holders, is_protected, is_protected_now, is_replaced,
     snapshot_holders, unconfirmed, would_delete_copies,
 };
 pub use receipted::{lacks_receipts, signers_of, unsigned};
+pub use state_backups::keepers;
 
 pub use crate::state::catalog::copies::{CopyRow, PACK_COPIES_MAX, PackCopies};

@@ -10,10 +10,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_core::contract::{Period, Terms};
+use strongroom_core::contract::{Period, ValidatedPolicy};
 use strongroom_core::id::{AgentId, RunId, SourceId};
-use strongroom_core::schedule::{LastRun, LastSuccess, RunRequest, RunState as Ended, SourceView, Standing};
-use strongroom_core::time::AccruedMs;
+use strongroom_core::schedule::{LastRun, LastSuccess, RunRequest, RunState as Ended, SourceStatus, SourceView};
+use strongroom_core::time::ClusterTimeMs;
 
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::catalog::heads::Snapshots;
@@ -38,16 +38,16 @@ const SNAPSHOTS_PER_PAGE: usize = 4;
 
 /// The validated terms of each source, for one version of its backup policy. Has one entry per source.
 #[derive(Clone, Debug, Default)]
-pub struct TermsCache(BTreeMap<SourceId, (u32, Arc<Terms>)>);
+pub struct TermsCache(BTreeMap<SourceId, (u32, Arc<ValidatedPolicy>)>);
 
 impl TermsCache {
     /// Stores a source's terms for a version of its backup policy.
-    pub fn keep(&mut self, source: SourceId, terms_version: u32, terms: Arc<Terms>) {
+    pub fn keep(&mut self, source: SourceId, terms_version: u32, terms: Arc<ValidatedPolicy>) {
         self.0.insert(source, (terms_version, terms));
     }
 
     /// The terms of a source, if the cached ones have this version.
-    pub fn get(&self, source: &SourceId, terms_version: u32) -> Option<&Arc<Terms>> {
+    pub fn get(&self, source: &SourceId, terms_version: u32) -> Option<&Arc<ValidatedPolicy>> {
         self.0.get(source).filter(|(kept, _)| *kept == terms_version).map(|(_, terms)| terms)
     }
 }
@@ -137,12 +137,17 @@ fn without_terms(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Witho
     Ok(WithoutTerms { source, agent: row.facts.agent, terms_version: row.terms_version, running })
 }
 
-fn planned(rows: &Rows, source: SourceId, row: &SourceRow, terms: Arc<Terms>) -> Result<PlannedSource, Unreadable> {
+fn planned(
+    rows: &Rows,
+    source: SourceId,
+    row: &SourceRow,
+    terms: Arc<ValidatedPolicy>,
+) -> Result<PlannedSource, Unreadable> {
     let schedule = schedule_now(rows, &source)?;
     let standing = match row {
-        SourceRow { is_disabled: true, .. } => Standing::Disabled,
-        SourceRow { is_paused: true, .. } => Standing::Paused,
-        _ => Standing::Active,
+        SourceRow { is_disabled: true, .. } => SourceStatus::Disabled,
+        SourceRow { is_paused: true, .. } => SourceStatus::Paused,
+        _ => SourceStatus::Active,
     };
     let asked = queued_manual_run(rows, &schedule)?;
     let view = SourceView {
@@ -150,7 +155,7 @@ fn planned(rows: &Rows, source: SourceId, row: &SourceRow, terms: Arc<Terms>) ->
         host_group: row.facts.host_group,
         terms,
         standing,
-        registered: AccruedMs(row.created_ms),
+        registered: ClusterTimeMs(row.created_ms),
         last_success: last_success(rows, source)?,
         last_run: last_run(rows, source)?.or_else(|| last_run_from_schedule(&schedule, row)),
         failures: schedule.failures,
@@ -174,7 +179,7 @@ fn last_success(rows: &Rows, source: SourceId) -> Result<Option<LastSuccess>, Un
         for (id, row) in &page.rows {
             if row.facts.is_complete && is_protected(rows, id, row)? {
                 let cut_wall = row.facts.interval.map_or(row.committed_wall, |(earliest, _)| earliest);
-                return Ok(Some(LastSuccess { cut: AccruedMs(row.cut_ms), cut_wall }));
+                return Ok(Some(LastSuccess { cut: ClusterTimeMs(row.cut_ms), cut_wall }));
             }
         }
         match page.rows.last() {
@@ -204,15 +209,15 @@ fn last_run(rows: &Rows, source: SourceId) -> Result<Option<LastRun>, Unreadable
 /// keeps its period from being run again.
 fn last_run_from_schedule(schedule: &ScheduleRow, row: &SourceRow) -> Option<LastRun> {
     let period = schedule.seen.period?;
-    let started = AccruedMs(schedule.succeeded_ms.unwrap_or(row.created_ms));
+    let started = ClusterTimeMs(schedule.succeeded_ms.unwrap_or(row.created_ms));
     let is_success = schedule.succeeded_period >= Some(period);
     let state = if is_success { Ended::Succeeded } else { Ended::Failed { ended: started } };
     Some(LastRun { period: Period(period), attempt: schedule.seen.attempt, started, state })
 }
 
 fn started(rows: &Rows, row: &RunRow) -> Result<Option<LastRun>, Unreadable> {
-    let Some(started) = row.started_ms.map(AccruedMs) else { return Ok(None) };
-    let ended = AccruedMs(row.finished_ms.unwrap_or(started.0));
+    let Some(started) = row.started_ms.map(ClusterTimeMs) else { return Ok(None) };
+    let ended = ClusterTimeMs(row.finished_ms.unwrap_or(started.0));
     let state = match row.state {
         RunState::Queued | RunState::Started => Ended::Running,
         RunState::Finished(RunOutcome::Succeeded { .. }) => Ended::Succeeded,

@@ -22,12 +22,12 @@ use crate::state::catalog::heads::{HeadRow, Heads, SnapshotRow, Snapshots, Sourc
 use crate::state::catalog::packs::{LivePacks, PackDifference, PackRow, Packs};
 use crate::state::catalog::snapshots::SnapshotPacks;
 use crate::state::catalog::uploads::{EpochRow, Epochs, UploadRow, Uploads};
-use crate::state::cluster::forced_bootstrap::{RefoundingRow, Refoundings};
+use crate::state::cluster::forced_bootstrap::{ForcedBootstrapRow, Refoundings};
 use crate::state::enrolment::tokens::{TokenRow, TokenState, TokenTerms, Tokens};
 use crate::state::identity::certificates::{CertificateRow, Certificates};
 use crate::state::identity::denials::{Denial, Denials, Denied};
 use crate::state::registry::agents::{AgentRow, Agents};
-use crate::state::registry::contracts::{ContractDocument, Contracts};
+use crate::state::registry::contracts::{BackupPolicyDocument, Contracts};
 use crate::state::registry::depots::{DepotRow, Depots};
 use crate::state::registry::members::{MemberRow, Members};
 use crate::state::registry::operators::{OperatorIdentities, OperatorRow, Operators};
@@ -111,7 +111,7 @@ listings! {
     /// Operators by name.
     operators, operator: Operators, Name => OperatorRow;
     /// Forced bootstraps, by cluster epoch.
-    refoundings, refounding: Refoundings, ClusterEpoch => RefoundingRow;
+    refoundings, refounding: Refoundings, ClusterEpoch => ForcedBootstrapRow;
     /// Certificates by serial number.
     certificates, certificate: Certificates, CertificateSerial => CertificateRow;
     /// The deny-list by version. Listing after a version returns the denials added since.
@@ -147,7 +147,7 @@ pub fn source_named(rows: &Rows, name: &SourceName) -> Result<Option<(SourceId, 
 }
 
 /// The full backup policy of a source.
-pub fn contract(rows: &Rows, source: &SourceId) -> Result<Option<ContractDocument>, Unreadable> {
+pub fn contract(rows: &Rows, source: &SourceId) -> Result<Option<BackupPolicyDocument>, Unreadable> {
     rows.get::<Contracts>(source)
 }
 

@@ -1,6 +1,6 @@
 //! Read-only queries of residency: a source's rules and lock, where sites are, and what agents and depots are sent.
 
-use strongroom_core::contract::{Contract, ResidencyDefault};
+use strongroom_core::contract::{BackupPolicy, ResidencyDefault};
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::incident::Suspect;
 use strongroom_failover::detector::Liveness;
@@ -12,10 +12,11 @@ use strongroom_residency::{Location, Residency};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::text::Name;
 use crate::state::catalog::holdings::Holdings;
+pub use crate::state::catalog::holdings::holdings;
 use crate::state::catalog::residency::{policy, read};
 use crate::state::catalog::retention::newest;
 use crate::state::placement::{DepotConditions, Placement};
-use crate::state::query::{self, PAGE_ROWS_MAX};
+use crate::state::query;
 use crate::state::registry::depots::DepotRow;
 use crate::state::registry::policies::{Defaults, Locks, PolicyReports};
 use crate::state::registry::residency::{allows, is_active, location, rules};
@@ -31,7 +32,7 @@ pub fn of(rows: &Rows, source: SourceId) -> Result<Residency, Unreadable> {
 }
 
 /// The rules that a backup policy would have.
-pub fn of_contract(rows: &Rows, contract: &Contract) -> Result<Residency, Unreadable> {
+pub fn of_contract(rows: &Rows, contract: &BackupPolicy) -> Result<Residency, Unreadable> {
     Ok(Residency { policy: rules(rows, contract)?, lock: None })
 }
 
@@ -48,12 +49,6 @@ pub fn is_compliant(rows: &Rows, source: SourceId, depot: DepotId, row: &DepotRo
 /// The defaults per environment or tag.
 pub fn defaults(rows: &Rows) -> Result<Vec<ResidencyDefault>, Unreadable> {
     Ok(rows.get::<Defaults>(&())?.unwrap_or_default())
-}
-
-/// A source's copies, present and removed.
-pub fn holdings(rows: &Rows, source: SourceId) -> Result<Vec<(DepotId, Holding)>, Unreadable> {
-    let found = rows.list::<Holdings>(source.as_bytes(), None, PAGE_ROWS_MAX)?;
-    Ok(found.into_iter().map(|((_, depot), holding)| (depot, holding)).collect())
 }
 
 /// A source's copy in one depot.

@@ -1,12 +1,15 @@
 //! Read-only queries of retention: a source's state and history, and what a depot is to delete.
 
+#[doc(hidden)]
+pub mod pass;
+
 use strongroom_core::id::{DepotId, PackId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_failover::detector::Liveness;
 use strongroom_retention::Sequences;
 use strongroom_retention::deletions::Expiry;
 use strongroom_retention::guard::Now;
-use strongroom_retention::order::{ExtendedOrder, Order, Role, Tombstones};
+use strongroom_retention::order::{ExtendedOrder, Order, Role};
 use strongroom_retention::rules::Entry;
 use strongroom_retention::state::{QUOTA_BYTES_DEFAULT, SourceState};
 use strongroom_retention::tags::KnownTags;
@@ -16,6 +19,7 @@ use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::catalog::damage::DamagedCopies;
 use crate::state::catalog::heads::SnapshotRow;
 use crate::state::catalog::retention::pruning::{self, Pruned};
+pub use crate::state::catalog::retention::tombstones;
 use crate::state::catalog::retention::tracking::RECOVERIES_MAX;
 use crate::state::catalog::retention::{
     self as tables, Forgotten, Reports, RetentionSettings, Settings, Tracked, entry, holds, indispensable, newest,
@@ -72,11 +76,6 @@ pub fn known_tags(rows: &Rows, source: SourceId, history: &[Entry]) -> Result<Kn
         known.extend(tags(rows, source, entry.sequence)?.map(|tags| (entry.sequence, tags)));
     }
     Ok(known)
-}
-
-/// A source's forgotten snapshots.
-pub fn tombstones(rows: &Rows, source: SourceId) -> Result<Tombstones, Unreadable> {
-    Ok(rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones())
 }
 
 /// Whether collected snapshots of a source have rows that a collection would remove.

@@ -8,7 +8,7 @@ mod reductions;
 use serde_json::Value;
 use strongroom_access::approval::{Description, shortens};
 use strongroom_access::messages::{Change as Access, KeyChange};
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::SourceId;
 use strongroom_core::seal::KeyInfo;
@@ -142,7 +142,7 @@ fn people(cx: &Context<'_>, command: &Command) -> Summary {
     Ok(Some(format!("{verb} the operator {} as {granted}", grant.name)))
 }
 
-fn policy(cx: &Context<'_>, source: SourceId, after: &Contract, is_guarded: bool) -> Summary {
+fn policy(cx: &Context<'_>, source: SourceId, after: &BackupPolicy, is_guarded: bool) -> Summary {
     let Some(before) = cx.change.get::<Contracts>(&source)? else { return Ok(None) };
     let before = before.contract();
     let widens = rules(&cx.change, before)?.difference(&rules(&cx.change, after)?).widens();
@@ -167,7 +167,7 @@ fn with_effects(summary: String, effects: &[String]) -> String {
 }
 
 /// Every setting that differs, in the order of the keys.
-fn differences(before: &Contract, after: &Contract) -> Vec<String> {
+fn differences(before: &BackupPolicy, after: &BackupPolicy) -> Vec<String> {
     let [before, after] = [before, after].map(|it| serde_json::to_value(it).unwrap_or_default());
     let keys = [&before, &after].into_iter().filter_map(Value::as_object).flat_map(serde_json::Map::keys);
     let shown = |policy: &Value, key: &str| policy.get(key).map_or_else(|| "unset".to_owned(), Value::to_string);

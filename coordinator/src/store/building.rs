@@ -8,17 +8,17 @@ use std::sync::Arc;
 use redb::Durability;
 use strongroom_platform::disk::{Disk, DurableFile};
 
-use super::{DIR, ROWS, Store, StoreError, discard, engine, checksummed};
+use super::{DIR, ROWS, Store, StoreError, checksummed, discard, engine};
 use crate::state::{Layer, RawRows};
 
 /// A state that is being built.
-pub struct Building {
+pub struct StateBuilder {
     disk: Arc<dyn Disk>,
     path: String,
     store: Arc<Store>,
 }
 
-impl Building {
+impl StateBuilder {
     /// Starts a state with these rows at `path`. Any file left by an earlier attempt is removed.
     pub fn begin(disk: &Arc<dyn Disk>, path: String, rows: &Layer) -> Result<Self, StoreError> {
         discard(disk, &path)?;

@@ -13,7 +13,7 @@
 use std::ops::ControlFlow;
 
 use super::page::{Budget, walk};
-use super::{Store, unreadable, verified, value_in};
+use super::{Store, unreadable, value_in, verified};
 use crate::state::base::rows::count_change;
 use crate::state::machine::promised_digest;
 use crate::state::{StateDigest, Unreadable};

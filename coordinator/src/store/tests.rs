@@ -6,7 +6,7 @@ use strongroom_platform::rng::{SimEntropy, random_array};
 
 use super::*;
 use crate::id::{LogIndex, MemberId, Position, Term};
-use crate::member::{Founding, Member, MemberConfig, MemberError, OpenError};
+use crate::member::{Member, MemberConfig, MemberError, MemberOrigin, OpenError};
 use crate::state::cluster::session::OpenSession;
 use crate::state::{Actor, Configuration, Decision, Machine, Request, Sequence, Stamp, StateDigest};
 
@@ -135,7 +135,7 @@ fn large_rows_are_read_a_few_at_a_time() {
 #[test]
 fn state_of_an_earlier_build_is_not_treated_as_corrupt() {
     let disk = disk();
-    Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SimEntropy::from_seed(1)).unwrap();
+    Member::create(&disk, MemberOrigin::Group, &MemberConfig::LAN, &SimEntropy::from_seed(1)).unwrap();
     disk.remove(PATH).unwrap();
     DurableFile::create(&disk, PATH).unwrap().commit().unwrap();
     let (backend, _) = DiskBackend::new(Arc::from(disk.open_update(PATH).unwrap()));

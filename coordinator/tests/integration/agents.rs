@@ -13,5 +13,5 @@ mod outlook;
 mod refusals;
 mod runs;
 mod script;
-mod stolen;
+mod compromised_agent;
 mod world;

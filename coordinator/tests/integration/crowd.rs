@@ -13,7 +13,7 @@ use std::process::{Child, Command as Program, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_coordinator::daemon::found::{Beginning, found};
+use strongroom_coordinator::daemon::bootstrap::{BootstrapOptions, found};
 use strongroom_coordinator::daemon::{Home, Machine, Settings, home};
 use strongroom_coordinator::server::capacity::{Capacity, raise_descriptors};
 use strongroom_host::Transport;
@@ -67,7 +67,7 @@ impl Cluster {
         let held: TcpListener = port::hold().unwrap();
         let address = held.local_addr().unwrap().to_string();
         drop(held);
-        let beginning = Beginning {
+        let beginning = BootstrapOptions {
             site: None,
             trust_domain: "acme.example".into(),
             jurisdiction: "DE".into(),
@@ -243,6 +243,8 @@ async fn clients_beyond_the_connection_limit_get_a_clear_error_and_operators_sti
     }
     // Closed connections free their slots for new clients.
     drop(open);
-    wait::until_async("free connection slots", async || connect(&cluster, CLIENTS_PER_IDENTITY).await.0.len() >= CLIENTS_PER_IDENTITY)
-        .await;
+    wait::until_async("free connection slots", async || {
+        connect(&cluster, CLIENTS_PER_IDENTITY).await.0.len() >= CLIENTS_PER_IDENTITY
+    })
+    .await;
 }

@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use strongroom_coordinator::daemon::arguments::{Issuer, Verb};
-use strongroom_coordinator::daemon::found::{Beginning, found};
+use strongroom_coordinator::daemon::bootstrap::{BootstrapOptions, found};
 use strongroom_coordinator::daemon::join::{Joining, join};
 use strongroom_coordinator::daemon::process::run_verb;
 use strongroom_coordinator::daemon::run::run;
 use strongroom_coordinator::daemon::{DaemonError, Home, Machine, Settings, home};
 use strongroom_coordinator::state::base::text::Subject;
 use strongroom_coordinator::state::cluster::session::OpenSession;
-use strongroom_coordinator::state::enrolment::issuance::{Ground, IssueCertificate};
+use strongroom_coordinator::state::enrolment::issuance::{IssuanceBasis, IssueCertificate};
 use strongroom_coordinator::state::registry::members::{MemberBooted, RetireMember};
 use strongroom_coordinator::state::{
     Actor, Command as StateCommand, Decision, Outcome, Refusal, Request, Sequence, Stamp,
@@ -97,7 +97,7 @@ impl Cluster {
         let folder = TempDir::new().unwrap();
         let [address] = free_addresses();
         let settings = Settings::new("m1", "here", &address, &address);
-        let beginning = Beginning {
+        let beginning = BootstrapOptions {
             site: None,
             trust_domain: "acme.example".into(),
             jurisdiction: "DE".into(),
@@ -108,7 +108,8 @@ impl Cluster {
         let mut cluster = Self { clock: Arc::default(), folder, address, tasks: Vec::new() };
         found(&cluster.path("m1"), &beginning, &cluster.machine()).await.unwrap();
         cluster.run("m1");
-        until(async || cluster.status().await.filter(|status| status.standing.as_ref().unwrap().role == "leader")).await;
+        until(async || cluster.status().await.filter(|status| status.standing.as_ref().unwrap().role == "leader"))
+            .await;
         cluster
     }
 
@@ -313,10 +314,10 @@ async fn a_member_may_propose_only_member_commands_under_its_own_identity() {
         serial: CertificateSerial([0x5a; 16]),
         subject: Subject::new(&identity).unwrap(),
         not_after: WallTime(0),
-        ground: Ground::Certificate(renews),
+        ground: IssuanceBasis::Certificate(renews),
     };
     // Only the cluster itself may request a bootstrap certificate, which needs no token or earlier certificate.
-    let founding = IssueCertificate { ground: Ground::Founding, ..issue.clone() };
+    let founding = IssueCertificate { ground: IssuanceBasis::Founding, ..issue.clone() };
     assert_eq!(cluster.propose("m2", &request(Some((session, Sequence(3))), founding)).await, forbidden);
     let issued = cluster.propose("m2", &request(Some((session, Sequence(2))), issue)).await;
     assert!(matches!(issued, Some(Outcome::Done(_))), "{issued:?}");
@@ -473,7 +474,12 @@ async fn an_issuer_certificate_is_signed_offline_with_the_root_key() {
     let issuer = SpiffeId { role: Role::Issuer, ..member.id().clone() }.to_string();
     let verbs = [
         Issuer::Request { folder: cluster.path("m2"), output: request.clone() },
-        Issuer::Sign { issuer, request, root_key: cluster.path("m1").join(home::ROOT_KEY), output: certificate.clone() },
+        Issuer::Sign {
+            issuer,
+            request,
+            root_key: cluster.path("m1").join(home::ROOT_KEY),
+            output: certificate.clone(),
+        },
         Issuer::Install { folder: cluster.path("m2"), certificate },
     ];
     for verb in verbs {

@@ -2,27 +2,27 @@
 //!
 //! Approvals are bound to these texts, so a change to them needs a feature level.
 
-use strongroom_core::contract::{Cadence, Contract};
+use strongroom_core::contract::{BackupPolicy, Cadence};
 
 /// A measure of the longest interval between scheduled snapshots, for comparisons only.
-fn spacing(policy: &Contract) -> u64 {
+fn spacing(policy: &BackupPolicy) -> u64 {
     let cadence = Cadence::Continuous(policy.cadence.snapshots());
-    Contract { cadence, rpo_s: 0, windows: Vec::new(), blackouts: Vec::new(), ..policy.clone() }.snapshot_rpo_s()
+    BackupPolicy { cadence, rpo_s: 0, windows: Vec::new(), blackouts: Vec::new(), ..policy.clone() }.snapshot_rpo_s()
 }
 
 /// Whether runs may be blocked at a time at which they could start before.
-fn restricts_runs(before: &Contract, after: &Contract) -> bool {
+fn restricts_runs(before: &BackupPolicy, after: &BackupPolicy) -> bool {
     let keeps_windows = !before.windows.is_empty() && before.windows.iter().all(|it| after.windows.contains(it));
     !(after.windows.is_empty() || keeps_windows) || after.blackouts.iter().any(|it| !before.blackouts.contains(it))
 }
 
 /// The effects of a change that reduce protection. `default_quota` applies to a policy without one; 0 is no limit.
-pub fn reductions(before: &Contract, after: &Contract, default_quota: u64) -> Vec<&'static str> {
-    let quota = |it: &Contract| match it.quota_bytes.unwrap_or(default_quota) {
+pub fn reductions(before: &BackupPolicy, after: &BackupPolicy, default_quota: u64) -> Vec<&'static str> {
+    let quota = |it: &BackupPolicy| match it.quota_bytes.unwrap_or(default_quota) {
         0 => u64::MAX,
         bytes => bytes,
     };
-    let is_production = |it: &Contract| it.environment.as_ref().is_none_or(|label| label.as_str() == "production");
+    let is_production = |it: &BackupPolicy| it.environment.as_ref().is_none_or(|label| label.as_str() == "production");
     let effects = [
         (after.copies < before.copies, "fewer copies, and depots may delete the surplus"),
         (after.regions < before.regions, "copies in fewer regions"),

@@ -27,8 +27,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use strongroom_backup::backup::disk_code;
-use strongroom_core::digest::Profile;
+use strongroom_backup::snapshot::cache::disk_code;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::{Entropy, EntropyError};
 use strongroom_core::error::Code;
 use strongroom_core::id::{AgentId, SourceId};
@@ -41,7 +41,7 @@ use crate::host_key::{HostKeyError, ensure_host_key, read_host_key};
 use crate::registered::{RegisteredError, RegisteredSource};
 
 /// The algorithms of an agent that was not enrolled with `--fips`.
-pub const PROFILE: Profile = Profile::Blake3;
+pub const PROFILE: CipherSuite = CipherSuite::Blake3;
 /// An empty file that selects the FIPS algorithms. It is not a setting, because stored data depends on it.
 const FIPS: &str = "fips";
 const SOURCES: &str = "sources";
@@ -142,7 +142,7 @@ pub type Kept = BTreeMap<SourceId, Result<RegisteredSource, FolderError>>;
 pub struct AgentFolder {
     path: PathBuf,
     identity: SpiffeId,
-    profile: Profile,
+    profile: CipherSuite,
     /// The directory of the sources' state, and the host key file.
     layout: (&'static str, &'static str),
     disk: Arc<dyn Disk>,
@@ -161,7 +161,7 @@ impl AgentFolder {
         }
         let disk = RealDisk::open(path).and_then(RealDisk::for_its_owner);
         let disk = disk.map_err(|source| FolderError::Disk { file: ".".into(), source })?;
-        let profile = if disk.exists(FIPS).map_err(failed(FIPS))? { Profile::Fips } else { PROFILE };
+        let profile = if disk.exists(FIPS).map_err(failed(FIPS))? { CipherSuite::Fips } else { PROFILE };
         Ok(Self {
             path: path.to_owned(),
             identity,
@@ -188,7 +188,7 @@ impl AgentFolder {
 
     /// The same disk, as the room in `path`. A room has its own places for the sources' state and the host key.
     #[must_use]
-    pub fn in_room(self, path: &Path, profile: Profile) -> Self {
+    pub fn in_room(self, path: &Path, profile: CipherSuite) -> Self {
         Self { path: path.to_owned(), profile, layout: (ROOM_SOURCES, ROOM_HOST_KEY), ..self }
     }
 
@@ -203,7 +203,7 @@ impl AgentFolder {
     }
 
     /// The algorithms of its host key and of all its sources.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         self.profile
     }
 

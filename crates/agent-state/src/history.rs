@@ -4,7 +4,7 @@
 //! the host's key. It is a convenience: one that is lost or corrupt starts again empty.
 
 use serde::{Deserialize, Serialize};
-use strongroom_backup::backup::BackupOutcome;
+use strongroom_backup::capture::backup::BackupOutcome;
 use strongroom_connector::source::Severity;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::error::Code;

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::backup::disk_code;
-use strongroom_core::digest::Profile;
+use strongroom_backup::snapshot::cache::disk_code;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::seal::HostKey;
@@ -40,7 +40,7 @@ impl HostKeyError {
 }
 
 /// Reads the key in a file, if there is one.
-pub fn read_host_key(disk: &dyn Disk, file: &str, profile: Profile) -> Result<Option<HostKey>, HostKeyError> {
+pub fn read_host_key(disk: &dyn Disk, file: &str, profile: CipherSuite) -> Result<Option<HostKey>, HostKeyError> {
     let Some(text) = disk.read_if_there(file, BYTES_MAX)?.map(Zeroizing::new) else { return Ok(None) };
     let mut bytes = Zeroizing::new([0; 32]);
     hex::decode_to_slice(text.trim_ascii_end(), &mut *bytes).map_err(|_| HostKeyError::NoKey)?;
@@ -51,7 +51,7 @@ pub fn read_host_key(disk: &dyn Disk, file: &str, profile: Profile) -> Result<Op
 pub fn ensure_host_key(
     disk: &Arc<dyn Disk>,
     file: &str,
-    profile: Profile,
+    profile: CipherSuite,
     entropy: &dyn Entropy,
 ) -> Result<HostKey, HostKeyError> {
     if let Some(key) = read_host_key(disk.as_ref(), file, profile)? {

@@ -5,7 +5,7 @@
 //! key for restores.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::{IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdKey};
 use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, HostGroup, SourceId};
@@ -128,7 +128,7 @@ impl SourceSecrets {
     }
 
     /// The key that signs its heads.
-    pub fn signer(&self, profile: Profile) -> Result<SigningKey, SealError> {
+    pub fn signer(&self, profile: CipherSuite) -> Result<SigningKey, SealError> {
         SigningKey::from_seed(profile, &self.signing_seed)
     }
 }

@@ -6,8 +6,8 @@
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use strongroom_backup::anomaly::Threshold;
-use strongroom_core::digest::Profile;
+use strongroom_backup::capture::anomaly::Threshold;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_platform::disk::{DiskError, durable_replace};
 
@@ -39,7 +39,7 @@ impl AgentFolder {
     }
 
     fn setting_file(&self, setting: &'static str, source: &str) -> String {
-        let name = hex::encode(labelled_hash(Profile::Fips, setting, source.as_bytes()));
+        let name = hex::encode(labelled_hash(CipherSuite::Fips, setting, source.as_bytes()));
         format!("{}/{setting}/{name}", self.sources_dir())
     }
 

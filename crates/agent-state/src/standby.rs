@@ -3,7 +3,7 @@
 //! Each is a file, `sources/standby/<hash of the source's name>`, encrypted under the host key like a source's own URL.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_platform::disk::{DiskError, durable_replace};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
@@ -29,7 +29,7 @@ pub struct StandbyTarget {
 
 impl AgentFolder {
     fn standby_file(&self, source: &str) -> String {
-        let name = hex::encode(labelled_hash(Profile::Fips, "standby", source.as_bytes()));
+        let name = hex::encode(labelled_hash(CipherSuite::Fips, "standby", source.as_bytes()));
         format!("{}/standby/{name}", self.sources_dir())
     }
 

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use strongroom_connector::assigned_ids::{ClassIds, IdMap};
 use strongroom_connector::row::key_columns;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::record::ClassSchema;
 
@@ -156,7 +156,7 @@ pub(crate) fn ids_in(store: &dyn Store, schema: &ClassSchema, document: Document
 /// A record's name as the log of re-created records stores it.
 pub(crate) fn name_digest(identity: Identity, document: &Document) -> String {
     let name = identity.columns.first().map_or("", |column| field(document, column));
-    STANDARD.encode(labelled_hash(Profile::Fips, "name", name.as_bytes()).split_at(12).0)
+    STANDARD.encode(labelled_hash(CipherSuite::Fips, "name", name.as_bytes()).split_at(12).0)
 }
 
 /// The id of a record whose key is an integer.

@@ -1,15 +1,12 @@
 //! The plan for a file, and its execution.
 
-use std::path::Path;
-
 use serde::Serialize;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::policy::stored::KeyChange;
-use strongroom_operations::residency_plan::ResidencyPlan;
+use strongroom_operations::govern::residency_plan::ResidencyPlan;
+use strongroom_operations::installation::stored_policy::KeyChange;
 
 use crate::execute::{Action, require_approval};
-use crate::{file, plan};
 
 /// One difference between the file and the installation.
 #[derive(Serialize, schemars::JsonSchema)]
@@ -43,15 +40,10 @@ pub struct Plan {
     /// The snapshots that the new policies drop.
     #[doc(hidden)]
     #[serde(skip)]
-    pub retention: Vec<strongroom_operations::retention::impact::RetentionImpact>,
+    pub retention: Vec<strongroom_operations::govern::retention::impact::RetentionImpact>,
 }
 
 impl Plan {
-    /// Compares a file with the installation, and validates every change. With `prune`, what the file lacks is removed.
-    pub fn new(client: &Client, path: &Path, prune: bool) -> Result<Self, Failure> {
-        plan::plan(client, &file::File::read(path)?, prune)
-    }
-
     /// Whether something would be removed.
     pub fn has_removals(&self) -> bool {
         self.changes.iter().any(|change| change.action == "remove")

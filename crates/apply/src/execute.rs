@@ -2,34 +2,34 @@
 
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::registered::SourceDescription;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::id::{AgentId, SourceId};
 use strongroom_model::failure::Failure;
 use strongroom_notify::routes::RouteChange;
 use strongroom_operations::Client;
-use strongroom_operations::approval_batch::Batch;
-use strongroom_operations::coordinator::sites::Step;
-use strongroom_operations::coordinator::{Coordinator, rows};
-use strongroom_operations::failover::settings::SettingsReport;
-use strongroom_operations::residency_plan::ResidencyPlan;
-use strongroom_operations::schedule::Schedule;
-use strongroom_operations::source::connection::ConnectionChange;
-use strongroom_operations::source::registration::{self, Draft};
-use strongroom_operations::source::remove::Removal;
-use strongroom_operations::source::standby::TargetChange;
-use strongroom_operations::source::thresholds::ThresholdChange;
-use strongroom_operations::source::time_zone::TimeZoneChange;
-use strongroom_operations::source::{self};
+use strongroom_operations::govern::approval_batch::Batch;
+use strongroom_operations::govern::residency_plan::ResidencyPlan;
+use strongroom_operations::installation::coordinator::sites::Step;
+use strongroom_operations::installation::coordinator::{Coordinator, rows};
+use strongroom_operations::installation::schedule::Schedule;
+use strongroom_operations::protect::failover::settings::SettingsReport;
+use strongroom_operations::sources;
+use strongroom_operations::sources::connection::ConnectionChange;
+use strongroom_operations::sources::registration::{self, Draft};
+use strongroom_operations::sources::remove::Removal;
+use strongroom_operations::sources::standby::TargetChange;
+use strongroom_operations::sources::thresholds::ThresholdChange;
+use strongroom_operations::sources::time_zone::TimeZoneChange;
 use strongroom_residency::messages::Change;
 
-use crate::sources::Details;
+use crate::details::Details;
 
 /// One validated change.
 pub(super) enum Action {
     CreatePlace(Step),
     RemoveSite(String),
     /// Saves new sources on this host, and registers them.
-    Add(Vec<(Details, Contract)>),
+    Add(Vec<(Details, BackupPolicy)>),
     /// Saves a new source on this host only.
     Save(Box<Draft>),
     /// Registers a source that its agent already has.
@@ -37,11 +37,11 @@ pub(super) enum Action {
         name: String,
         agent: AgentId,
         description: SourceDescription,
-        policy: Contract,
+        policy: BackupPolicy,
     },
     Connection(String, Box<ConnectionChange>),
     Default(Change),
-    Policy(String, SourceId, Contract, Option<Box<ResidencyPlan>>),
+    Policy(String, SourceId, BackupPolicy, Option<Box<ResidencyPlan>>),
     RemoveSource(String, SourceId),
     /// Removes a source from this host only.
     Forget(AgentFolder, SourceId),
@@ -77,14 +77,14 @@ impl Action {
             Self::RemoveSite(name) => open()?.remove_site(&name),
             Self::Add(sources) => {
                 let sources = sources.iter().map(|(details, policy)| Ok((details.as_new()?, policy)));
-                source::register_all(client, &sources.collect::<Result<Vec<_>, Failure>>()?)
+                sources::register_all(client, &sources.collect::<Result<Vec<_>, Failure>>()?)
             }
             Self::Save(draft) => draft.save(client),
             Self::Register { name, agent, description, policy } => {
                 registration::register(&mut open()?, &name, agent, &description, &policy)?;
                 if policy.is_continuous() {
-                    source::log::policy_changed(client, &name, description.id, true);
-                    if let Err(failure) = source::continuous::require_ready(client, &name, None) {
+                    sources::log::policy_changed(client, &name, description.id, true);
+                    if let Err(failure) = sources::continuous::require_ready(client, &name, None) {
                         client.warn(format!("{}. {}", failure.chain().join(": "), failure.next()));
                     }
                 }
@@ -99,7 +99,7 @@ impl Action {
                 let id = rows::id_of(&schedule.row)?;
                 change.announce(&mut schedule)?;
                 drop(schedule);
-                source::log::connection_changed(client, id);
+                sources::log::connection_changed(client, id);
                 Ok(())
             }
             Self::Default(change) => open()?.change_residency(&change, "a residency default was not changed"),
@@ -109,13 +109,13 @@ impl Action {
                 let was_continuous = rows::is_continuous(&schedule.row);
                 drop(schedule);
                 if was_continuous != policy.is_continuous() {
-                    source::log::policy_changed(client, &name, id, policy.is_continuous());
+                    sources::log::policy_changed(client, &name, id, policy.is_continuous());
                 }
                 Ok(())
             }
             Self::RemoveSource(name, _) => Removal::plan(client, &name)?.apply(client),
             Self::Forget(folder, source) => {
-                source::log::release(client, source);
+                sources::log::release(client, source);
                 registration::forget(&folder, source)
             }
             Self::StandbyTarget(change) => change.save(),

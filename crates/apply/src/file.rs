@@ -8,9 +8,9 @@ use strongroom_core::error::Code;
 use strongroom_host::settings::describe;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_notify::Destination;
-use strongroom_operations::failover::settings::SettingsUpdate;
-use strongroom_operations::policy::Terms;
-use strongroom_operations::residency::defaults::DefaultSettings;
+use strongroom_operations::govern::policy::Terms;
+use strongroom_operations::govern::residency::defaults::DefaultSettings;
+use strongroom_operations::protect::failover::settings::SettingsUpdate;
 use strongroom_platform::text_file;
 use toml::de::{DeTable, DeValue};
 

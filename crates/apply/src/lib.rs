@@ -12,5 +12,7 @@ mod plan;
 pub mod show;
 mod sources;
 mod changes;
+mod details;
+mod current;
 
 pub use changes::{Change, Plan};

@@ -9,8 +9,8 @@ use strongroom_notify::configure::{Setting, require_source};
 use strongroom_notify::routes::{CLUSTER, CONSOLE, RouteChange, Routes};
 use strongroom_notify::settings::Target;
 use strongroom_operations::Client;
-use strongroom_operations::policy::stored::KeyChange;
-use strongroom_operations::secret::vault_url;
+use strongroom_operations::installation::secret::vault_url;
+use strongroom_operations::installation::stored_policy::KeyChange;
 
 use crate::changes::Plan;
 use crate::execute::Action;

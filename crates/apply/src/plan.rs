@@ -1,67 +1,22 @@
 //! Reads the installation, and plans its sites. [`crate::sources`] plans the sources.
 
-use std::collections::BTreeMap;
-
-use strongroom_agent_state::folder::AgentFolder;
-use strongroom_agent_state::registered::RegisteredSource;
-use strongroom_core::contract::{Contract, Jurisdiction};
+use std::path::Path;
+use strongroom_core::contract::Jurisdiction;
 use strongroom_core::error::Code;
-use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::sites::{self, NewSite, Step};
-use strongroom_operations::coordinator::topology::Topology;
-use strongroom_operations::failover::settings;
-use strongroom_operations::policy::format;
-use strongroom_operations::policy::stored::KeyChange;
-use strongroom_operations::residency::defaults;
-use strongroom_operations::schedule::Schedule;
-use strongroom_proto::operators::v1::{FailoverSettings, SourceRow};
+use strongroom_operations::govern::policy::format;
+use strongroom_operations::govern::residency::defaults;
+use strongroom_operations::installation::coordinator::sites::{self, NewSite, Step};
+use strongroom_operations::installation::coordinator::topology::Topology;
+use strongroom_operations::installation::stored_policy::KeyChange;
+use strongroom_proto::operators::v1::FailoverSettings;
 
 use crate::changes::{Change, Plan};
+use crate::current::{Cluster, LocalAgent};
 use crate::execute::Action;
 use crate::file::File;
 use crate::sources;
-
-/// What the coordinator has. Sources of imported dumps are not declared in files, and never pruned.
-pub(super) struct Cluster {
-    pub(super) topology: Topology,
-    pub(super) sources: BTreeMap<String, (SourceRow, Contract)>,
-    pub(super) failover: FailoverSettings,
-}
-
-impl Cluster {
-    pub(super) fn read(client: &Client) -> Result<Self, Failure> {
-        let mut coordinator = Coordinator::look(client)?;
-        let (topology, mut sources) = (Topology::read(&mut coordinator)?, BTreeMap::new());
-        for (name, row) in coordinator.sources()?.into_iter().filter(|(_, row)| !row.is_imported) {
-            let schedule = Schedule::read(coordinator, &row.source)?;
-            sources.insert(name, (row, schedule.policy()?));
-            coordinator = schedule.coordinator;
-        }
-        Ok(Self { topology, sources, failover: settings::read(&mut coordinator)? })
-    }
-}
-
-/// The agent on this host, and its sources.
-pub(super) struct LocalAgent {
-    pub(super) folder: AgentFolder,
-    pub(super) sources: Vec<RegisteredSource>,
-}
-
-impl LocalAgent {
-    pub(super) fn read(client: &Client) -> Result<Option<Self>, Failure> {
-        let Some(folder) = client.local_agent()? else { return Ok(None) };
-        let sources = folder
-            .all()
-            .attempt(|| "can't read the agent's sources")?
-            .into_values()
-            .flatten()
-            .filter(|it| !it.is_imported())
-            .collect();
-        Ok(Some(Self { folder, sources }))
-    }
-}
 
 pub(super) fn plan(client: &Client, file: &File, prune: bool) -> Result<Plan, Failure> {
     let mut plan = Plan { host_only: client.is_without_operator(), ..Plan::default() };
@@ -194,4 +149,11 @@ fn failover(file: &File, current: FailoverSettings, prune: bool, plan: &mut Plan
         plan.actions.push(Action::Failover(wanted));
     }
     Ok(())
+}
+
+impl Plan {
+    /// Compares a file with the installation, and validates every change. With `prune`, what the file lacks is removed.
+    pub fn new(client: &Client, path: &Path, prune: bool) -> Result<Self, Failure> {
+        plan(client, &File::read(path)?, prune)
+    }
 }

@@ -4,22 +4,24 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 use strongroom_agent_state::registered::RegisteredSource;
-use strongroom_core::contract::{Contract, DefaultScope, Jurisdiction, built_in_group};
+use strongroom_core::contract::{BackupPolicy, DefaultScope, Jurisdiction, built_in_group};
 use strongroom_core::error::Code;
 use strongroom_model::constants;
 use strongroom_model::failure::Failure;
 use strongroom_notify::Destination;
 use strongroom_notify::routes::{Routes, source_webhook_file};
 use strongroom_notify::settings::{Targets, stored_file};
-use strongroom_operations::failover::settings::SettingsUpdate;
-use strongroom_operations::policy::{Terms, fitting_cadence, stored, switched};
-use strongroom_operations::source::connection::derived_host_group;
-use strongroom_operations::source::standby;
-use strongroom_operations::source::time_zone;
-use strongroom_operations::{Client, profiles};
+use strongroom_operations::Client;
+use strongroom_operations::govern::policy::{Terms, fitting_cadence, switched};
+use strongroom_operations::installation::stored_policy;
+use strongroom_operations::protect::failover::settings::SettingsUpdate;
+use strongroom_operations::read::profiles;
+use strongroom_operations::sources::connection::derived_host_group;
+use strongroom_operations::sources::standby;
+use strongroom_operations::sources::time_zone;
 
+use crate::current::{Cluster, LocalAgent};
 use crate::file::{DefaultEntry, Document, NotificationsEntry, RecipientsEntry, SiteEntry, SourceEntry, Texts};
-use crate::plan::{Cluster, LocalAgent};
 
 /// An installation as a file.
 #[derive(Serialize, schemars::JsonSchema)]
@@ -95,7 +97,7 @@ fn add_cluster(client: &Client, local: Option<&LocalAgent>, document: &mut Docum
 }
 
 fn thresholds(local: &LocalAgent, source: &str) -> Result<Option<Texts>, Failure> {
-    let rules = strongroom_operations::source::thresholds::saved(&local.folder, source)?;
+    let rules = strongroom_operations::sources::thresholds::saved(&local.folder, source)?;
     Ok((!rules.is_empty()).then_some(Texts::Many(rules)))
 }
 
@@ -144,15 +146,15 @@ fn notifications(client: &Client) -> Result<Option<NotificationsEntry>, Failure>
 }
 
 /// The entry for a policy: its RPO, copies and jurisdictions, and whatever else differs from the defaults.
-fn policy_entry(policy: &Contract) -> Result<SourceEntry, Failure> {
+fn policy_entry(policy: &BackupPolicy) -> Result<SourceEntry, Failure> {
     fn differing<T: PartialEq>(own: Option<T>, default: Option<&T>) -> Option<T> {
         own.filter(|own| Some(own) != default)
     }
-    let default = stored::contract(constants::LOCAL)?;
+    let default = stored_policy::contract(constants::LOCAL)?;
     let default = if policy.is_continuous() {
         switched(default, true)
     } else {
-        Contract { cadence: fitting_cadence(policy.rpo_s), ..default }
+        BackupPolicy { cadence: fitting_cadence(policy.rpo_s), ..default }
     };
     let (own, default) = (Terms::of(policy), Terms::of(&default));
     let list = |texts: Vec<String>| (!texts.is_empty()).then_some(Texts::Many(texts));

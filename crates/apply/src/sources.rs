@@ -1,86 +1,38 @@
 //! Plans the sources of a file: their connection details on this host, and their registrations and policies.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
-use strongroom_operations::retention::impact::RetentionImpact;
+use strongroom_operations::govern::retention::impact::RetentionImpact;
 
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::registered::{RegisteredSource, SourceDescription};
-use strongroom_backup::profile::is_profile_path;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::error::Code;
 use strongroom_core::id::AgentId;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::topology::Topology;
-use strongroom_operations::coordinator::{Coordinator, relay, rows};
+use strongroom_operations::Client;
+use strongroom_operations::govern::policy::{self, Context, format};
+use strongroom_operations::govern::policy_change::validate;
+use strongroom_operations::govern::residency::defaults;
+use strongroom_operations::govern::residency_plan::ResidencyPlan;
 use strongroom_operations::installation::client::new_run;
-use strongroom_operations::policy::stored::{self, KeyChange};
-use strongroom_operations::policy::{self, Context, format};
-use strongroom_operations::residency::defaults;
-use strongroom_operations::residency_plan::ResidencyPlan;
-use strongroom_operations::schedule::validate;
-use strongroom_operations::source::connection::{Connection, ConnectionChange, ConnectionUpdate};
-use strongroom_operations::source::registration::{self, DepotKeyring, Draft, describe};
-use strongroom_operations::source::standby::TargetChange;
-use strongroom_operations::source::thresholds::{self, ThresholdChange};
-use strongroom_operations::source::time_zone::{self, TimeZoneChange};
-use strongroom_operations::source::{NewSource, continuous};
-use strongroom_operations::{Client, profiles, secret};
+use strongroom_operations::installation::coordinator::topology::Topology;
+use strongroom_operations::installation::coordinator::{Coordinator, relay, rows};
+use strongroom_operations::installation::stored_policy::{self, KeyChange};
+use strongroom_operations::read::profiles;
+use strongroom_operations::sources::connection::{Connection, ConnectionChange, ConnectionUpdate};
+use strongroom_operations::sources::registration::{self, DepotKeyring, Draft, describe};
+use strongroom_operations::sources::standby::TargetChange;
+use strongroom_operations::sources::thresholds::{self, ThresholdChange};
+use strongroom_operations::sources::time_zone::{self, TimeZoneChange};
+use strongroom_operations::sources::{NewSource, continuous};
 use strongroom_proto::common::v1::{JobKind, JobRequest};
 use strongroom_proto::operators::v1::{AgentRow, SourceRow};
 
 use crate::changes::Plan;
+use crate::current::{Cluster, LocalAgent};
+use crate::details::Details;
 use crate::execute::Action;
 use crate::file::{File, SourceEntry, Texts};
-use crate::plan::{Cluster, LocalAgent};
-
-/// The connection details of an entry, with its paths resolved.
-pub(super) struct Details {
-    name: String,
-    url: Option<String>,
-    password_file: Option<PathBuf>,
-    profile: String,
-    host_group: Option<String>,
-    keyring: Option<PathBuf>,
-}
-
-impl Details {
-    /// The details on the host of an agent: for a standby, those of its target.
-    fn of(file: &File, name: &str, entry: &SourceEntry, agent: &str) -> Self {
-        let (url, password_file) = if entry.has_standby(agent) {
-            (&entry.standby_url, &entry.standby_password_file)
-        } else {
-            (&entry.url, &entry.password_file)
-        };
-        let profile = entry.profile.as_deref().unwrap_or(profiles::AUTO);
-        let resolve = |path: &Option<PathBuf>| path.as_deref().map(|path| file.resolve(path));
-        Self {
-            name: name.to_owned(),
-            url: url.clone(),
-            password_file: password_file
-                .clone()
-                .filter(|it| secret::vault_url(it).is_some())
-                .or_else(|| resolve(password_file)),
-            profile: if is_profile_path(profile) {
-                file.resolve(profile.as_ref()).display().to_string()
-            } else {
-                profile.to_owned()
-            },
-            host_group: entry.host_group.clone(),
-            keyring: resolve(&entry.keyring),
-        }
-    }
-
-    pub(super) fn as_new(&self) -> Result<NewSource<'_>, Failure> {
-        let url = self.url.as_deref().filter(|url| !url.contains("***")).ok_or_else(|| {
-            Failure::new(Code::Usage, "a new source needs its complete url")
-                .advise("Add `url`, and give the password with `password_file`.")
-        })?;
-        let (password_file, keyring) = (self.password_file.as_deref(), self.keyring.as_deref());
-        let (name, host_group) = (Some(self.name.as_str()), self.host_group.as_deref());
-        Ok(NewSource { name, url, password_file, profile: &self.profile, host_group, keyring })
-    }
-}
 
 /// Adds the changes of sources to a plan.
 pub(super) struct Planner<'a> {
@@ -90,7 +42,7 @@ pub(super) struct Planner<'a> {
     pub(super) plan: &'a mut Plan,
     keyring: DepotKeyring,
     /// The new sources of this host's agent, which are registered together.
-    additions: Vec<(Details, Contract)>,
+    additions: Vec<(Details, BackupPolicy)>,
     /// The ids of removed sources, once they are needed.
     removed: Option<BTreeSet<String>>,
 }
@@ -315,13 +267,13 @@ impl<'a> Planner<'a> {
         entry: &SourceEntry,
         site: &str,
         topology: &mut Topology,
-    ) -> Result<Contract, Failure> {
+    ) -> Result<BackupPolicy, Failure> {
         let (terms, file) = (entry.terms(), self.file);
         if terms.every.is_some() && terms.at.is_some() {
             let failure = Failure::new(Code::Usage, "both every and at are set").advise("Remove one of them.");
             return Err(file.at(&["sources", name, "at"], failure));
         }
-        let default = stored::contract(topology.jurisdiction_of_site(site).unwrap_or_default())?;
+        let default = stored_policy::contract(topology.jurisdiction_of_site(site).unwrap_or_default())?;
         let default = policy::switched(default, entry.continuous == Some(true));
         let context = Context { places: &topology.places, now: self.client.clock.wall() };
         let policy = policy::initial(default, &terms, context).map_err(|bad| {
@@ -348,8 +300,8 @@ impl<'a> Planner<'a> {
 
     fn change_policy(
         &mut self,
-        (row, current): &(SourceRow, Contract),
-        policy: Contract,
+        (row, current): &(SourceRow, BackupPolicy),
+        policy: BackupPolicy,
         topology: &Topology,
     ) -> Result<(), Failure> {
         if policy == *current {
@@ -368,7 +320,7 @@ impl<'a> Planner<'a> {
         &mut self,
         details: Details,
         agent: &AgentRow,
-        policy: Contract,
+        policy: BackupPolicy,
         local: Option<&mut LocalAgent>,
     ) -> Result<(), Failure> {
         let (name, client) = (details.name.clone(), self.client);

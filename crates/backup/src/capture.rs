@@ -1,51 +1,29 @@
-//! Captures a consistent view as record trees, storing only the differences from the previous snapshot.
+//! Takes snapshots. Each module imports only those that are listed before it.
 //!
 //! ```text
-//!  worker ─┐ rows   ┌─ known ─► mark as seen (no further work)
-//!  worker ─┴─encode─┤
-//!                   └─ unknown ─► sorter ─ runs ─┐
-//!                    (bounded, spills encrypted) │  merge with the touched old leaves
-//!                   index of the old tree ───────┴─► cutter ─► leaf: unchanged │ delta │ full
-//!                                                                │
-//!                       compressors ◄── frames ◄─────────────────┴──► scaffold ─► nodes ─► class root
-//!                            └─► packs (depot) and local snapshot cache (host)
+//!  profiled_source ─► tree_builder ─► upload ─► repository       backup runs these steps in a crash-safe order
+//!                         │ ▲
+//!                         ▼ │
+//!                        cache ─► anomaly ─► comparison          whether the snapshot is suspect
 //! ```
 //!
-//! With a shortcut, the source reads only the changed rows, and marks the others by row version or by key. Either way,
-//! an untouched leaf is reused by its id, and an untouched class is not built at all.
-//!
-//! A first capture starts from an empty old tree. Memory is bounded for any size of source: records that do not fit in
-//! the table of known records are treated as unknown, and the sorter spills to disk.
+//! [`drift`], [`inspection`] and [`source_test`] read a source in the same way, and store nothing.
 
-mod job;
-mod output;
-mod run;
-mod shared;
-mod worker;
-mod load_known;
-mod budget;
-mod known;
-mod seen;
-mod shortcut;
-mod sorter;
-mod spill;
-mod large_values;
-mod class;
-mod build;
-mod merge;
-mod previous_tree;
-mod pending;
-mod part;
-mod framer;
+pub mod scan;
+mod filtered_view;
+pub mod profiled_source;
+pub mod chain;
+pub mod comparison;
+pub mod repository;
+pub mod checkpoint;
+pub mod upload;
+pub mod anomaly;
+pub mod backup;
+pub mod summary;
+pub mod drift;
+pub mod inspection;
+pub mod source_test;
+mod compat;
 
-pub use build::BuildError;
-pub(crate) use job::ClassScan;
-pub use job::{CaptureError, CaptureJob, CaptureOutcome, ClassBase, ClassOutcome, Mode, Progress};
-pub(crate) use load_known::committed_tree;
-pub use merge::{Counters, MergeError};
-pub use output::{NullOutput, Output, OutputError};
-pub use run::capture;
-pub(crate) use run::{Captured, capture_with, try_shortcuts};
-pub(crate) use shortcut::{Reading, Shortcut, Shortcuts};
-pub(crate) use spill::{Extent, ScratchFile, Spill, SpillWriter};
-pub use spill::{SpillArea, SpillError, SpillMemory};
+#[doc(hidden)]
+pub use compat::*;

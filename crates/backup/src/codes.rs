@@ -1,13 +1,13 @@
 //! Gives the errors of this crate their stable codes.
 
-use crate::backup::BackupError;
-use crate::cache::recent::RecentError;
-use crate::checkpoint::CheckpointError;
-use crate::integrity::IntegrityError;
-use crate::partial::PartialError;
-use crate::profile::ProfileError;
-use crate::restore::RestoreError;
-use crate::view::ViewError;
+use crate::capture::backup::BackupError;
+use crate::capture::checkpoint::CheckpointError;
+use crate::repair::partial::PartialError;
+use crate::snapshot::cache::recent::RecentError;
+use crate::snapshot::integrity::IntegrityError;
+use crate::snapshot::profile::ProfileError;
+use crate::snapshot::restore::RestoreError;
+use crate::snapshot::view::ViewError;
 
 strongroom_model::coded!(
     BackupError,

@@ -142,9 +142,9 @@ pub trait Connector: Send + Sync {
         None
     }
 
-    /// Connects, and finds out whether the URL's login may change records. A connector that can't tell assumes so.
+    /// Connects, and finds out whether the URL's login may change records.
     fn write_access(&self, _url: &str, _options: &ConnectOptions) -> Result<WriteAccess, SourceError> {
-        Ok(WriteAccess::Allowed)
+        Ok(WriteAccess::Unknown)
     }
 
     /// Whether a restore can assume a role.
@@ -223,4 +223,6 @@ pub enum WriteAccess {
     Allowed,
     /// It may only read. These SQL statements create a login named `restore` that may write.
     ReadOnly(Vec<String>),
+    /// The connector can't tell without writing.
+    Unknown,
 }

@@ -7,8 +7,8 @@ use strongroom_core::codec::Malformed;
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
+use crate::source::FeedRecord;
 use crate::source::{NativeBlob, SourceError};
-use crate::target::FeedRecord;
 
 /// Writes a snapshot as a SQL script.
 pub type SqlWriter = fn(&SqlDump<'_>, &mut dyn Write) -> Result<(), ExportError>;

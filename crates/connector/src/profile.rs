@@ -6,7 +6,7 @@ mod watch;
 use std::collections::BTreeMap;
 
 use strongroom_core::manifest::{ClassTags, IntegrationState};
-use strongroom_core::profile::{Fate, Integration, Profile, Scope, Selection, unqualified};
+use strongroom_core::profile::{ClassInclusion, Integration, Profile, Scope, Selection, unqualified};
 use strongroom_core::time::WallTime;
 use versions::VersionColumns;
 use watch::Watch;
@@ -106,7 +106,7 @@ impl AppliedProfile {
     fn selection_findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for selected in self.selection.classes() {
-            if let Fate::KeptFor(by) = &selected.fate {
+            if let ClassInclusion::KeptFor(by) = &selected.fate {
                 let role = selected.facts.role.word();
                 let message = format!("is captured although it is {role}, because {by} refers to it");
                 findings.push(Finding { severity: Severity::Info, subject: selected.class.clone(), message });
@@ -144,8 +144,8 @@ impl AppliedProfile {
     /// Why a class is not captured, if so.
     pub fn left_out(&self, class: &str) -> Option<String> {
         match &self.selection.class(class)?.fate {
-            Fate::LeftOut(reason) => Some(reason.clone()),
-            Fate::Kept | Fate::KeptFor(_) => None,
+            ClassInclusion::LeftOut(reason) => Some(reason.clone()),
+            ClassInclusion::Kept | ClassInclusion::KeptFor(_) => None,
         }
     }
 

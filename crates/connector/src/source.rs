@@ -16,7 +16,6 @@ use strongroom_core::record::{ClassSchema, DynamicValue, Encoded, KeyError, Reco
 
 use crate::changes::{ChangeTracker, RowVersion};
 use crate::profile::AppliedProfile;
-use crate::target::FeedVisitor;
 
 /// Takes in one encoded row.
 pub type RowConsumer<'a> = dyn FnMut(&Encoded<'_>) -> Result<(), SourceError> + 'a;
@@ -434,3 +433,14 @@ impl SourceError {
         }
     }
 }
+
+/// One record on its way into a target.
+pub struct FeedRecord<'a> {
+    /// The canonical record; cells in blobs have their content in `large`, in the order of the cells.
+    pub record: &'a [u8],
+    /// Contents of the cells that refer to blobs.
+    pub large: &'a [Vec<u8>],
+}
+
+/// Receives records.
+pub type FeedVisitor<'a> = dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError> + 'a;

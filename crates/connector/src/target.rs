@@ -15,6 +15,7 @@ use crate::assigned_ids::IdLogSlot;
 use crate::caveat::Caveat;
 use crate::comparison::Comparison;
 use crate::journal::{JournalEntry, Journals};
+pub use crate::source::{FeedRecord, FeedVisitor};
 use crate::source::{Finding, NativeBlob, Severity, Source, SourceError, SourceMetadata};
 
 /// The subject of every finding about an owner, account or grant that a restore did not re-create.
@@ -105,19 +106,8 @@ pub struct LoadPlan<'a> {
 pub type RecordFeed<'a> =
     dyn FnMut(&mut dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError>) -> Result<u64, SourceError> + 'a;
 
-/// One record on its way into a target.
-pub struct FeedRecord<'a> {
-    /// The canonical record; cells in blobs have their content in `large`, in the order of the cells.
-    pub record: &'a [u8],
-    /// Contents of the cells that refer to blobs.
-    pub large: &'a [Vec<u8>],
-}
-
 /// Selects records.
 pub type RecordFilter<'a> = Box<dyn Fn(&FeedRecord<'_>) -> bool + 'a>;
-
-/// Receives records.
-pub type FeedVisitor<'a> = dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError> + 'a;
 
 /// Passes all records of a class to a visitor, in key order, as often as it is called.
 pub type ClassReader<'a> = dyn Fn(&ClassSchema, &mut FeedVisitor<'_>) -> Result<(), SourceError> + 'a;

@@ -11,7 +11,7 @@
 
 use std::time::Instant;
 
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::entropy::{Entropy, EntropyError};
 use strongroom_core::frame::{Compressor, FrameBuilder, ObjectKind, PlainFrame};
 use strongroom_core::id::{DomainId, ObjectId, PackId, RecordDigest, SourceId};
@@ -179,7 +179,7 @@ fn round(ids: &IdFunctions, rows: &Rows, recipient: &EpochPrivateKey) -> (usize,
     let schema = schema();
     let context = LeafContext::new(ids.clone(), &schema);
     let mut encoder = RecordEncoder::new(ids.clone(), &schema);
-    let scope = Scope::new(Profile::Blake3, DomainId([2; 16]), "bench", "local");
+    let scope = Scope::new(CipherSuite::Blake3, DomainId([2; 16]), "bench", "local");
     let identity = PackIdentity { pack: PackId([1; 16]), source: SourceId([3; 16]), scope };
     let writer = PackWriter::begin(identity, Recipient::Epoch(recipient.public()), &Seeded, &mut Vec::new()).unwrap();
     let mut sealer = Sealer { compressor: Compressor::new().unwrap(), writer, out: Vec::new(), bytes: 0 };
@@ -226,8 +226,8 @@ fn round(ids: &IdFunctions, rows: &Rows, recipient: &EpochPrivateKey) -> (usize,
 }
 
 fn main() {
-    let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]));
-    let recipient = EpochPrivateKey::generate(Profile::Blake3, EpochNumber(1), &Seeded).unwrap();
+    let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]));
+    let recipient = EpochPrivateKey::generate(CipherSuite::Blake3, EpochNumber(1), &Seeded).unwrap();
     let rows = Rows::new(&rows());
     let mut rates: Vec<f64> = (0..ROUNDS)
         .map(|_| {

@@ -29,9 +29,13 @@ pub use bound::Bound;
 pub use estimate::{Estimate, Skew, Unknown};
 pub use majority::{Span, agreed};
 pub use probe::Probe;
-pub use timekeeper::{Break, Timekeeper};
+pub use timekeeper::{ClockDiscontinuity, Timekeeper};
 
 use crate::time::{MonotonicTime, WallTime};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ClockDiscontinuity as Break;
 
 /// The assumed maximum drift of a monotonic clock, in parts per million. Quartz oscillators stay below it, and so does
 /// a clock that a time daemon has brought close to the true time.
@@ -57,14 +61,14 @@ pub struct Reading {
 
 impl Reading {
     /// The suspend or clock jump since an earlier reading that invalidates estimates made then, if any.
-    pub fn broken_since(&self, earlier: &Self) -> Option<Break> {
+    pub fn broken_since(&self, earlier: &Self) -> Option<ClockDiscontinuity> {
         let slept = self.asleep.saturating_sub(earlier.asleep);
         if slept > SLEEP_MIN {
-            return Some(Break::Slept(slept));
+            return Some(ClockDiscontinuity::Slept(slept));
         }
         let passed_us = self.monotonic.micros_after(earlier.monotonic);
         let leapt_us = self.wall.0.saturating_sub(earlier.wall.0).saturating_sub(passed_us);
         (leapt_us.unsigned_abs() > u64::try_from(LEAP_MIN.as_micros()).unwrap_or(u64::MAX))
-            .then_some(Break::Leapt { by_us: leapt_us })
+            .then_some(ClockDiscontinuity::Leapt { by_us: leapt_us })
     }
 }

@@ -6,9 +6,9 @@
 //! ```
 //!
 //! This module defines the policy as it appears in configuration and in the replicated state, and the validation that
-//! turns it into [`Terms`]. The planner accepts only [`Terms`], so it never sees an unchecked number, an empty set of
+//! turns it into [`ValidatedPolicy`]. The planner accepts only [`ValidatedPolicy`], so it never sees an unchecked number, an empty set of
 //! weekdays or an unknown time zone. A policy contains no clock and no time zone data. The caller supplies the zone
-//! data; UTC and fixed offsets work without it. Nothing is persisted here: the catalogue stores policies, and [`Terms`]
+//! data; UTC and fixed offsets work without it. Nothing is persisted here: the catalogue stores policies, and [`ValidatedPolicy`]
 //! are rebuilt from them.
 
 mod bounds;
@@ -20,8 +20,8 @@ mod defaults;
 mod error;
 mod groups;
 mod jurisdiction;
-mod openings;
-mod rhythm;
+mod run_windows;
+mod recurrence;
 mod tag_rules;
 mod terms;
 mod week;
@@ -39,17 +39,21 @@ pub use bounds::{
 };
 pub use calendar::{Blackout, Cadence, Calendar, Every, Snapshots, Span, Window};
 pub use defaults::{DefaultScope, ResidencyDefault};
-pub use error::ContractError;
+pub use error::BackupPolicyError;
 pub use groups::{GROUPS_AS_OF, built_in_group};
 pub use jurisdiction::{Jurisdiction, NotAJurisdiction};
 pub use labels::{BadLabel, BadOwner, Label, Owner, SetMembership};
-pub(crate) use openings::WindowState;
-pub use rhythm::Period;
-pub(crate) use rhythm::wall_seconds;
+pub use recurrence::Period;
+pub(crate) use recurrence::wall_seconds;
+pub(crate) use run_windows::WindowState;
 pub use tag_rules::TagRules;
-pub use terms::Terms;
+pub use terms::ValidatedPolicy;
 pub use week::{NotATime, TimeOfDay, Weekday};
 pub use zone::{NotAZone, ZoneName};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{BackupPolicy as Contract, BackupPolicyError as ContractError, ValidatedPolicy as Terms};
 
 /// A depot's reason for refusing packs beyond `quota_bytes`. The code is that of a full volume.
 pub const QUOTA_REACHED: &str = "the source has reached the quota of its backup policy";
@@ -57,7 +61,8 @@ pub const QUOTA_REACHED: &str = "the source has reached the quota of its backup 
 /// The backup policy of one source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Contract {
+#[serde(rename = "Contract")]
+pub struct BackupPolicy {
     /// Recovery point objective (RPO): the maximum acceptable data loss, in seconds, from 60 (15 with a continuous
     /// cadence) to 366 days. Required.
     pub rpo_s: u64,
@@ -129,7 +134,7 @@ pub struct Contract {
     pub defaults: Vec<ResidencyDefault>,
 }
 
-impl Contract {
+impl BackupPolicy {
     /// Days after which a full snapshot starts a new chain.
     pub fn chain_days(&self) -> u32 {
         let days_max = Some(self.retention.days_max).filter(|days| *days > 0).unwrap_or(u32::MAX);

@@ -16,10 +16,15 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use crate::id::{BlobId, ChunkId, RecordDigest, SchemaDigest};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::CipherSuite as Profile;
+
 /// The cipher suite that a repository uses throughout. The format stores it as an incompatible flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
-pub enum Profile {
+#[serde(rename = "Profile")]
+pub enum CipherSuite {
     /// BLAKE3, X25519, Argon2id, Ed25519, AES-256-GCM with counter nonces.
     Blake3,
     /// HMAC-SHA-256, P-256, PBKDF2, AES-256-GCM with random nonces.
@@ -54,10 +59,10 @@ enum Algorithm {
 
 impl KeyedHash {
     /// Creates the cipher suite's hash function with the given key.
-    pub fn new(profile: Profile, key: &[u8; 32]) -> Self {
+    pub fn new(profile: CipherSuite, key: &[u8; 32]) -> Self {
         Self(match profile {
-            Profile::Blake3 => Algorithm::Blake3(*key),
-            Profile::Fips => Algorithm::Hmac(Box::new(hmac::Key::new(hmac::HMAC_SHA256, key))),
+            CipherSuite::Blake3 => Algorithm::Blake3(*key),
+            CipherSuite::Fips => Algorithm::Hmac(Box::new(hmac::Key::new(hmac::HMAC_SHA256, key))),
         })
     }
 
@@ -116,7 +121,7 @@ fn tag_bytes(tag: &hmac::Tag) -> [u8; 32] {
 /// All id functions of one source.
 #[derive(Clone)]
 pub struct IdFunctions {
-    profile: Profile,
+    profile: CipherSuite,
     record: KeyedHash,
     pub(crate) leaf: KeyedHash,
     pub(crate) node: KeyedHash,
@@ -131,7 +136,7 @@ pub struct IdFunctions {
 
 impl IdFunctions {
     /// Derives the functions from a source's id key: each subkey is the keyed hash of its label.
-    pub fn new(profile: Profile, key: &IdKey) -> Self {
+    pub fn new(profile: CipherSuite, key: &IdKey) -> Self {
         let root = KeyedHash::new(profile, key.expose());
         let subkey = |label: &str| root.digest(format!("strongroom v1 {label}").as_bytes());
         let function = |label: &str| KeyedHash::new(profile, &subkey(label));
@@ -153,7 +158,7 @@ impl IdFunctions {
     }
 
     /// The cipher suite of these functions.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         self.profile
     }
 

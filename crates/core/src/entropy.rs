@@ -64,9 +64,9 @@ pub(crate) mod testing {
         }
     }
     /// A seeded random generator (`SplitMix64`: Steele, Lea and Flood, 2014).
-    pub(crate) struct Dice(u64);
+    pub(crate) struct SeededRng(u64);
 
-    impl Dice {
+    impl SeededRng {
         pub(crate) fn new(seed: u64) -> Self {
             Self(seed)
         }

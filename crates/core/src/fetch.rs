@@ -13,6 +13,10 @@ use crate::codec::{Malformed, Reader};
 use crate::id::{PackId, SourceId};
 use crate::upload::{DATA_BYTES_MAX, FrameHead, ToAgent, framed};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{FetchRequest as Question, FetchResponse as Answer};
+
 /// Maximum number of manifests or packs listed in one response.
 pub const LISTED_MAX: usize = 4_096;
 /// The length that is sent for a missing file.
@@ -60,7 +64,7 @@ impl ReaderPlace {
 
 /// A reader's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum FetchRequest {
     /// The first frame of each connection, which names the source to read.
     Open(SourceId),
     /// Like `Open`, from a reader that declares its location.
@@ -88,14 +92,14 @@ pub enum Question {
 
 /// A depot's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// Response to [`Question::Open`]: the source may be read.
+pub enum FetchResponse {
+    /// Response to [`FetchRequest::Open`]: the source may be read.
     Ready,
     /// Manifest sequence numbers, ascending. If there are [`LISTED_MAX`], more may follow.
     Manifests(Vec<u64>),
     /// Packs and their lengths, ascending by id. If there are [`LISTED_MAX`], more may follow.
     Packs(Vec<(PackId, u64)>),
-    /// Response to [`Question::Read`]: the file's total length, or `None` if it is missing. The requested bytes follow
+    /// Response to [`FetchRequest::Read`]: the file's total length, or `None` if it is missing. The requested bytes follow
     /// in `Piece` frames.
     Found(Option<u64>),
     /// The next part of the requested bytes.
@@ -111,7 +115,7 @@ pub enum Answer {
     },
 }
 
-impl Question {
+impl FetchRequest {
     /// Whether a connection's first frame is a fetch request.
     pub const fn is_one(head: FrameHead) -> bool {
         head.kind >= FIRST_REQUEST_KIND && head.kind < FIRST_REQUEST_KIND + 4
@@ -158,7 +162,7 @@ impl Question {
     }
 }
 
-impl Answer {
+impl FetchResponse {
     /// Appends the frame. A piece has at most [`DATA_BYTES_MAX`] bytes, and a list at most [`LISTED_MAX`] entries.
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
@@ -255,40 +259,40 @@ mod tests {
     #[test]
     fn requests_round_trip() {
         let parts = [Part::Format, Part::Keyring, Part::Manifest(7), Part::Pack(PackId([3; 16]))];
-        let reads = parts.map(|part| Question::Read { part, offset: 1 << 40, bytes: 9 });
+        let reads = parts.map(|part| FetchRequest::Read { part, offset: 1 << 40, bytes: 9 });
         let others = [
-            Question::Open(SourceId([1; 16])),
-            Question::Manifests { from: 5 },
-            Question::Packs { after: None },
-            Question::Packs { after: Some(PackId([2; 16])) },
+            FetchRequest::Open(SourceId([1; 16])),
+            FetchRequest::Manifests { from: 5 },
+            FetchRequest::Packs { after: None },
+            FetchRequest::Packs { after: Some(PackId([2; 16])) },
         ];
         for question in reads.into_iter().chain(others) {
             let mut bytes = Vec::new();
             question.encode(&mut bytes);
             let (head, content) = split(&bytes);
-            assert!(Question::is_one(head));
-            assert_eq!(Question::decode(head, &content), Ok(question));
-            assert!(content.is_empty() || Question::decode(head, &content[1..]).is_err(), "{question:?}");
+            assert!(FetchRequest::is_one(head));
+            assert_eq!(FetchRequest::decode(head, &content), Ok(question));
+            assert!(content.is_empty() || FetchRequest::decode(head, &content[1..]).is_err(), "{question:?}");
         }
     }
 
     #[test]
     fn responses_round_trip() {
         let answers = [
-            Answer::Ready,
-            Answer::Manifests(vec![1, 2, 9]),
-            Answer::Packs(vec![(PackId([4; 16]), 77)]),
-            Answer::Found(None),
-            Answer::Found(Some(0)),
-            Answer::Piece(vec![5; 300]),
-            Answer::Refused { code: 20, may_retry: true, message: "no".into() },
+            FetchResponse::Ready,
+            FetchResponse::Manifests(vec![1, 2, 9]),
+            FetchResponse::Packs(vec![(PackId([4; 16]), 77)]),
+            FetchResponse::Found(None),
+            FetchResponse::Found(Some(0)),
+            FetchResponse::Piece(vec![5; 300]),
+            FetchResponse::Refused { code: 20, may_retry: true, message: "no".into() },
         ];
         for answer in answers {
             let mut bytes = Vec::new();
             answer.encode(&mut bytes);
             let (head, content) = split(&bytes);
-            assert!(!Question::is_one(head));
-            assert_eq!(Answer::decode(head, content), Ok(answer));
+            assert!(!FetchRequest::is_one(head));
+            assert_eq!(FetchResponse::decode(head, content), Ok(answer));
         }
     }
 
@@ -296,7 +300,7 @@ mod tests {
     fn an_upload_frame_is_not_a_fetch_request() {
         for kind in (0..FIRST_REQUEST_KIND).chain(FIRST_REQUEST_KIND + 4..=u8::MAX) {
             let head = FrameHead { kind, len: 16 };
-            assert!(!Question::is_one(head) && Question::decode(head, &[0; 16]).is_err(), "{kind}");
+            assert!(!FetchRequest::is_one(head) && FetchRequest::decode(head, &[0; 16]).is_err(), "{kind}");
         }
     }
 }

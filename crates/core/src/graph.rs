@@ -17,7 +17,7 @@
 
 pub mod rules;
 mod names;
-mod said;
+mod key_value;
 mod document;
 mod types;
 mod resolved;
@@ -29,11 +29,15 @@ mod resolve;
 mod incoming;
 
 pub use builder::GraphBuilder;
-pub use extract::{EndVisit, Large, Lead, LeadVisit, Scratch, SetVisit};
+pub use extract::{EndVisit, Large, LeadVisit, ReferenceTarget, Scratch, SetVisit};
 pub use incoming::Incoming;
+pub use key_value::{TupleKey, tuple_text};
 pub use plan::{ClassPlan, NeededEnds, PlannedReference, ReferenceGraph, SetId, Slots, TargetSet};
 pub use resolved::{Kind, RecordName, Resolved, Target, Tuple};
-pub use said::{TupleKey, tuple_text};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ReferenceTarget as Lead;
 
 #[cfg(test)]
 mod tests;

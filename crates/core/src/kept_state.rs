@@ -14,6 +14,10 @@ use std::io::{self, BufReader, Read, Write};
 
 use serde::Deserialize;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::StateBackupHeader as KeptState;
+
 const MAGIC: &[u8; 16] = b"strongroom-state";
 const VERSION: u8 = 1;
 /// Maximum length of the header, which holds only ids and numbers.
@@ -43,7 +47,7 @@ pub enum KeptStateError {
 
 /// Identifies a state backup: its cluster and log position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeptState {
+pub struct StateBackupHeader {
     /// The cluster's id.
     pub cluster: [u8; 16],
     /// The cluster's epoch, which increases each time a new cluster is forced.
@@ -65,7 +69,7 @@ struct Position {
     index: u64,
 }
 
-impl KeptState {
+impl StateBackupHeader {
     /// Parses a header's JSON.
     pub fn of_header(json: &[u8]) -> Result<Self, KeptStateError> {
         let Header { cluster, epoch, position } = serde_json::from_slice(json).map_err(|_| KeptStateError::Damaged)?;
@@ -108,8 +112,8 @@ pub fn read_header(from: &mut dyn Read) -> Result<Vec<u8>, KeptStateError> {
 
 /// Reads a whole file, and checks its header and that its rows are neither truncated nor corrupt. Only the coordinator
 /// can validate the rows' contents.
-pub fn read_to_end(mut from: impl Read) -> Result<KeptState, KeptStateError> {
-    let state = KeptState::of_header(&read_header(&mut from)?)?;
+pub fn read_to_end(mut from: impl Read) -> Result<StateBackupHeader, KeptStateError> {
+    let state = StateBackupHeader::of_header(&read_header(&mut from)?)?;
     let mut rows = zstd::Decoder::with_buffer(BufReader::new(from))?.single_frame();
     rows.window_log_max(WINDOW_LOG_MAX)?;
     io::copy(&mut rows, &mut io::sink())?;
@@ -132,8 +136,8 @@ mod tests {
         let mut rest = file.as_slice();
         let json = read_header(&mut rest).unwrap();
         assert_eq!((json.as_slice(), rest), (JSON, b"rows".as_slice()));
-        let state = KeptState::of_header(&json).unwrap();
-        assert_eq!(state, KeptState { cluster: [10; 16], epoch: 2, index: 300 });
+        let state = StateBackupHeader::of_header(&json).unwrap();
+        assert_eq!(state, StateBackupHeader { cluster: [10; 16], epoch: 2, index: 300 });
     }
 
     #[test]
@@ -170,6 +174,6 @@ mod tests {
         other = file;
         other[17] = 1;
         assert!(matches!(read_header(&mut other.as_slice()), Err(KeptStateError::Damaged)));
-        assert!(matches!(KeptState::of_header(b"{}"), Err(KeptStateError::Damaged)));
+        assert!(matches!(StateBackupHeader::of_header(b"{}"), Err(KeptStateError::Damaged)));
     }
 }

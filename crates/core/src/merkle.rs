@@ -10,29 +10,29 @@
 
 use aws_lc_rs::digest;
 
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::id::MerkleRoot;
 
 /// Bytes under one leaf of the SHA-256 tree.
 pub const MERKLE_BLOCK_BYTES: usize = 64 * 1024;
 
 /// The root of a whole message.
-pub fn merkle_root(profile: Profile, bytes: &[u8]) -> MerkleRoot {
+pub fn merkle_root(profile: CipherSuite, bytes: &[u8]) -> MerkleRoot {
     let mut hasher = MerkleHasher::new(profile);
     hasher.update(bytes);
     hasher.finish()
 }
 
 /// Hashes a few public bytes under a label, which provides domain separation.
-pub fn labelled_hash(profile: Profile, label: &str, bytes: &[u8]) -> [u8; 32] {
+pub fn labelled_hash(profile: CipherSuite, label: &str, bytes: &[u8]) -> [u8; 32] {
     let mut message = Vec::with_capacity(label.len() + bytes.len() + 15);
     message.extend_from_slice(b"strongroom v1 ");
     message.extend_from_slice(label.as_bytes());
     message.push(0);
     message.extend_from_slice(bytes);
     match profile {
-        Profile::Blake3 => *blake3::hash(&message).as_bytes(),
-        Profile::Fips => sha256(&[&message]),
+        CipherSuite::Blake3 => *blake3::hash(&message).as_bytes(),
+        CipherSuite::Fips => sha256(&[&message]),
     }
 }
 
@@ -46,10 +46,10 @@ enum State {
 
 impl MerkleHasher {
     /// Creates an empty hasher.
-    pub fn new(profile: Profile) -> Self {
+    pub fn new(profile: CipherSuite) -> Self {
         Self(match profile {
-            Profile::Blake3 => State::Blake3(Box::new(blake3::Hasher::new())),
-            Profile::Fips => State::Sha256(Sha256Tree::new()),
+            CipherSuite::Blake3 => State::Blake3(Box::new(blake3::Hasher::new())),
+            CipherSuite::Fips => State::Sha256(Sha256Tree::new()),
         })
     }
 
@@ -158,7 +158,7 @@ mod tests {
         for len in [0, 1, 65_535, 65_536, 65_537, 3 * 65_536, 5 * 65_536 + 9, 8 * 65_536] {
             let bytes: Vec<u8> = (0..251).cycle().take(len).collect();
             let blocks: Vec<&[u8]> = bytes.chunks(MERKLE_BLOCK_BYTES).collect();
-            let mut hasher = MerkleHasher::new(Profile::Fips);
+            let mut hasher = MerkleHasher::new(CipherSuite::Fips);
             bytes.chunks(10_007).for_each(|part| hasher.update(part));
             assert_eq!(hasher.finish().0, naive(&blocks), "{len} bytes");
         }
@@ -166,6 +166,6 @@ mod tests {
 
     #[test]
     fn blake3_root_is_the_plain_hash() {
-        assert_eq!(merkle_root(Profile::Blake3, b"pack").0, *blake3::hash(b"pack").as_bytes());
+        assert_eq!(merkle_root(CipherSuite::Blake3, b"pack").0, *blake3::hash(b"pack").as_bytes());
     }
 }

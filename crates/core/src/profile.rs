@@ -35,5 +35,9 @@ pub use model::{
 };
 pub use pattern::{fits, is_pattern, names_class, unqualified};
 pub use records::{Containment, ExtractedColumns, MovedColumn, OccupiedRange, RecordRule, SoftDeletion, UniqueRule};
-pub use select::{Fate, Selected, Selection};
+pub use select::{ClassInclusion, Selected, Selection};
 pub use span::Span;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ClassInclusion as Fate;

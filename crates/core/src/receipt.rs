@@ -9,7 +9,7 @@
 //! depot. It includes each pack's ciphertext root, so that possession can later be challenged with Merkle paths. The
 //! caller chooses the depot's signing key and decides how far to trust a receipt.
 
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::id::{DepotId, MerkleRoot, PackId, SourceId};
 use crate::merkle::{MerkleHasher, labelled_hash};
 use crate::seal::{SIGNATURE_LEN, SealError, SigningKey, VerifyingKey};
@@ -20,7 +20,7 @@ const LABEL: &[u8] = b"strongroom v1 receipt\0";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Receipt {
     /// The cipher suite.
-    pub profile: Profile,
+    pub profile: CipherSuite,
     /// The depot.
     pub depot: DepotId,
     /// The source that the packs belong to.
@@ -34,7 +34,7 @@ pub struct Receipt {
 }
 
 /// The Merkle root over pack ids and their ciphertext roots. `packs` must be sorted by id.
-pub fn packs_root(profile: Profile, packs: &[(PackId, MerkleRoot)]) -> MerkleRoot {
+pub fn packs_root(profile: CipherSuite, packs: &[(PackId, MerkleRoot)]) -> MerkleRoot {
     let mut hasher = MerkleHasher::new(profile);
     for (pack, root) in packs {
         hasher.update(&pack.0);
@@ -49,14 +49,14 @@ pub const CONFIRMS_MANIFESTS: u64 = 0;
 /// The entry by which a receipt names a manifest instead of a pack. Its id is derived from the source and the sequence
 /// number, so coordinators of every release store it like the copy of a pack that no snapshot lists.
 pub fn manifest_entry(source: SourceId, sequence: u64) -> (PackId, MerkleRoot) {
-    let hash = labelled_hash(Profile::Blake3, "manifest", &[&source.0[..], &sequence.to_be_bytes()].concat());
+    let hash = labelled_hash(CipherSuite::Blake3, "manifest", &[&source.0[..], &sequence.to_be_bytes()].concat());
     (PackId(hash.first_chunk().copied().unwrap_or_default()), MerkleRoot(hash))
 }
 
 impl Receipt {
     /// Creates a depot's receipt for packs and their ciphertext roots. `packs` must be sorted by id.
     pub fn over(
-        profile: Profile,
+        profile: CipherSuite,
         depot: DepotId,
         source: SourceId,
         epoch: u64,
@@ -79,8 +79,8 @@ impl Receipt {
     fn message(&self) -> Vec<u8> {
         let mut message = LABEL.to_vec();
         message.push(match self.profile {
-            Profile::Blake3 => 0,
-            Profile::Fips => 1,
+            CipherSuite::Blake3 => 0,
+            CipherSuite::Fips => 1,
         });
         message.extend_from_slice(&self.depot.0);
         message.extend_from_slice(&self.source.0);
@@ -95,14 +95,14 @@ impl Receipt {
 mod tests {
     use super::*;
 
-    fn receipt(profile: Profile) -> Receipt {
+    fn receipt(profile: CipherSuite) -> Receipt {
         let packs = [(PackId([1; 16]), MerkleRoot([3; 32])), (PackId([2; 16]), MerkleRoot([4; 32]))];
         Receipt::over(profile, DepotId([5; 16]), SourceId([6; 16]), 7, &packs)
     }
 
     #[test]
     fn a_signature_is_valid_only_for_its_own_receipt() {
-        for profile in [Profile::Blake3, Profile::Fips] {
+        for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
             let key = SigningKey::from_seed(profile, &[9; 32]).unwrap();
             let receipt = receipt(profile);
             let signature = receipt.sign(&key).unwrap();
@@ -120,13 +120,14 @@ mod tests {
 
     #[test]
     fn the_root_covers_each_packs_id_and_ciphertext() {
-        let root = |pack: u8, root: u8| packs_root(Profile::Blake3, &[(PackId([pack; 16]), MerkleRoot([root; 32]))]);
+        let root =
+            |pack: u8, root: u8| packs_root(CipherSuite::Blake3, &[(PackId([pack; 16]), MerkleRoot([root; 32]))]);
         assert!(root(1, 1) != root(2, 1) && root(1, 1) != root(1, 2));
     }
 
     #[test]
     fn the_signed_bytes_match_the_documented_layout() {
-        let receipt = receipt(Profile::Blake3);
+        let receipt = receipt(CipherSuite::Blake3);
         let message = receipt.message();
         assert_eq!((receipt.count, &message[67..]), (2, &receipt.root.0[..]));
         assert_eq!(message.len(), 22 + 1 + 16 + 16 + 8 + 4 + 32);

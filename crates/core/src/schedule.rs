@@ -23,22 +23,26 @@
 mod caps;
 mod due;
 mod explain;
-mod judge;
+mod readiness;
 mod plan;
 mod retry;
 mod sets;
-mod turn;
+mod rank;
 mod view;
 
 #[cfg(test)]
 mod tests;
 
 pub use caps::{Caps, QueueReason};
-pub use explain::{Because, Explanation, explain};
-pub use judge::{Refusal, StartReason};
-pub use plan::{Debt, Missed, Overrun, Plan, Queued, Refused, StartRun, WAKE_MS_MAX, plan};
+pub use explain::{Explanation, ScheduleReason, explain};
+pub use plan::{Missed, OverdueTime, Overrun, Plan, Queued, Refused, StartRun, WAKE_MS_MAX, plan};
+pub use rank::STARVING_MS;
+pub use readiness::{Refusal, StartReason};
 pub use retry::backoff_ms;
-pub use turn::STARVING_MS;
-pub use view::{HostGroup, LastRun, LastSuccess, Now, RunRequest, RunState, SourceView, Standing};
+pub use view::{HostGroup, LastRun, LastSuccess, Now, RunRequest, RunState, SourceStatus, SourceView};
 
 pub use crate::contract::Period;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{OverdueTime as Debt, ScheduleReason as Because, SourceStatus as Standing};

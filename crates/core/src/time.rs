@@ -8,6 +8,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ClusterTimeMs as AccruedMs;
+
 /// A wall-clock reading: microseconds since the Unix epoch, UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(transparent)]
@@ -38,10 +42,11 @@ impl fmt::Display for WallTime {
 ///
 /// It never decreases, and does not jump when a clock is set. All safety-relevant durations are measured in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename = "AccruedMs")]
 #[serde(transparent)]
-pub struct AccruedMs(pub u64);
+pub struct ClusterTimeMs(pub u64);
 
-impl AccruedMs {
+impl ClusterTimeMs {
     /// Milliseconds since `earlier`; zero if `earlier` is the later of the two.
     pub const fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)

@@ -21,11 +21,18 @@ mod sender;
 #[cfg(test)]
 mod tests;
 
-pub use check::{PackCheck, Unfit};
+pub use check::{PackCheck, PackCheckError};
 pub(crate) use frame::framed;
 pub use frame::{DATA_BYTES_MAX, FrameHead, Holding, Object, Opening, PACKS_NAMED_MAX, ToAgent, ToDepot};
-pub use receiver::{Effect, Event, Found, Intake, KEYRING_FILE_BYTES_MAX, LANES_MAX, Receiver};
-pub use sender::{Broken, Course, Load, News, Next, Sender, UNKEPT_BYTES_MAX};
+pub use receiver::{Effect, Event, Found, KEYRING_FILE_BYTES_MAX, LANES_MAX, Receiver, TransferId};
+pub use sender::{DepotProtocolError, Next, Sender, SenderEvent, UNKEPT_BYTES_MAX, UploadItem, UploadProgress};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{
+    DepotProtocolError as Broken, PackCheckError as Unfit, SenderEvent as News, TransferId as Intake,
+    UploadItem as Load, UploadProgress as Course,
+};
 
 /// Identifies a connection of an upload, at one end. A connection that was opened later has a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,19 +4,18 @@ mod certificates;
 mod download;
 mod metadata;
 mod saml;
-pub(super) mod spec;
 
 use std::path::{Path, PathBuf};
 
-use spec::{LdapBindCheck, SamlCheck, invalid};
-use strongroom_backup::profile::access::{decode_text, without_comments};
+use crate::access_spec::{LdapBindCheck, SamlCheck, invalid};
+use strongroom_backup::snapshot::profile::access::{decode_text, without_comments};
 use strongroom_connector_files::FilesLocation;
 use strongroom_connector_ldap::BindTarget;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::reader::SelectedSnapshot;
-use strongroom_operations::secret::first_line_of_file;
+use strongroom_operations::installation::secret::first_line_of_file;
+use strongroom_operations::read::reader::SelectedSnapshot;
 
 use crate::playbook::{applies, timeout};
 use crate::sandbox::Sandbox;

@@ -1,7 +1,7 @@
 //! Evaluates measurements and query results. Pure.
 
 use strongroom_model::text;
-use strongroom_operations::policy::format;
+use strongroom_operations::govern::policy::format;
 
 use crate::{Check, CheckKind, QueryCheck, SourceResult, Verdict};
 

@@ -10,13 +10,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use strongroom_backup::capture::Progress;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::observer::Operation;
-use strongroom_operations::policy::format;
+use strongroom_operations::govern::policy::format;
+use strongroom_operations::installation::observer::Operation;
 
 use crate::playbook::timeout;
 use crate::{Check, CheckKind, CommandCheck};

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
-use strongroom_operations::verify::{Finding, Severity, VerifyReport, failed};
+use strongroom_operations::restore::verify::{Finding, Severity, VerifyReport, failed};
 use strongroom_report::junit::{Case, Outcome, Suite, document};
 
 use crate::{Check, DrillReport, Verdict};

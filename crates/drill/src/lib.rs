@@ -23,8 +23,9 @@ pub mod schedule;
 mod selection;
 mod tiers;
 pub mod junit;
+mod access_spec;
 
-pub use access::spec::{LdapBindCheck, SamlCheck};
+pub use access_spec::{LdapBindCheck, SamlCheck};
 pub use playbook::{CommandCheck, Drill, Kind, Overrides, Playbook, QueryCheck, TargetSpec};
 pub use result::{Check, CheckKind, DrillPlan, DrillReport, PlannedSource, SourceResult, TierResult, Verdict};
 pub use run::{plan, run};

@@ -6,8 +6,8 @@ use serde::Serialize;
 use strongroom_model::drills::{DRILL_ACTION, ReportDrill};
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::{Coordinator, history, rows};
-use strongroom_operations::status::drills::DrillSeen;
+use strongroom_operations::installation::coordinator::{Coordinator, history, rows};
+use strongroom_operations::protect::status::drills::DrillSeen;
 
 use crate::schedule::{self, ScheduledLine};
 

@@ -8,7 +8,8 @@ use strongroom_core::error::Code;
 use strongroom_core::time::parse_seconds;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::names::Name;
-use strongroom_operations::{Client, secret};
+use strongroom_operations::Client;
+use strongroom_operations::installation::secret;
 use strongroom_platform::text_file;
 
 use crate::{LdapBindCheck, SamlCheck};

@@ -16,10 +16,10 @@ use strongroom_core::id::SnapshotId;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::{csv, text};
 use strongroom_operations::Client;
-use strongroom_operations::disclosure::{self, Details};
-use strongroom_operations::masking::Masking;
-use strongroom_operations::point::RecoveryPoint;
-use strongroom_operations::reader::{SelectedSnapshot, note_omitted_columns};
+use strongroom_operations::read::disclosure::{self, Details};
+use strongroom_operations::read::masking::Masking;
+use strongroom_operations::read::point::RecoveryPoint;
+use strongroom_operations::read::reader::{SelectedSnapshot, note_omitted_columns};
 use strongroom_operations::restore::Destination;
 use strongroom_operations::restore::full::{FullRequest, FullRestore};
 

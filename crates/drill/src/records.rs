@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use strongroom_agent_state::host_key;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::partial::{
+use strongroom_backup::repair::partial::{
     Asked, AskedRecord, FromSnapshot, Job, OnConflict, Plan, Policy, SafetyVault, carry_out, make_plan,
 };
-use strongroom_backup::profile::profile_of;
-use strongroom_backup::view::{SnapshotView, ViewError, parse_key};
+use strongroom_backup::snapshot::profile::profile_of;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::view::{SnapshotView, ViewError, parse_key};
 use strongroom_connector::key_text::key_text;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::RestoreId;
@@ -21,8 +21,8 @@ use strongroom_core::record::KeySpec;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::observer::Operation;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::installation::observer::Operation;
+use strongroom_operations::read::reader::SelectedSnapshot;
 use strongroom_operations::restore::tiers::hide_records;
 use strongroom_platform::disk::{Disk, RealDisk};
 use strongroom_repository::store::DepotStore;
@@ -92,7 +92,7 @@ pub(super) fn write(
     strongroom_operations::restore::require_possible(plan)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(sandbox.directory()).attempt(what)?);
     let entropy = client.entropy.as_ref();
-    let key = host_key::ensure_host_key(&disk, "safety/host.key", Profile::Blake3, entropy).attempt(what)?;
+    let key = host_key::ensure_host_key(&disk, "safety/host.key", CipherSuite::Blake3, entropy).attempt(what)?;
     let job = Job {
         intention: request,
         target: target.as_ref(),

@@ -1,13 +1,13 @@
 //! Restores a whole snapshot into a sandbox, and turns the verification into checks.
 
-use strongroom_backup::restore::{ClassVerification, RestoreOutcome};
+use strongroom_backup::snapshot::restore::{ClassVerification, RestoreOutcome};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
 use strongroom_core::error::Code;
 use strongroom_core::profile::Tier;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::read::reader::SelectedSnapshot;
 use strongroom_operations::restore::full::{FullRequest, FullRestore};
 
 use crate::sandbox::Sandbox;

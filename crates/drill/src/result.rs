@@ -5,7 +5,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::point::RecoveryPoint;
+use strongroom_operations::read::point::RecoveryPoint;
 
 use crate::Kind;
 

@@ -9,10 +9,13 @@ use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::coordinator::{Coordinator, rows};
-use strongroom_operations::point::RecoveryPoint;
-use strongroom_operations::reader::SelectedSnapshot;
-use strongroom_operations::{Client, damage, suspect, verify};
+use strongroom_operations::Client;
+use strongroom_operations::installation::coordinator::{Coordinator, rows};
+use strongroom_operations::installation::damage;
+use strongroom_operations::read::point::RecoveryPoint;
+use strongroom_operations::read::reader::SelectedSnapshot;
+use strongroom_operations::read::suspect;
+use strongroom_operations::restore::verify;
 use strongroom_proto::operators::v1::DrillResult;
 use strongroom_proto::operators::v1::execute_request::Command;
 

@@ -10,10 +10,10 @@ use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::installation::secret::first_line_of_file;
+use strongroom_operations::read::reader::SelectedSnapshot;
+use strongroom_operations::read::upload_route::UploadRoute;
 use strongroom_operations::restore::Destination;
-use strongroom_operations::secret::first_line_of_file;
-use strongroom_operations::upload_route::UploadRoute;
 
 use crate::{Check, CheckKind, Drill, TargetSpec, Verdict};
 

@@ -17,8 +17,9 @@ use strongroom_core::time::WallTime;
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
-use strongroom_operations::policy::Text;
-use strongroom_operations::{Client, secret};
+use strongroom_operations::Client;
+use strongroom_operations::govern::policy::Text;
+use strongroom_operations::installation::secret;
 
 use crate::playbook::is_playbook;
 use crate::{Drill, DrillPlan, Kind, Overrides, listing};
@@ -196,7 +197,7 @@ impl DefaultDrill {
 /// Why this process could not open the key for a scheduled drill, if it could not.
 #[doc(hidden)]
 pub fn key_problem(client: &Client) -> Option<Failure> {
-    strongroom_operations::browse::open_key(&scheduler::unattended(client.clone())).err()
+    strongroom_operations::read::browse::open_key(&scheduler::unattended(client.clone())).err()
 }
 
 impl Scheduled {

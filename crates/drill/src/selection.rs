@@ -3,22 +3,25 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_failover::plan::Outcome;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::rows::{is_continuous, is_intact_in, name};
-use strongroom_operations::coordinator::topology::Topology;
-use strongroom_operations::failover::target::{LocalStandby, Readiness};
+use strongroom_operations::Client;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::rows::{is_continuous, is_intact_in, name};
+use strongroom_operations::installation::coordinator::topology::Topology;
 use strongroom_operations::installation::depots::CatalogSource;
+use strongroom_operations::installation::schedule::Schedule;
 use strongroom_operations::network::depots::read_from;
-use strongroom_operations::reader::SelectedSnapshot;
-use strongroom_operations::reader::catalog::holders;
-use strongroom_operations::schedule::Schedule;
-use strongroom_operations::{Client, failover, point, set, status};
+use strongroom_operations::protect::failover::target::{LocalStandby, Readiness};
+use strongroom_operations::protect::{failover, status};
+use strongroom_operations::read::point;
+use strongroom_operations::read::reader::SelectedSnapshot;
+use strongroom_operations::read::reader::catalog::holders;
+use strongroom_operations::sources::recovery_sets;
 use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
 
 use crate::playbook::duration;
@@ -36,13 +39,13 @@ pub(super) struct Member {
 /// The sources of a drill, in restore order.
 pub(super) fn members(client: &Client, drill: &Drill) -> Result<Vec<Member>, Failure> {
     let names = match &drill.playbook.set {
-        Some(name) => set::find(client, name)?.members,
+        Some(name) => recovery_sets::find(client, name)?.members,
         None => vec![drill.subject().to_owned()],
     };
     let mut members = Vec::new();
     for source in &names {
         let mut schedule = Schedule::find(Coordinator::look(client)?, source)?;
-        let Contract { rto_s, rpo_s, .. } = schedule.policy()?;
+        let BackupPolicy { rto_s, rpo_s, .. } = schedule.policy()?;
         let limit = |key, text: &Option<String>, policy_s| {
             Ok::<_, Failure>(text::ms(duration(key, text.as_deref())?.unwrap_or(Duration::from_secs(policy_s))))
         };
@@ -92,14 +95,14 @@ pub(super) fn selectors(client: &Client, drill: &Drill, members: &[Member]) -> R
         return Ok(members.iter().map(|member| format!("{}@latest", member.name())).collect());
     }
     if uses_journal || selector.starts_with("at:") {
-        match set::select_point(client, name, if uses_journal { point::LATEST } else { selector }) {
+        match recovery_sets::select_point(client, name, if uses_journal { point::LATEST } else { selector }) {
             Err(failure) if uses_journal && failure.code() == Code::JournalGap => {
                 client.warn(format!("{failure}, so its newest snapshot is used"));
             }
             point => return Ok(point?.members.into_iter().map(|(_, selector)| selector).collect()),
         }
     }
-    let taken = set::select(client, name, selector)?;
+    let taken = recovery_sets::select(client, name, selector)?;
     let of = |member: &Member| {
         let found = taken.members.iter().find(|it| it.source == member.name()).and_then(|it| it.snapshot);
         found.map(|snapshot| snapshot.to_string()).ok_or_else(|| {

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use strongroom_backup::capture::Progress;
-use strongroom_backup::partial::{Action, Batches, make_rehearsed_plan};
-use strongroom_backup::profile::current_profile_of;
+use strongroom_backup::repair::partial::{Action, Batches, make_rehearsed_plan};
+use strongroom_backup::snapshot::profile::current_profile_of;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::profile::Tier;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::observer::Operation;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::installation::observer::Operation;
+use strongroom_operations::read::reader::SelectedSnapshot;
 use strongroom_operations::restore::tiers::{batch_request, deferred};
 
 use crate::playbook::duration;

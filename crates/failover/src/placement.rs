@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::merkle::labelled_hash;
 
@@ -88,7 +88,7 @@ pub enum Purpose {
 
 /// The rendezvous hash of a source and a depot.
 pub fn tie_breaker(source: SourceId, depot: DepotId) -> [u8; 32] {
-    labelled_hash(Profile::Blake3, "place", &[source.0, depot.0].concat())
+    labelled_hash(CipherSuite::Blake3, "place", &[source.0, depot.0].concat())
 }
 
 /// Whether a depot with `free_bytes` has space for a source whose newest snapshot needs `source_bytes`. One that has not

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::ClientConfig;
-use strongroom_core::clock::{Break, Estimate, MEMBER_ERROR, Probe, Skew, Timekeeper, Unknown};
+use strongroom_core::clock::{ClockDiscontinuity, Estimate, MEMBER_ERROR, Probe, Skew, Timekeeper, Unknown};
 use strongroom_core::time::{Interval, WallTime};
 use strongroom_platform::clock::{Clock, Reading, pause};
 use strongroom_proto::clocks::v1::clocks_client::ClocksClient;
@@ -117,7 +117,7 @@ impl ClockProbe {
         }
     }
 
-    fn look(&mut self) -> Option<Break> {
+    fn look(&mut self) -> Option<ClockDiscontinuity> {
         let broken = self.keeper.look(self.machine.reading());
         if let Some(broken) = broken {
             tracing::info!(%broken, "measuring the clock offset again");

@@ -19,6 +19,10 @@ use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ConnectionLimitReached as NoPlace;
+
 /// The timeout for connecting, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval between keep-alive pings on an idle connection, and the timeout for the reply.
@@ -31,7 +35,7 @@ const SLOW_KEEP_ALIVE: KeepAlive = (Duration::from_secs(10), Duration::from_secs
 /// The member aborted the handshake because it has no free connection slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the member has reached its connection limit: try another member, or retry later")]
-pub struct NoPlace;
+pub struct ConnectionLimitReached;
 
 /// A failed connection attempt.
 #[derive(Debug, thiserror::Error)]
@@ -138,10 +142,12 @@ pub async fn connect(address: String, tls: Arc<ClientConfig>) -> io::Result<Toki
     stream.set_nodelay(true)?;
     let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
     let connected = TlsConnector::from(tls).connect(name, stream).await;
-    connected.map(TokioIo::new).map_err(|error| if is_connection_limit_alert(&error) { io::Error::other(NoPlace) } else { error })
+    connected.map(TokioIo::new).map_err(|error| {
+        if is_connection_limit_alert(&error) { io::Error::other(ConnectionLimitReached) } else { error }
+    })
 }
 
-/// Whether the peer aborted the handshake with the TLS alert that signals [`NoPlace`].
+/// Whether the peer aborted the handshake with the TLS alert that signals [`ConnectionLimitReached`].
 fn is_connection_limit_alert(error: &io::Error) -> bool {
     let tls = error.get_ref().and_then(|error| error.downcast_ref::<rustls::Error>());
     matches!(tls, Some(rustls::Error::AlertReceived(AlertDescription::UserCanceled)))

@@ -8,12 +8,16 @@ use std::path::Path;
 
 use strongroom_core::features::FeatureLevel;
 use strongroom_platform::tls::spiffe::SpiffeError;
-use strongroom_platform::tls::{Identity, JoinToken, Role, SpiffeId, Standing, SubjectId};
+use strongroom_platform::tls::{CertificateStatus, Identity, JoinToken, Role, SpiffeId, SubjectId};
 use strongroom_proto::enrolment::v1::enrol_request::Joins;
 use strongroom_proto::enrolment::v1::{Description, JoiningAgent, JoiningDepot, JoiningOperator};
 
-use crate::desk::Desk;
+use crate::enrolment_client::EnrolmentService;
 use crate::{Home, HostError, Machine};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::EnrollingParty as Newcomer;
 
 /// The inputs of an enrolment.
 pub struct Enrolling {
@@ -22,12 +26,12 @@ pub struct Enrolling {
     /// The addresses of the members to contact.
     pub endpoints: Vec<String>,
     /// The role and details of the enrolling party.
-    pub newcomer: Newcomer,
+    pub newcomer: EnrollingParty,
 }
 
 /// The party that enrols.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Newcomer {
+pub enum EnrollingParty {
     /// An agent.
     Agent {
         /// Its name.
@@ -48,7 +52,7 @@ pub enum Newcomer {
     Operator,
 }
 
-impl Newcomer {
+impl EnrollingParty {
     const fn role(&self) -> Role {
         match self {
             Self::Agent { .. } => Role::Agent,
@@ -87,7 +91,7 @@ pub async fn enrol_again(path: &Path, enrolling: Enrolling, machine: &Machine) -
 
 /// Whether a directory holds an identity whose grace period is over, so that it may need a token.
 pub fn has_expired(home: &Home, machine: &Machine) -> bool {
-    home.identity("").is_ok_and(|own| own.standing(machine.clock.wall()) == Standing::Expired)
+    home.identity("").is_ok_and(|own| own.standing(machine.clock.wall()) == CertificateStatus::Expired)
 }
 
 async fn spend_token(
@@ -97,7 +101,7 @@ async fn spend_token(
     machine: &Machine,
 ) -> Result<Identity, HostError> {
     let (Enrolling { token, endpoints, newcomer }, path) = (enrolling, home.path());
-    let desk = Desk::new(&token, endpoints, machine)?;
+    let desk = EnrolmentService::new(&token, endpoints, machine)?;
     let description = desk.describe().await?;
     if renewed.is_some_and(|own| own.to_string() != description.identity) {
         return Err(HostError::IdentityExists { path: path.to_owned() });
@@ -115,7 +119,12 @@ async fn spend_token(
 }
 
 /// The identity to request: the registered one, the one from an interrupted attempt, or a new one.
-fn requested_identity(home: &Home, description: &Description, role: Role, machine: &Machine) -> Result<SpiffeId, HostError> {
+fn requested_identity(
+    home: &Home,
+    description: &Description,
+    role: Role,
+    machine: &Machine,
+) -> Result<SpiffeId, HostError> {
     if !description.identity.is_empty() {
         let id: SpiffeId = description.identity.parse().map_err(senseless_name)?;
         let other = HostError::Senseless { what: "the token is for a different role" };

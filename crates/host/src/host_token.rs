@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::de::DeserializeOwned;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::merkle::labelled_hash;
 use zeroize::Zeroizing;
 
@@ -13,7 +13,7 @@ pub const PREFIX: &str = "srhost1.";
 pub const BYTES_MAX: u64 = 1024 * 1024;
 
 fn checksum(body: &str) -> String {
-    let [a, b, c, d, ..] = labelled_hash(Profile::Fips, "host token", body.as_bytes());
+    let [a, b, c, d, ..] = labelled_hash(CipherSuite::Fips, "host token", body.as_bytes());
     hex::encode([a, b, c, d])
 }
 

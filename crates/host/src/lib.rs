@@ -12,7 +12,7 @@
 
 pub mod clock;
 pub mod console;
-pub mod desk;
+pub mod enrolment_client;
 pub mod depots;
 pub mod dial;
 pub mod discovery;
@@ -37,10 +37,13 @@ pub mod system;
 pub mod volume;
 pub mod layout;
 pub mod host_token;
+mod compat;
 
 use std::sync::Arc;
 
 pub use clock::{ClockProbe, CorrectedClock};
+#[doc(hidden)]
+pub use compat::*;
 pub use depots::DepotDialer;
 pub use error::{HostError, chain_of};
 pub use home::Home;

@@ -17,6 +17,10 @@ use tonic::transport::Channel;
 use crate::dial::dial;
 use crate::{Transport, chain_of};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::AttemptResult as Said;
+
 /// The timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 /// The delay before a retry.
@@ -79,7 +83,7 @@ struct Remote {
 }
 
 /// The result of one attempt. The outer error is a transport failure; the inner one is the member's own failure.
-pub type Said<T> = Result<Result<T, Failure>, Status>;
+pub type AttemptResult<T> = Result<Result<T, Failure>, Status>;
 
 impl Members {
     /// Members at these addresses.
@@ -95,9 +99,13 @@ impl Members {
 
     /// Sends a request to the leader, and retries until there is a final response or the timeout expires. A member in this
     /// process gets one attempt, without a timeout.
-    pub async fn ask<T, F>(&self, time_limit: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
+    pub async fn ask<T, F>(
+        &self,
+        time_limit: Duration,
+        ask: impl Fn(Channel) -> F + Send + Sync,
+    ) -> Result<T, Unanswered>
     where
-        F: Future<Output = Said<T>> + Send,
+        F: Future<Output = AttemptResult<T>> + Send,
         T: Send,
     {
         let coordinator = match &self.0 {
@@ -125,7 +133,7 @@ impl Remote {
 
     async fn ask<T, F>(&self, time_limit: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
     where
-        F: Future<Output = Said<T>> + Send,
+        F: Future<Output = AttemptResult<T>> + Send,
         T: Send,
     {
         let last = Mutex::new("no member was reached".to_owned());

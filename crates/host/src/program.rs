@@ -21,8 +21,12 @@ use self::repeats::RepeatLimit;
 use crate::problems::ErrorRecorder;
 use crate::{Machine, Notify, chain_of};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ExitError as Ending;
+
 /// An error that ends a program, with its stable code.
-pub trait Ending: std::error::Error {
+pub trait ExitError: std::error::Error {
     /// The stable code.
     fn code(&self) -> Code;
 
@@ -68,7 +72,7 @@ fn start_filtered_log(level: Level, targets: Targets, has_colour: bool) {
 }
 
 /// Runs a daemon's command, prints its error if it fails, and returns the exit code.
-pub fn conclude<E: Ending>(carry_out: impl FnOnce(&Machine, &Notify) -> Result<(), E>) -> ExitCode {
+pub fn conclude<E: ExitError>(carry_out: impl FnOnce(&Machine, &Notify) -> Result<(), E>) -> ExitCode {
     start_log(Level::INFO, false);
     let machine = Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) };
     match carry_out(&machine, &Notify::of_this_process()) {

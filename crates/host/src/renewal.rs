@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustls::ClientConfig;
 use strongroom_platform::clock::{Clock, pause};
-use strongroom_platform::tls::{CertificateChain, Identity, PendingIdentity, Standing, SubjectId};
+use strongroom_platform::tls::{CertificateChain, CertificateStatus, Identity, PendingIdentity, SubjectId};
 use strongroom_proto::enrolment::v1::renewal_client::RenewalClient;
 use strongroom_proto::enrolment::v1::{RenewRequest, certificate_reply};
 
@@ -34,7 +34,7 @@ pub async fn renewed(
     clock: &dyn Clock,
 ) -> Result<(), HostError> {
     let standing = || transport.own.current().standing(clock.wall());
-    if standing() == Standing::Fresh {
+    if standing() == CertificateStatus::Fresh {
         return Ok(());
     }
     // Commands and `up` share a directory, and only the most recent certificate can be renewed after a long time
@@ -45,8 +45,8 @@ pub async fn renewed(
         transport.own.replace(saved).ok();
     }
     match standing() {
-        Standing::Fresh => return Ok(()),
-        Standing::RenewalDue if is_busy => return Ok(()),
+        CertificateStatus::Fresh => return Ok(()),
+        CertificateStatus::RenewalDue if is_busy => return Ok(()),
         _ if is_busy => return Err(HostError::NoAnswer { last: "another process is renewing it".to_owned() }),
         _ => {}
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::{Entropy, EntropyError};
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SnapshotId, SourceId};
@@ -98,7 +98,7 @@ impl Entropy for Constant {
 
 #[test]
 fn segments_are_chained_authenticated_and_unreadable_for_their_writer() {
-    for profile in [Profile::Blake3, Profile::Fips] {
+    for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
         let epoch = EpochPrivateKey::generate(profile, EpochNumber(1), &Constant).unwrap();
         let signing_key = &SigningKey::from_seed(profile, &[1; 32]).unwrap();
         let scope = Scope::new(profile, DomainId([2; 16]), "production", "DE");

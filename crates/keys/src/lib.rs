@@ -10,6 +10,7 @@ mod http;
 mod pkcs11;
 mod provider;
 mod vault;
+mod urls;
 
-pub use provider::{is_provider_url, open, with_absolute_paths};
+pub use urls::{is_provider_url, open, with_absolute_paths};
 pub use vault::{is_vault_url, password, read_secret};

@@ -22,11 +22,13 @@ mod record;
 mod tests;
 mod text;
 mod value;
+mod error;
 
 pub use column::{Leftover, LeftoverKind};
 pub use coverage::rule_labels;
 pub use dictionary::{Dictionary, Fingerprint};
+pub use error::MaskError;
 pub use marks::{Mark, Marked, Marks};
-pub use masker::{MaskError, Masker, Options, Summary};
+pub use masker::{Masker, Options, Summary};
 pub use pseudonym::PseudonymKey;
 pub use record::ClassMasker;

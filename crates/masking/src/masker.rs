@@ -3,56 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use strongroom_core::codec::Malformed;
-use strongroom_core::error::Code;
 use strongroom_core::profile::{ClassFacts, FieldPath, Masking, Profile, Role, is_pattern, names_class};
-use strongroom_core::record::{ClassSchema, Column, KeyError, KeySpec};
+use strongroom_core::record::{ClassSchema, Column, KeySpec};
 
 use crate::column::{Action, ColumnPlan, Flag, Leftover, LeftoverKind, RuleField};
 use crate::coverage::{Mention, mentions, similar_class};
 use crate::dictionary::{Dictionary, Shape};
+use crate::error::MaskError;
 use crate::marks::{Mark, Marks, applies_to};
 use crate::record::ClassMasker;
 use crate::text::Scrubber;
 use crate::value::Kind;
-
-/// Why data can't be masked.
-#[derive(Debug, thiserror::Error)]
-pub enum MaskError {
-    /// A pattern is no regular expression.
-    #[error("the pattern {pattern:?} is not a valid regular expression")]
-    Pattern {
-        /// The pattern.
-        pattern: String,
-        /// The cause.
-        #[source]
-        source: regex::Error,
-    },
-    /// A column's values can neither be replaced nor be removed.
-    #[error("{column} has the type {source_type}, which can't be masked, and does not allow NULL")]
-    Unsupported {
-        /// The class and the column.
-        column: String,
-        /// Its type.
-        source_type: String,
-    },
-    /// A record can't be decoded.
-    #[error(transparent)]
-    Record(#[from] Malformed),
-    /// A masked record has no usable key.
-    #[error(transparent)]
-    Key(#[from] KeyError),
-}
-
-impl MaskError {
-    /// The stable code.
-    pub const fn code(&self) -> Code {
-        match self {
-            Self::Record(_) => Code::Damaged,
-            _ => Code::MaskingFailed,
-        }
-    }
-}
 
 /// What the operator adds to the profile.
 #[derive(Clone, Copy, Debug, Default)]

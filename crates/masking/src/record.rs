@@ -10,8 +10,8 @@ use strongroom_core::record::{CellKind, Cells, Codec, ColumnId, DynamicValue, En
 use crate::cell::TextCell;
 use crate::column::{Action, ColumnPlan};
 use crate::dictionary::Fingerprint;
+use crate::error::MaskError;
 use crate::marks::{Mark, Marks, is_met, values_of};
-use crate::masker::MaskError;
 use crate::pseudonym::PseudonymKey;
 use crate::text::Scrubber;
 use crate::value::{Kind, float};

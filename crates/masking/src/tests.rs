@@ -5,7 +5,7 @@ mod check;
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
-use strongroom_core::digest::{IdFunctions, IdKey, Profile as Algorithms};
+use strongroom_core::digest::{CipherSuite as Algorithms, IdFunctions, IdKey};
 use strongroom_core::profile::Profile;
 use strongroom_core::record::{Cells, ClassSchema, Codec, Column, ColumnId, KeySpec, RecordEncoder, Reference};
 

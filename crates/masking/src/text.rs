@@ -8,8 +8,8 @@ use regex::Regex;
 use crate::column::{Flag, LeftoverKind};
 use crate::credentials;
 use crate::dictionary::{Dictionary, Occurrence, Shape};
+use crate::error::MaskError;
 use crate::marks::Mark;
-use crate::masker::MaskError;
 
 /// The top-level domain starts with a letter, which excludes package versions such as `lodash@4.17.21`.
 const EMAIL: &str = r"[\p{L}\p{N}._%+-]+(?:'[\p{L}\p{N}._%+-]+)?@(?:[\p{L}\p{N}-]+\.)+\p{L}[\p{L}\p{N}-]*";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use strongroom_operations::retention::impact::{SHORTENED_ACTION, dropped_since};
+use strongroom_operations::govern::retention::impact::{SHORTENED_ACTION, dropped_since};
 
 use strongroom_core::audit::AuditEvent;
 use strongroom_core::error::Code;
@@ -12,10 +12,10 @@ use strongroom_model::constants::DAMAGE_ACTION;
 use strongroom_model::failure::Failure;
 use strongroom_model::restores::{RESTORE_ACTION, ReportRestore};
 use strongroom_model::runs::{RUN_RESULT_ACTION, RunOutcome, RunResult};
-use strongroom_operations::coordinator::audit::events;
-use strongroom_operations::coordinator::{Coordinator, operators};
-use strongroom_operations::status::journal::GAP_ACTION;
-use strongroom_operations::status::model::Overview;
+use strongroom_operations::installation::coordinator::audit::events;
+use strongroom_operations::installation::coordinator::{Coordinator, operators};
+use strongroom_operations::protect::status::journal::GAP_ACTION;
+use strongroom_operations::protect::status::model::Overview;
 
 use crate::alerts::Event;
 

@@ -32,15 +32,6 @@ fn decoded(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
-/// Whether it is a mail address that needs no quotes, in a header or in a command.
-pub(super) fn is_mail_address(text: &str) -> bool {
-    let is_made_of = |part: &str, signs: &str| {
-        !part.is_empty() && part.chars().all(|it| it.is_ascii_alphanumeric() || signs.contains(it))
-    };
-    text.split_once('@')
-        .is_some_and(|(user, domain)| is_made_of(user, ".!#$%&'*+-/=?^_`{|}~") && is_made_of(domain, ".-"))
-}
-
 impl Syntax {
     /// The error says what is wrong, without repeating the URL.
     pub(super) fn parse(&self, text: &str) -> Result<Address, String> {

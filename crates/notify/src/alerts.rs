@@ -9,15 +9,15 @@ use strongroom_host::problems::Kind;
 use strongroom_host::system;
 use strongroom_model::restores::{ReportRestore, RestoreKind};
 use strongroom_model::text;
-use strongroom_operations::finding::Finding;
-use strongroom_operations::status::damage::NEWEST_DAMAGED;
-use strongroom_operations::status::drills::DRILL_FAILED;
-use strongroom_operations::status::findings::{CHANGES_MISSED, LOGIN_EXPIRING, RPO_BREACHED, RUN_FAILED};
-use strongroom_operations::status::journal::{JOURNAL_INTERRUPTED, JOURNAL_MISMATCH, JournalState};
-use strongroom_operations::status::model::{Overview, SourceSeen};
-use strongroom_operations::status::quorum::CLUSTER_STALLED;
-use strongroom_operations::status::retention::{DELETION_PAUSED, is_paused_by_suspect};
-use strongroom_operations::suspect::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT};
+use strongroom_operations::installation::finding::Finding;
+use strongroom_operations::protect::status::damage::NEWEST_DAMAGED;
+use strongroom_operations::protect::status::drills::DRILL_FAILED;
+use strongroom_operations::protect::status::findings::{CHANGES_MISSED, LOGIN_EXPIRING, RPO_BREACHED, RUN_FAILED};
+use strongroom_operations::protect::status::journal::{JOURNAL_INTERRUPTED, JOURNAL_MISMATCH, JournalState};
+use strongroom_operations::protect::status::model::{Overview, SourceSeen};
+use strongroom_operations::protect::status::quorum::CLUSTER_STALLED;
+use strongroom_operations::protect::status::retention::{DELETION_PAUSED, is_paused_by_suspect};
+use strongroom_operations::read::suspect::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT};
 
 /// The kinds of finding that are reported at once.
 const IMMEDIATE: [&str; 8] = [
@@ -369,7 +369,7 @@ impl Alerts {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_operations::status::model::{GapSeen, JournalSeen};
+    use strongroom_operations::protect::status::model::{GapSeen, JournalSeen};
 
     use super::*;
 

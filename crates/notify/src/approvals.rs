@@ -7,14 +7,14 @@ use strongroom_core::audit::AuditEvent;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::access::approvals::{RequestLine, open_requests};
-use strongroom_operations::access::people::{Aliases, aliases, approvers};
-use strongroom_operations::coordinator::{Coordinator, operators};
-use strongroom_operations::status::model::Overview;
+use strongroom_operations::govern::access::approvals::{RequestLine, open_requests};
+use strongroom_operations::govern::access::people::{Aliases, aliases, approvers};
+use strongroom_operations::installation::coordinator::{Coordinator, operators};
+use strongroom_operations::protect::status::model::Overview;
 use strongroom_proto::operators::v1::OperatorRow;
 
-use crate::address::is_mail_address;
 use crate::alerts::{Event, GRANTED, REJECTED, REQUESTED};
+use crate::destination::is_mail_address;
 
 /// The most requests that are remembered: twice as many as can be open.
 const REMEMBERED_MAX: usize = 128;

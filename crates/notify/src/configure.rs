@@ -1,29 +1,21 @@
 //! Changes and tests the destinations.
 
-use std::path::Path;
+mod compat;
 
+#[doc(hidden)]
+pub use compat::set;
 use serde::Serialize;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::Coordinator;
 
 use crate::destination::Destination;
+pub use crate::destination::Setting;
 use crate::routes::{CLUSTER, RouteChange, Routes};
 use crate::settings::{Target, Targets};
 use crate::{delivery, sharing};
-
-/// New values for a destination. Without any, it stays as it is.
-#[derive(Clone, Copy, Debug)]
-pub struct Setting<'a> {
-    /// The destination.
-    pub destination: Destination,
-    /// Its URL, or `none` to remove it.
-    pub url: Option<&'a str>,
-    /// A file whose first line is its secret: the URL of a webhook or a heartbeat, and otherwise a password or a token.
-    pub file: Option<&'a Path>,
-}
 
 /// Where this host sends notifications, without secrets.
 #[derive(Serialize, schemars::JsonSchema)]
@@ -62,11 +54,7 @@ impl NotifyDocument {
 }
 
 /// Changes the cluster's settings. A new or changed destination gets a test message; if that fails, there is only a warning.
-pub fn set(client: &Client, settings: &[Setting<'_>], is_plan: bool) -> Result<NotifyDocument, Failure> {
-    set_with_console(client, settings, None, is_plan)
-}
-
-/// The same, with a new address of the console that notifications link to.
+/// `console` is a new address of the console that notifications link to.
 pub fn set_with_console(
     client: &Client,
     settings: &[Setting<'_>],

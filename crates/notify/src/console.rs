@@ -4,9 +4,9 @@ use reqwest::Url;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::finding::Finding;
-use strongroom_operations::status::model::SourceSeen;
-use strongroom_operations::suspect::SUSPECT_SNAPSHOT;
+use strongroom_operations::installation::finding::Finding;
+use strongroom_operations::protect::status::model::SourceSeen;
+use strongroom_operations::read::suspect::SUSPECT_SNAPSHOT;
 
 use crate::Destination;
 use crate::routes::{CONSOLE, RouteChange};

@@ -6,7 +6,7 @@ use std::os::unix::net::UnixDatagram;
 use strongroom_core::time::WallTime;
 use strongroom_model::runs::RunOutcome;
 use strongroom_model::text;
-use strongroom_operations::status::model::Overview;
+use strongroom_operations::protect::status::model::Overview;
 
 use crate::activity::Operation;
 use crate::address::{Address, Syntax};

@@ -1,11 +1,7 @@
 //! The kinds of destination: their names, their secrets, and the URLs that each accepts.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::error::Code;
-use strongroom_model::failure::Failure;
-
-use crate::settings::Target;
-use crate::{datadog, email, openlineage, servicenow, syslog, webhook};
+use std::path::Path;
 
 /// A kind of receiver. A host has at most one of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -76,18 +72,24 @@ impl Destination {
             format!("{}_{}_file", self.key(), self.secret_name())
         }
     }
+}
 
-    /// Checks that messages can be addressed to a target. The error never repeats the URL, which may hold a password.
-    pub(super) fn validate(self, target: &Target) -> Result<(), Failure> {
-        let (checked, next) = match self {
-            Self::Webhook | Self::Heartbeat => (webhook::validate(target), webhook::USAGE),
-            Self::ServiceNow => (servicenow::Instance::of(target).map(drop), servicenow::USAGE),
-            Self::Datadog => (datadog::Agent::of(target).map(drop), datadog::USAGE),
-            Self::Email => (email::Mailer::of(target).map(drop), email::USAGE),
-            Self::Syslog => (syslog::Server::of(target).map(drop), syslog::USAGE),
-            Self::OpenLineage => (openlineage::Endpoint::of(target).map(drop), openlineage::USAGE),
-        };
-        checked
-            .map_err(|why| Failure::new(Code::Usage, format!("the {} can't be used: {why}", self.label())).advise(next))
-    }
+/// New values for a destination. Without any, it stays as it is.
+#[derive(Clone, Copy, Debug)]
+pub struct Setting<'a> {
+    /// The destination.
+    pub destination: Destination,
+    /// Its URL, or `none` to remove it.
+    pub url: Option<&'a str>,
+    /// A file whose first line is its secret: the URL of a webhook or a heartbeat, and otherwise a password or a token.
+    pub file: Option<&'a Path>,
+}
+
+/// Whether it is a mail address that needs no quotes, in a header or in a command.
+pub(super) fn is_mail_address(text: &str) -> bool {
+    let is_made_of = |part: &str, signs: &str| {
+        !part.is_empty() && part.chars().all(|it| it.is_ascii_alphanumeric() || signs.contains(it))
+    };
+    text.split_once('@')
+        .is_some_and(|(user, domain)| is_made_of(user, ".!#$%&'*+-/=?^_`{|}~") && is_made_of(domain, ".-"))
 }

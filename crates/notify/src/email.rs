@@ -7,11 +7,12 @@ use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, 
 use lettre::message::{Mailbox, Message};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::time::WallTime;
 
-use crate::address::{Syntax, is_mail_address};
+use crate::address::Syntax;
+use crate::destination::is_mail_address;
 use crate::grouping::Notification;
 use crate::oauth::MailClient;
 use crate::settings::Target;
@@ -146,7 +147,7 @@ impl Mailer {
         let subject = notification.title().replace(char::is_control, "?").replace("=?", "= ?");
         let time_us = WallTime::parse(&event.time).map_or(0, |it| it.0.unsigned_abs());
         let recipients: String = self.to.iter().map(ToString::to_string).collect();
-        let id = hex::encode(labelled_hash(Profile::Fips, "mail", (recipients + &body).as_bytes()));
+        let id = hex::encode(labelled_hash(CipherSuite::Fips, "mail", (recipients + &body).as_bytes()));
         let message = self
             .to
             .iter()

@@ -38,10 +38,12 @@ mod transport;
 mod webhook;
 pub mod configure;
 mod service;
+mod validation;
 
 pub use alerts::Event;
-pub use configure::{NotifyDocument, Setting, set, set_for_source, test};
+pub use configure::{NotifyDocument, set, set_for_source, test};
 pub use destination::Destination;
+pub use destination::Setting;
 pub use grouping::Notification;
 pub use service::{check_stopped_room, delivery_problems, run, start_monitor};
 pub use settings::DIRECTORY;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::time::WallTime;
@@ -15,13 +15,14 @@ use strongroom_host::problems::Kind;
 use strongroom_host::{Home, system};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::notifications::MemberReports;
-use strongroom_operations::connection::RENEW_ISSUERS;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::finding::Finding;
+use strongroom_operations::Client;
 use strongroom_operations::installation::client;
-use strongroom_operations::status::evaluate;
-use strongroom_operations::status::hosts::own_volume;
-use strongroom_operations::{Client, file_lock};
+use strongroom_operations::installation::connection::RENEW_ISSUERS;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::file_lock;
+use strongroom_operations::installation::finding::Finding;
+use strongroom_operations::protect::status::evaluate;
+use strongroom_operations::protect::status::hosts::own_volume;
 use strongroom_proto::client::Said;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
 use strongroom_proto::operators::v1::{TakeLeaseRequest, take_lease_reply};
@@ -234,7 +235,7 @@ impl Monitor {
     fn lease(&self) -> Vec<u8> {
         let targets = self.routes.targets(CLUSTER);
         let urls = Destination::ALL.map(|it| targets.get(it).map_or("", |target| &target.url)).join(" ");
-        labelled_hash(Profile::Fips, "notification lease", urls.as_bytes()).into_iter().take(16).collect()
+        labelled_hash(CipherSuite::Fips, "notification lease", urls.as_bytes()).into_iter().take(16).collect()
     }
 
     fn holds_lease(&self, coordinator: &mut Coordinator) -> Result<bool, Failure> {

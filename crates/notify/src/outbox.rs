@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_core::time::WallTime;
 use strongroom_model::runs::RunOutcome;
-use strongroom_operations::status::model::Overview;
+use strongroom_operations::protect::status::model::Overview;
 
 use crate::activity::{Operation, explained};
 use crate::alerts::{Alerts, Event, RECOVERED};
@@ -111,8 +111,8 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strongroom_operations::finding::Finding;
-    use strongroom_operations::status::findings::RUN_FAILED;
+    use strongroom_operations::installation::finding::Finding;
+    use strongroom_operations::protect::status::findings::RUN_FAILED;
 
     /// The actions on incidents that follow from a series of statuses, one minute apart.
     fn actions(statuses: &[&[&'static str]]) -> Vec<String> {

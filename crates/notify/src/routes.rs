@@ -11,7 +11,8 @@ use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::{Client, file_lock};
+use strongroom_operations::Client;
+use strongroom_operations::installation::file_lock;
 
 use crate::settings::{self, DIRECTORY, Target, Targets, stored_file};
 use crate::{Destination, email};

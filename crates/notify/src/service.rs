@@ -4,9 +4,10 @@ use std::path::PathBuf;
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::finding::Finding;
-use strongroom_operations::{Client, Location, connection};
+use strongroom_operations::installation::connection;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::finding::Finding;
+use strongroom_operations::{Client, Location};
 
 use crate::configure::require_routes;
 use crate::monitor::Monitor;

@@ -10,7 +10,7 @@ use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Method, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_host::system;
 
@@ -76,7 +76,8 @@ impl Change {
     fn new(cluster: Option<&str>, about: &str, action: Action, text: &str) -> Self {
         // A hash keeps names out of the encoded query, which has no way to quote them.
         let subject = format!("{} {about}", cluster.map_or_else(system::host_name, str::to_owned));
-        let hash: Vec<u8> = labelled_hash(Profile::Fips, "incident", subject.as_bytes()).into_iter().take(16).collect();
+        let hash: Vec<u8> =
+            labelled_hash(CipherSuite::Fips, "incident", subject.as_bytes()).into_iter().take(16).collect();
         Self { correlation: format!("strongroom-{}", hex::encode(hash)), action, text: without_markup(text) }
     }
 

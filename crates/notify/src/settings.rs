@@ -9,15 +9,12 @@ use std::path::Path;
 
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
-use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_host::{Home, HostError};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::secret::first_line_of_file;
 
 use crate::Destination;
-use crate::configure::Setting;
 
 const ORIGINS: &str = "notifications/settings.json";
 
@@ -32,75 +29,13 @@ pub struct Target {
     pub file: Option<String>,
 }
 
-fn usage(what: String, next: impl Into<String>) -> Failure {
-    Failure::new(Code::Usage, what).advise(next)
-}
-
 impl Target {
     pub(super) fn at(url: &str) -> Self {
         Self { url: url.trim().to_owned(), secret: None, file: None }
     }
 
-    /// The target after a change.
-    pub fn updated(current: Option<&Self>, setting: Setting<'_>) -> Result<Option<Self>, Failure> {
-        let Setting { destination, url, file } = setting;
-        let (key, label) = (destination.key(), destination.label());
-        let mut target = match (url, file) {
-            (None, None) => return Ok(current.cloned()),
-            (Some("none"), None) => return Ok(None),
-            (Some(url), Some(_)) if url == "none" || destination.has_secret_url() => {
-                return Err(usage(format!("both {key} and {} are set", destination.file_key()), "Remove one of them."));
-            }
-            (Some(url), _) => Self::at(url),
-            (None, Some(_)) if destination.has_secret_url() => Self::at(""),
-            (None, Some(_)) => current.cloned().ok_or_else(|| {
-                let what = format!("the {label} has a {} file, but no URL", destination.secret_name());
-                usage(what, format!("Give the URL too, with --{key} ({key} in a file for `apply`)."))
-            })?,
-        };
-        if let Some(file) = file {
-            let line = first_line_of_file(file)?;
-            if line.trim().is_empty() {
-                return Err(usage(format!("the first line of {} is empty", file.display()), "Write the secret on it."));
-            }
-            target.file = Some(std::path::absolute(file).unwrap_or_else(|_| file.to_owned()).display().to_string());
-            if destination.has_secret_url() {
-                line.trim().clone_into(&mut target.url);
-            } else {
-                target.secret = Some(line.to_string());
-            }
-        } else if let Some(current) = current.filter(|it| it.secret.is_some() && it.login() == target.login()) {
-            target = Self { url: target.url, ..current.clone() };
-        }
-        if target.url.contains(char::is_control) {
-            return Err(usage(format!("the URL of the {label} has a control character"), "Give it on one line."));
-        }
-        destination.validate(&target).map(|()| Some(target))
-    }
-
-    /// A source's own target after a change: a webhook, or mail addresses for the cluster's mail server.
-    pub fn updated_for_source(current: Option<&Self>, setting: Setting<'_>) -> Result<Option<Self>, Failure> {
-        match (setting.destination, setting.url, setting.file) {
-            (Destination::Webhook, ..) | (Destination::Email, None | Some("none"), None) => {
-                Self::updated(current, setting)
-            }
-            (Destination::Email, Some(list), None) => {
-                let addresses: Vec<&str> = list.split(',').map(str::trim).collect();
-                if !addresses.iter().all(|it| crate::address::is_mail_address(it)) {
-                    let next = "Give addresses only, such as dba@example.net,noc@example.net. The cluster's mail server is used.";
-                    return Err(usage("a source's email is not a list of mail addresses".to_owned(), next));
-                }
-                Ok(Some(Self::at(&addresses.join(","))))
-            }
-            (other, ..) => Err(usage(
-                format!("a source can't have its own {}", other.label()),
-                "Set it without --source. A source takes --webhook, --webhook-file and --email ADDRESSES.",
-            )),
-        }
-    }
-
     /// The server, the user and the token endpoint, for which a secret stays valid.
-    fn login(&self) -> Option<String> {
+    pub(crate) fn login(&self) -> Option<String> {
         let url = Url::parse(&self.url).ok()?;
         let (_, token_url) = url.query_pairs().find(|(name, _)| name == "token_url").unwrap_or_default();
         Some(format!("{}://{} {token_url}", url.scheme(), url.authority()))

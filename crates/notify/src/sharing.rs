@@ -5,9 +5,9 @@ use std::time::Duration;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::notifications::{MemberReport, MemberReports, REPORT_BYTES_MAX};
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::members::ask_leader;
-use strongroom_operations::status::notifications::exchange;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::members::ask_leader;
+use strongroom_operations::protect::status::notifications::exchange;
 
 use crate::routes::{RouteChange, Routes};
 

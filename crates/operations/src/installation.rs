@@ -5,12 +5,32 @@
 pub mod agents;
 pub mod client;
 mod connectors;
-pub mod coordinator;
 pub mod depots;
 pub mod host;
+pub mod bad_value;
+pub mod finding;
+pub mod observer;
+pub mod secret;
+pub mod file_lock;
+pub mod coordinator_access;
+pub(crate) mod period;
+pub mod source_url;
+#[doc(hidden)]
+pub mod server_url;
+pub mod connection;
+pub mod coordinator;
+pub mod guards;
+pub mod damage;
+pub mod keyring;
+pub mod stored_policy;
+pub mod schedule;
+pub mod agent_job;
+pub mod login;
+#[doc(hidden)]
+pub mod write_login;
 
 use agents::{AgentFiles, Agents};
-use coordinator::CoordinatorAccess;
+use coordinator_access::CoordinatorAccess;
 use depots::Depots;
 use host::{Host, HostDefaults};
 

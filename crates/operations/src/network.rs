@@ -9,10 +9,10 @@ use strongroom_model::failure::Failure;
 use tokio::runtime::Runtime;
 
 use crate::Client;
-use crate::connection::renewed_transport;
 use crate::installation::Installation;
 use crate::installation::agents::AgentFiles;
-use crate::installation::coordinator::{CoordinatorAccess, CoordinatorLink, Dialer, Purpose};
+use crate::installation::connection::renewed_transport;
+use crate::installation::coordinator_access::{CoordinatorAccess, CoordinatorLink, Dialer, Purpose};
 use crate::installation::host::{Host, HostDefaults};
 
 /// The installation whose coordinator members are at these addresses.

@@ -26,9 +26,11 @@ mod diagnosis;
 mod adaptation;
 mod advice;
 mod later;
+pub mod verify;
+pub mod rescue;
 
-use crate::source::server_url::ServerUrl;
-use crate::source::write_login;
+use crate::installation::server_url::ServerUrl;
+use crate::installation::write_login;
 use std::path::Path;
 use strongroom_repository::manifests::selector::steps_back;
 
@@ -46,9 +48,9 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 
 use crate::Client;
-use crate::secret::first_line_of_file;
-use crate::source::inspect::Login;
-use crate::source::registration::fit_name;
+use crate::installation::login::Login;
+use crate::installation::secret::first_line_of_file;
+use crate::sources::registration::fit_name;
 
 const MASKED: &str =
     "the snapshot was masked at capture: it restores pseudonyms and blank secrets, not the original values";

@@ -45,7 +45,7 @@ pub use config::{client_config, enrolment_client_config, enrolment_server_config
 pub use denylist::{DenyList, DenyVersion, DenyWatch};
 pub use enrol::PinnedVerifier;
 pub use foreign::{Authorities, ClientCertificate, ServerProof, ServerRefused, foreign_client_config};
-pub use identity::{CertificateChain, HotIdentity, Identity, Standing};
+pub use identity::{CertificateChain, CertificateStatus, HotIdentity, Identity};
 pub use key::KeyError;
 pub use name::{NamedCertificate, Serial};
 pub use pem::NotPem;
@@ -54,3 +54,7 @@ pub use spiffe::{Region, Role, SpiffeId, SubjectId, TrustDomain};
 pub use token::{JoinClaim, JoinToken, RootPin, TokenBinding, TokenRecord};
 pub use validity::Validity;
 pub use verify::{Expect, PeerIdentity, PeerRefused, PeerVerifier, TrustBundle, TrustBundles};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::CertificateStatus as Standing;

@@ -23,7 +23,7 @@ mod handshakes;
 mod listener;
 mod origin;
 mod quic;
-mod seats;
+mod slots;
 #[cfg(test)]
 mod tests;
 
@@ -41,6 +41,10 @@ pub use handshakes::{Admission, HANDSHAKES_MAX, Handshakes};
 pub use listener::Listener;
 pub use origin::Origin;
 pub use quic::{ResetSecret, SOCKET_BUFFER_BYTES, socket_buffers, socket_buffers_of_services};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::TransportKind as Way;
 
 /// The range of the receive window: for a nearby peer, and for one with a round-trip time of 100 ms.
 pub const WINDOW_BYTES: (u32, u32) = (1_250_000, 12_500_000);
@@ -62,7 +66,7 @@ pub type Outgoing = Box<dyn AsyncWrite + Send + Unpin>;
 
 /// The transport that a connection uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum TransportKind {
     /// QUIC.
     Quic,
     /// TLS over TCP.
@@ -76,7 +80,7 @@ pub struct Connection {
     /// The peer's identity.
     pub peer: PeerIdentity,
     /// The transport in use.
-    pub way: Way,
+    pub way: TransportKind,
     /// The bytes from the peer.
     pub incoming: Incoming,
     /// The bytes to the peer.
@@ -90,7 +94,7 @@ impl Connection {
         let (a, b) = tokio::io::duplex(room);
         let end = |peer, stream| {
             let (incoming, outgoing) = tokio::io::split(stream);
-            Self { peer, way: Way::Memory, incoming: Box::new(incoming), outgoing: Box::new(outgoing) }
+            Self { peer, way: TransportKind::Memory, incoming: Box::new(incoming), outgoing: Box::new(outgoing) }
         };
         (end(other, a), end(one, b))
     }

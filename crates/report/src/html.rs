@@ -1,12 +1,16 @@
 //! A report as HTML: a page without scripts or external files, or the body of another page.
 
+mod compat;
+
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use strongroom_core::time::WallTime;
 use strongroom_model::text;
-use strongroom_operations::events::ObjectNames;
+use strongroom_operations::govern::events::ObjectNames;
 
 use crate::chart::Chart;
 use crate::{Report, Row, Section};
+#[doc(hidden)]
+pub use compat::{body, page};
 
 /// The style sheet of a page. Its classes are those of [`body`].
 const STYLE: &str = include_str!("style.css");
@@ -21,11 +25,6 @@ pub struct Presentation {
     pub charts: Vec<Chart>,
     /// The names that replace ids in the cited events.
     pub names: ObjectNames,
-}
-
-/// A self-contained page without charts.
-pub fn page(report: &Report) -> String {
-    page_with(report, &Presentation::default())
 }
 
 /// A self-contained page.
@@ -44,11 +43,6 @@ pub fn page_with(report: &Report, presentation: &Presentation) -> String {
         }
     };
     page.into_string()
-}
-
-/// Everything but the title and the charts.
-pub fn body(report: &Report) -> Markup {
-    body_with(report, &Presentation::default())
 }
 
 /// Everything but the title.

@@ -13,6 +13,7 @@ mod incident;
 mod objectives;
 mod source;
 mod storage;
+mod compat;
 
 use jiff::tz::TimeZone;
 use strongroom_core::error::Code;
@@ -24,6 +25,8 @@ use strongroom_operations::Client;
 
 pub use crate::Report;
 use crate::html::Presentation;
+#[doc(hidden)]
+pub use compat::generate;
 
 const DAY_US: i64 = 86_400_000_000;
 const PERIOD_DEFAULT_US: i64 = 30 * DAY_US;
@@ -96,12 +99,7 @@ impl Period {
     }
 }
 
-/// Generates a report. It needs the right to read the audit log.
-pub fn generate(client: &Client, request: &ReportRequest<'_>) -> Result<Report, Failure> {
-    generate_for_html(client, request).map(|(report, _)| report)
-}
-
-/// The same with its charts.
+/// Generates a report and its charts. It needs the right to read the audit log.
 pub fn generate_for_html(client: &Client, request: &ReportRequest<'_>) -> Result<(Report, Presentation), Failure> {
     let now = client.clock.wall();
     let period = Period::parse(request, now)?;

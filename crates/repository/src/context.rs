@@ -4,7 +4,7 @@ use std::any::Any;
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_backup::capture::Progress;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::seal::{Keyring, OpenKeyring};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;

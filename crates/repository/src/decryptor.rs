@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use strongroom_backup::capture::Progress;
-use strongroom_backup::erasure::{Eraser, Reading, decrypt_epoch_layer};
-use strongroom_backup::replay::{Point, Replayed};
-use strongroom_backup::view::SnapshotView;
+use strongroom_backup::snapshot::erasure::{Eraser, Reading, decrypt_epoch_layer};
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::replay::{Point, Replayed};
+use strongroom_backup::snapshot::view::SnapshotView;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{PackId, SnapshotRoot, SourceId};
 use strongroom_core::manifest::{ManifestBody, VerifiedManifest};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::error::Code;
 use strongroom_core::frame::CompressedFrame;
@@ -109,7 +109,7 @@ impl Depot {
     }
 
     /// The algorithms in use.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         self.format.profile
     }
 
@@ -221,7 +221,7 @@ impl Depot {
         Ok(Some(keyring))
     }
 
-    fn check_domain(&self, found: DomainId, profile: Profile) -> Result<(), DepotError> {
+    fn check_domain(&self, found: DomainId, profile: CipherSuite) -> Result<(), DepotError> {
         let ours = found == self.domain() && profile == self.profile();
         if ours { Ok(()) } else { Err(DepotError::ForeignDomain { found }) }
     }

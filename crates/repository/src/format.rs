@@ -9,7 +9,7 @@
 //! program may ignore, and mandatory ones. The file is written when the depot is created, and replaced to set a flag.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
 
@@ -21,7 +21,7 @@ const INCOMPATIBLE_DELTA_MANIFESTS: u32 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DepotFormat {
     /// The algorithms in use.
-    pub profile: Profile,
+    pub profile: CipherSuite,
     /// The key domain of its packs.
     pub domain: DomainId,
 }
@@ -73,7 +73,7 @@ struct Envelope {
 struct Document {
     format: String,
     version: u64,
-    profile: Profile,
+    profile: CipherSuite,
     domain: DomainId,
     compatible: u32,
     read_only: u32,
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn tells_foreign_later_and_damaged_depots_apart() {
-        let format = DepotFormat { profile: Profile::Fips, domain: DomainId([1; 16]) };
+        let format = DepotFormat { profile: CipherSuite::Fips, domain: DomainId([1; 16]) };
         let json = String::from_utf8(format.to_json().unwrap()).unwrap();
         assert_eq!(DepotFormat::from_json(json.as_bytes()).unwrap(), format);
         let read = |from: &str, to: &str| DepotFormat::from_json(json.replace(from, to).as_bytes()).unwrap_err();

@@ -9,8 +9,8 @@ mod tests;
 
 use std::sync::Arc;
 
-use strongroom_backup::capture::SpillError;
-use strongroom_backup::replay::Overlay;
+use strongroom_backup::snapshot::replay::Overlay;
+use strongroom_backup::snapshot::spill::SpillError;
 use strongroom_core::blob::{BlobError, BlobForm, BlobLength, BlobVerifier, ChunkList};
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::entropy::random_array;
 use strongroom_core::frame::{CompressedFrame, Compressor, FrameBuilder, ObjectKind};
 use strongroom_core::id::{ChunkId, DomainId, HeadHash, ObjectId, PackId, SnapshotId, SourceId};
@@ -26,7 +26,7 @@ pub(crate) const SOURCE: SourceId = SourceId([2; 16]);
 
 /// A key domain with its keys and one source.
 pub(crate) struct Domain {
-    pub(crate) profile: Profile,
+    pub(crate) profile: CipherSuite,
     pub(crate) entropy: SimEntropy,
     pub(crate) key: Arc<EpochPrivateKey>,
     pub(crate) signing: SigningKey,
@@ -42,7 +42,7 @@ impl OpensDataKeys for Keys {
 }
 
 impl Domain {
-    pub(crate) fn new(profile: Profile, seed: u64) -> Self {
+    pub(crate) fn new(profile: CipherSuite, seed: u64) -> Self {
         let entropy = SimEntropy::from_seed(seed);
         let key = Arc::new(EpochPrivateKey::generate(profile, EpochNumber(1), &entropy).unwrap());
         Self { profile, entropy, key, signing: SigningKey::from_seed(profile, &[7; 32]).unwrap() }
@@ -157,7 +157,7 @@ impl Domain {
 
 /// The id that the tests give a chunk: not keyed, and recomputed by [`checks`].
 pub(crate) fn chunk_id(body: &[u8]) -> ObjectId {
-    let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
+    let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32]));
     let ChunkId(id) = ids.chunk(body);
     ObjectId::Chunk(ChunkId(id))
 }

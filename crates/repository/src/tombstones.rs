@@ -4,7 +4,7 @@
 //! an order names, never what this file does.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::SourceId;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_retention::order::Tombstones;
@@ -22,7 +22,7 @@ struct File {
     checksum: String,
 }
 
-fn checksum(profile: Profile, source: SourceId, tombstones: &Tombstones) -> String {
+fn checksum(profile: CipherSuite, source: SourceId, tombstones: &Tombstones) -> String {
     let mut bytes = source.as_bytes().to_vec();
     for ranges in [tombstones.forgotten.ranges(), tombstones.collected.ranges()] {
         let numbers = ranges.iter().flat_map(|(first, last)| [*first, *last]);

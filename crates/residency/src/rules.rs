@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::contract::{Contract, Jurisdiction};
+use strongroom_core::contract::{BackupPolicy, Jurisdiction};
 
 /// ISO 3166-1 alpha-2 codes.
 pub type Countries = BTreeSet<String>;
@@ -101,7 +101,10 @@ impl Difference {
 impl Policy {
     /// The rules of a backup policy. `group` looks up the countries of a group; an unknown group allows nothing, and
     /// forbids everything.
-    pub fn of<E>(contract: &Contract, mut group: impl FnMut(&str) -> Result<Option<Countries>, E>) -> Result<Self, E> {
+    pub fn of<E>(
+        contract: &BackupPolicy,
+        mut group: impl FnMut(&str) -> Result<Option<Countries>, E>,
+    ) -> Result<Self, E> {
         let mut rules = Vec::new();
         let mut add = |mut kind, origin: &str, names: &BTreeSet<Jurisdiction>| {
             let mut countries = Countries::new();

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use serde_json::json;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::seal::SigningKey;
 use strongroom_core::time::WallTime;
@@ -33,7 +33,7 @@ fn policy(settings: &serde_json::Value) -> Policy {
 }
 
 fn key(seed: u8) -> SigningKey {
-    SigningKey::from_seed(Profile::Blake3, &[seed; 32]).unwrap()
+    SigningKey::from_seed(CipherSuite::Blake3, &[seed; 32]).unwrap()
 }
 
 fn lock(version: u64, allowed: &[&str], seed: u8) -> SignedLock {

@@ -1,6 +1,6 @@
 //! Estimates for how long the values of a deleted record stay in the depots.
 
-use strongroom_core::contract::{Contract, Retention};
+use strongroom_core::contract::{BackupPolicy, Retention};
 use strongroom_core::time::WallTime;
 
 use crate::holds::Scope;
@@ -75,12 +75,12 @@ pub fn stored_until(state: &SourceState, history: &[Entry], sequence: u64) -> Re
 }
 
 /// The greatest age at which a snapshot is retained, if one is taken every `interval_ms`.
-fn horizon_ms(policy: &Contract, interval_ms: u64) -> u64 {
+fn horizon_ms(policy: &BackupPolicy, interval_ms: u64) -> u64 {
     let tagged_days = policy.tag_rules().into_values().max().unwrap_or_default();
     untagged_horizon_ms(policy, interval_ms).max(u64::from(tagged_days) * DAY_MS)
 }
 
-fn untagged_horizon_ms(policy: &Contract, interval_ms: u64) -> u64 {
+fn untagged_horizon_ms(policy: &BackupPolicy, interval_ms: u64) -> u64 {
     let Retention { last, hourly, daily, weekly, monthly, yearly, days_min, days_max } = policy.retention;
     let lengths =
         [(last, interval_ms), (hourly, HOUR_MS), (daily, DAY_MS), (weekly, 7 * DAY_MS), (monthly, 31 * DAY_MS)];

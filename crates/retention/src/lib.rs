@@ -25,6 +25,7 @@ pub mod state;
 pub mod suspects;
 pub mod tags;
 mod time;
+mod compat;
 
 pub use sequences::Sequences;
 pub use time::{DAY_MS, HOUR_MS, elapsed_ms, later};

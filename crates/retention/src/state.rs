@@ -2,7 +2,7 @@
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use serde::{Deserialize, Serialize};
-use strongroom_core::contract::{Contract, Snapshots};
+use strongroom_core::contract::{BackupPolicy, Snapshots};
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::time::WallTime;
 
@@ -29,7 +29,7 @@ pub struct SourceState {
     /// Whether its retention is applied.
     pub is_active: bool,
     /// Its policy, or the last one of a removed source if that is known.
-    pub policy: Option<Contract>,
+    pub policy: Option<BackupPolicy>,
     /// The version of that policy.
     pub policy_version: u32,
     /// Its holds.
@@ -123,11 +123,6 @@ impl SourceState {
     }
 
     /// The snapshots that would be forgotten a day later, after one more good snapshot.
-    pub fn forgotten_tomorrow(&self, history: &[Entry], zones: &TimeZoneDatabase) -> Sequences {
-        self.forgotten_tomorrow_with_tags(history, &KnownTags::new(), zones)
-    }
-
-    /// [`Self::forgotten_tomorrow`] with the snapshots' tags.
     pub fn forgotten_tomorrow_with_tags(
         &self,
         history: &[Entry],
@@ -135,7 +130,7 @@ impl SourceState {
         zones: &TimeZoneDatabase,
     ) -> Sequences {
         let taken = crate::later(self.expiry.now.wall, DAY_MS);
-        let has_backups = !self.expiry.is_removed && !self.policy.as_ref().is_some_and(Contract::is_imported);
+        let has_backups = !self.expiry.is_removed && !self.policy.as_ref().is_some_and(BackupPolicy::is_imported);
         let next = history.last().filter(|_| has_backups).map(|last| {
             let sequence = last.sequence.saturating_add(1);
             Entry { sequence, taken, is_complete: true, is_protected: true, is_ordered: true, ..*last }
@@ -175,11 +170,6 @@ impl SourceState {
 
     /// The changes of a scheduled run. It spares the snapshots of the last day and those that were just brought back, unless
     /// the trash period is shorter.
-    pub fn scheduled(&self, history: &[Entry], zones: &TimeZoneDatabase) -> Vec<Change> {
-        self.scheduled_with_tags(history, &KnownTags::new(), zones)
-    }
-
-    /// [`Self::scheduled`] with the snapshots' tags.
     pub fn scheduled_with_tags(&self, history: &[Entry], tags: &KnownTags, zones: &TimeZoneDatabase) -> Vec<Change> {
         if self.pause.is_some() || history.is_empty() {
             return Vec::new();

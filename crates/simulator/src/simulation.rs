@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::merkle::labelled_hash;
 use strongroom_failover::detector::{Assessment, Detector, Liveness};
@@ -145,7 +145,7 @@ impl CompliantDepots {
     /// A scenario has no ids, so they are derived from the names.
     pub(crate) fn of(scenario: &Scenario) -> Self {
         let id = |name: &str| {
-            let hash = labelled_hash(Profile::Blake3, "simulate", name.as_bytes());
+            let hash = labelled_hash(CipherSuite::Blake3, "simulate", name.as_bytes());
             hash.first_chunk::<16>().copied().unwrap_or_default()
         };
         let hosts = &scenario.topology.hosts;

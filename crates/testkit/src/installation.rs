@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, backup};
-use strongroom_backup::capture::Progress;
-use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
-use strongroom_backup::upload::Encryption;
+use strongroom_backup::backup::backup;
+use strongroom_backup::capture::backup::{BackupError, BackupJob, BackupOutcome};
+use strongroom_backup::capture::repository::{PackSink, Repository, RepositoryError};
+use strongroom_backup::capture::upload::Encryption;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_connector_sqlite::{SqliteLocation, SqliteSource};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, PackId, SnapshotId, SourceId};
 use strongroom_core::seal::{HostKey, Keyring, Recovery, Scope, SigningKey};
@@ -33,7 +34,7 @@ pub const SOURCE: SourceId = SourceId([1; 16]);
 /// Id of the key domain.
 pub const DOMAIN: DomainId = DomainId([2; 16]);
 /// The cryptographic profile.
-pub const PROFILE: Profile = Profile::Blake3;
+pub const PROFILE: CipherSuite = CipherSuite::Blake3;
 
 /// The files of a simulated volume.
 pub type Files = BTreeMap<String, Vec<u8>>;
@@ -137,7 +138,7 @@ impl World {
         let cache = self.outside.path().join("cache");
         let location = SqliteLocation::new(self.outside.path().join("cmdb.db"));
         backup(&BackupJob {
-            new_chain: strongroom_backup::backup::NewChain::Never,
+            new_chain: strongroom_backup::capture::chain::NewChain::Never,
             name: "cmdb",
             source: &SqliteSource::new(location, Arc::new(SystemClock)),
             ids: &IdFunctions::new(PROFILE, &id_key()),

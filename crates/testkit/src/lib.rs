@@ -10,6 +10,9 @@ pub mod certificates;
 pub mod copy_dir;
 pub mod corpora;
 pub mod emulator;
+#[cfg(feature = "installation")]
+#[doc(hidden)]
+pub mod engine;
 pub mod faketime;
 pub mod http;
 #[cfg(feature = "installation")]

@@ -6,13 +6,13 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::id::{MerkleRoot, PackId, SourceId, UploadId};
 use strongroom_core::upload::{FrameHead, Holding, Opening, PACKS_NAMED_MAX, ToAgent, ToDepot};
 use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt as _;
 
-use crate::ends::{Host, Spool, Tls};
+use crate::setup::{Host, Spool, Tls};
 use crate::with_depot;
 
 const SOURCE: SourceId = SourceId([5; 16]);
@@ -28,7 +28,8 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
     let files = usize::try_from(packs.div_ceil(LINKS_PER_FILE)).expect("few files");
     let spool = Spool::fill(&folder.join("presence-spool"), SOURCE, (files, 0));
     let known: Vec<(PackId, MerkleRoot)> = spool.files.iter().map(|(pack, (.., root))| (*pack, *root)).collect();
-    let root_of = |number: u64| known.get(usize::try_from(number / LINKS_PER_FILE).unwrap_or_default()).expect("a pack").1;
+    let root_of =
+        |number: u64| known.get(usize::try_from(number / LINKS_PER_FILE).unwrap_or_default()).expect("a pack").1;
     let (host, place) = (Host::here(), folder.join("presence"));
     for first in 0..=u8::MAX {
         std::fs::create_dir_all(place.join(format!("packs/{first:02x}"))).expect("a folder");
@@ -52,8 +53,9 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
             ToDepot::Open(opening).encode(&mut said);
             lane.outgoing.write_all(&said).await.expect("a way");
             read_frame(&mut lane.incoming).await.expect("an answer");
-            let questions: Vec<Vec<u8>> =
-                (0..REQUESTS_PER_ROUND).map(|at| question(round * REQUESTS_PER_ROUND + at, (packs, one_in), root_of)).collect();
+            let questions: Vec<Vec<u8>> = (0..REQUESTS_PER_ROUND)
+                .map(|at| question(round * REQUESTS_PER_ROUND + at, (packs, one_in), root_of))
+                .collect();
             let begun = tls.clock.monotonic();
             let (mut sent, mut there) = (0, 0);
             for heard in 0..REQUESTS_PER_ROUND {
@@ -93,7 +95,7 @@ fn path(depot: &Path, pack: PackId) -> std::path::PathBuf {
 /// Returns the id of pack `number`. The pack exists if `number` is below the pack count.
 fn pack_id(number: u64) -> PackId {
     static IDS: LazyLock<IdFunctions> =
-        LazyLock::new(|| IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32])));
+        LazyLock::new(|| IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32])));
     PackId(*IDS.blob(&number.to_le_bytes()).0.first_chunk().expect("a hash is longer"))
 }
 

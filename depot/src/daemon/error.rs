@@ -2,7 +2,7 @@
 
 use strongroom_core::error::Code;
 use strongroom_host::HostError;
-use strongroom_host::program::Ending;
+use strongroom_host::program::ExitError;
 
 use crate::backend::object::{LocationError, StoreCheckError};
 use crate::depot::DepotError;
@@ -63,7 +63,7 @@ impl DaemonError {
     }
 }
 
-impl Ending for DaemonError {
+impl ExitError for DaemonError {
     fn code(&self) -> Code {
         match self {
             Self::Host(error) => error.code(),

@@ -43,7 +43,8 @@ pub(super) struct HealthPages {
 impl HealthPages {
     /// Counts the files periodically, and serves the depot's health.
     pub(super) async fn keep(self, slot: HealthSlot, listener: Option<TcpListener>) {
-        let interval = if listener.is_some() || slot.is_served() { COUNT_INTERVAL } else { COUNT_INTERVAL_WITHOUT_METRICS };
+        let interval =
+            if listener.is_some() || slot.is_served() { COUNT_INTERVAL } else { COUNT_INTERVAL_WITHOUT_METRICS };
         tokio::select! {
             () = slot.serve(self.clone(), listener) => {}
             () = self.keep_counting(interval) => {}

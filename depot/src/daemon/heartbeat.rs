@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::Settings;
-use super::group::CoordinatorClient;
+use super::coordinator_client::CoordinatorClient;
 use super::health::HealthPages;
 use super::problems::DepotProblems;
 use super::scrubbing::Progress;

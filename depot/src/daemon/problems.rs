@@ -12,7 +12,7 @@ use strongroom_platform::tls::Role;
 
 use super::Settings;
 use super::health::HealthPages;
-use crate::server::{Done, Possession};
+use crate::server::{ChallengeResult, ServerCounters};
 
 const USED_PERCENT_MAX: u64 = 85;
 /// How far the scrub may be behind schedule, and how long it may take to catch up after downtime.
@@ -29,7 +29,7 @@ pub(super) struct DepotProblems {
     pages: HealthPages,
     volume: Option<VolumeWatch>,
     scrub_late_since: Option<MonotonicTime>,
-    samples: VecDeque<(MonotonicTime, Done)>,
+    samples: VecDeque<(MonotonicTime, ServerCounters)>,
 }
 
 impl DepotProblems {
@@ -76,7 +76,7 @@ impl DepotProblems {
 }
 
 /// Returns the problems indicated by the growth of the counters since `before`.
-fn of_counters(before: &Done, now: &Done) -> Vec<Problem> {
+fn of_counters(before: &ServerCounters, now: &ServerCounters) -> Vec<Problem> {
     let mut found = Vec::new();
     for (code, total) in &now.refusals {
         let count = total.saturating_sub(before.refusals.get(code).copied().unwrap_or_default());
@@ -88,8 +88,8 @@ fn of_counters(before: &Done, now: &Done) -> Vec<Problem> {
     }
     let increase =
         |key| now.challenges.get(&key).unwrap_or(&0).saturating_sub(*before.challenges.get(&key).unwrap_or(&0));
-    for &(depot, result) in now.challenges.keys().filter(|(_, result)| *result == Possession::Silent) {
-        if increase((depot, result)) > UNANSWERED_MAX && increase((depot, Possession::Kept)) == 0 {
+    for &(depot, result) in now.challenges.keys().filter(|(_, result)| *result == ChallengeResult::Silent) {
+        if increase((depot, result)) > UNANSWERED_MAX && increase((depot, ChallengeResult::Kept)) == 0 {
             found.push(
                 Kind::PEER_UNREACHABLE.problem(format!("it can't read from depot {depot}, which a repair would need")),
             );
@@ -104,10 +104,10 @@ mod tests {
 
     use super::*;
 
-    fn counters(refusals: u64, silent: u64, kept: u64) -> Done {
-        let challenges =
-            [(Possession::Silent, silent), (Possession::Kept, kept)].map(|(it, n)| ((DepotId([1; 16]), it), n));
-        Done { refusals: [(17, refusals)].into(), challenges: challenges.into(), ..Done::default() }
+    fn counters(refusals: u64, silent: u64, kept: u64) -> ServerCounters {
+        let challenges = [(ChallengeResult::Silent, silent), (ChallengeResult::Kept, kept)]
+            .map(|(it, n)| ((DepotId([1; 16]), it), n));
+        ServerCounters { refusals: [(17, refusals)].into(), challenges: challenges.into(), ..Done::default() }
     }
 
     #[test]

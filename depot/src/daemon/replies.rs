@@ -6,18 +6,20 @@ use strongroom_core::seal::VerifyingKey;
 use strongroom_proto::depots::v1 as depots;
 use strongroom_retention::integrity::ConfirmedPage;
 
-use crate::server::{Charge, ExtendedSourceOrder, Holder, Refusal, SourceCheck, SourceOrder, SourcePolicy, Welcome};
+use crate::server::{
+    Assignment, ExtendedSourceOrder, Holder, Refusal, SourceCheck, SourceInfo, SourceOrder, SourcePolicy,
+};
 
 pub(super) fn invalid_response() -> Refusal {
     Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
 }
 
 /// Converts a source's keys, domain, quota and policy.
-pub fn welcome(told: depots::Welcome) -> Result<Welcome, Refusal> {
+pub fn welcome(told: depots::Welcome) -> Result<SourceInfo, Refusal> {
     let key = |bytes: &Vec<u8>| VerifyingKey::read(bytes).map_err(|_| invalid_response());
     let policy = (!told.policy.is_empty()).then(|| serde_json::from_slice(&told.policy));
     let keys = (!told.keys.is_empty()).then(|| serde_json::from_slice(&told.keys));
-    Ok(Welcome {
+    Ok(SourceInfo {
         keys: keys.transpose().map_err(|_| invalid_response())?,
         policy: policy.transpose().map_err(|_| invalid_response())?,
         signer: key(&told.signer)?,
@@ -29,13 +31,13 @@ pub fn welcome(told: depots::Welcome) -> Result<Welcome, Refusal> {
 }
 
 /// Converts the assignment of a source to this depot, which may replicate it at up to `bytes_per_s_max`.
-pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Charge, Refusal> {
+pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Assignment, Refusal> {
     let (signer, domain, former_signers) = (told.signer, told.domain, told.former_signers);
     let holder = |it: depots::Holder| {
         let depot = DepotId(it.depot.try_into().map_err(|_| invalid_response())?);
         Ok(Holder { depot, name: it.name, address: it.address })
     };
-    Ok(Charge {
+    Ok(Assignment {
         source: SourceId(told.source.try_into().map_err(|_| invalid_response())?),
         welcome: welcome(depots::Welcome { signer, domain, former_signers, ..depots::Welcome::default() })?,
         newest: told.newest,
@@ -79,7 +81,7 @@ pub fn confirmed(json: &[u8]) -> Result<ConfirmedPage, Refusal> {
     serde_json::from_slice(json).map_err(|_| invalid_response())
 }
 
-fn decode<T: serde::de::DeserializeOwned>(reply: depots::SourceOrder) -> Result<(SourceId, Welcome, T), Refusal> {
+fn decode<T: serde::de::DeserializeOwned>(reply: depots::SourceOrder) -> Result<(SourceId, SourceInfo, T), Refusal> {
     let source = SourceId(reply.source.try_into().map_err(|_| invalid_response())?);
     let document = serde_json::from_slice(&reply.order).map_err(|_| invalid_response())?;
     Ok((source, welcome(reply.welcome.ok_or_else(invalid_response)?)?, document))

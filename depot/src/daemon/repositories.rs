@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DomainId, SourceId};
 use strongroom_host::{Home, chain_of};
 use strongroom_platform::clock::Clock;
@@ -218,7 +218,7 @@ impl Stores for Repositories {
         }
     }
 
-    fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError> {
+    fn of(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Depot, DepotError> {
         self.require_same_directory()?;
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let depot = if let Some(depot) = open.get(&source) {
@@ -240,7 +240,7 @@ impl Stores for Repositories {
         }
     }
 
-    fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError> {
+    fn find(&self, source: SourceId, domain: DomainId, profile: CipherSuite) -> Result<Option<Depot>, DepotError> {
         self.require_same_directory()?;
         self.exists(source, domain)?.then(|| Stores::of(self, source, domain, profile)).transpose()
     }

@@ -28,7 +28,7 @@ use tokio::sync::watch;
 
 use super::repositories::{Repositories, StoredSource};
 use super::{DaemonError, Settings};
-use crate::server::{Damage, Upkeep};
+use crate::server::{Damage, Maintenance};
 
 /// The file that stores the progress of the current round.
 const ROUND_FILE: &str = "scrub.json";
@@ -89,7 +89,7 @@ pub(super) struct Progress {
 pub(super) struct Scrubber<'a> {
     home: &'a Home,
     sources: Arc<Repositories>,
-    upkeep: &'a Upkeep,
+    upkeep: &'a Maintenance,
     round: Round,
     /// The files that need repair, by source.
     damaged: BTreeMap<SourceId, Damage>,
@@ -106,7 +106,7 @@ pub(super) struct Scrubber<'a> {
 }
 
 impl<'a> Scrubber<'a> {
-    pub(super) fn new(home: &'a Home, sources: Arc<Repositories>, upkeep: &'a Upkeep, now: WallTime) -> Self {
+    pub(super) fn new(home: &'a Home, sources: Arc<Repositories>, upkeep: &'a Maintenance, now: WallTime) -> Self {
         let round = Round::read(home.read_if_there(ROUND_FILE).ok().flatten().as_deref(), now);
         let status = watch::Sender::new(Progress { round: round.clone(), bytes: 0, unrecorded: 0 });
         let (incomplete_slices, rescan) = (BTreeSet::new(), round.suspects.clone());
@@ -240,7 +240,7 @@ impl<'a> Scrubber<'a> {
             self.open().await;
         }
         self.record().await;
-        let Upkeep { group, neighbours, server, .. } = self.upkeep;
+        let Maintenance { group, neighbours, server, .. } = self.upkeep;
         for charge in group.charges().await.unwrap_or_default() {
             let source = charge.source;
             let Some(damage) = self.damaged.get_mut(&source) else { continue };
@@ -286,7 +286,8 @@ impl<'a> Scrubber<'a> {
         let Self { round, damaged, incomplete_slices, rescan, .. } = self;
         // The damage count does not fall until all suspect slices have been scrubbed again.
         round.damaged = if rescan.is_empty() { found } else { found.max(round.damaged) };
-        round.suspects = damaged.values().flat_map(slice::of_damage).chain(incomplete_slices.union(rescan).copied()).collect();
+        round.suspects =
+            damaged.values().flat_map(slice::of_damage).chain(incomplete_slices.union(rescan).copied()).collect();
         round.suspects.extend(self.journal.is_pending().then_some(journal::SLICE));
         if self.status.send_if_modified(|status| std::mem::replace(&mut status.round, round.clone()) != *round) {
             let (home, text) = (self.home.clone(), serde_json::to_string(round));

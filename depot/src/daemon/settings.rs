@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::input;
 use strongroom_host::settings;
 
@@ -97,8 +97,8 @@ impl Settings {
     }
 
     /// The cipher suite of the key that signs receipts.
-    pub const fn profile(&self) -> Profile {
-        if self.fips { Profile::Fips } else { Profile::Blake3 }
+    pub const fn profile(&self) -> CipherSuite {
+        if self.fips { CipherSuite::Fips } else { CipherSuite::Blake3 }
     }
 
     /// Returns the directory of the repositories of the depot in `home`, which applies if it has no object store.
@@ -145,7 +145,7 @@ mod tests {
             assert!(!text.contains(key), "older releases refuse keys that they do not know: {text}");
         }
         let room = parse::<Settings>(&format!("{text}fips = true\nlayout = \"shared\"\ndirectory = \"d\"\n")).unwrap();
-        assert_eq!((room.profile(), room.layout), (Profile::Fips, Layout::Shared));
+        assert_eq!((room.profile(), room.layout), (CipherSuite::Fips, Layout::Shared));
         assert!(parse::<Settings>(&format!("{text}store = \"s3://b\"\ndirectory = \"d\"\n")).is_err());
         assert!(parse::<Settings>(&text.replace("version = 1", "version = 2")).is_err());
     }

@@ -13,14 +13,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_core::error::Code;
-use strongroom_core::kept_state::{KeptState, read_to_end};
+use strongroom_core::kept_state::{StateBackupHeader, read_to_end};
 use strongroom_core::time::WallTime;
 use strongroom_host::{Home, chain_of};
 use strongroom_platform::clock::{Clock, pause};
 use strongroom_platform::disk::{Disk, DiskError, RealDisk};
 use strongroom_proto::operators::v1::backup_part::Part;
 
-use super::group::CoordinatorClient;
+use super::coordinator_client::CoordinatorClient;
 use crate::backend::{BackendError, DirectoryBackend, Sequential, StateName, StateStore as _};
 use crate::server::Refusal;
 
@@ -41,10 +41,16 @@ const RETRY: Duration = Duration::from_mins(1);
 const CHUNK_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Takes a backup every hour, while the coordinator wants this depot to keep backups.
-pub(super) async fn back_up_cluster_state(home: &Home, group: &Arc<CoordinatorClient>, free_bytes_min: u64, clock: &dyn Clock) {
+pub(super) async fn back_up_cluster_state(
+    home: &Home,
+    group: &Arc<CoordinatorClient>,
+    free_bytes_min: u64,
+    clock: &dyn Clock,
+) {
     loop {
         pause(POLL_INTERVAL).await;
-        if !group.keeps_state() || !is_due(home.read_if_there(LAST_BACKUP_FILE).ok().flatten().as_deref(), clock.wall()) {
+        if !group.keeps_state() || !is_due(home.read_if_there(LAST_BACKUP_FILE).ok().flatten().as_deref(), clock.wall())
+        {
             continue;
         }
         match take(&home.path().join(FOLDER), group, free_bytes_min).await {
@@ -127,7 +133,7 @@ impl BackupStore {
         let file = self.disk.open_read(INCOMING_FILE)?;
         let read_at = |at, bytes: &mut [u8]| file.read_at(at, bytes).map_err(io::Error::other);
         let read = read_to_end(Sequential::new(file.len()?, read_at));
-        let KeptState { cluster, epoch, index } =
+        let StateBackupHeader { cluster, epoch, index } =
             read.map_err(|error| Refusal::new(Code::StateBackupDamaged, chain_of(&error)))?;
         let state = StateName { cluster, epoch, index };
         match self.backend.adopt_state(INCOMING_FILE, state) {
@@ -169,8 +175,11 @@ mod tests {
     #[test]
     fn only_the_newest_complete_backups_are_kept() {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-        let backups =
-            BackupStore { backend: DirectoryBackend::new(Arc::clone(&disk)), disk: Arc::clone(&disk), free_bytes_min: 0 };
+        let backups = BackupStore {
+            backend: DirectoryBackend::new(Arc::clone(&disk)),
+            disk: Arc::clone(&disk),
+            free_bytes_min: 0,
+        };
         for index in 0..30 {
             assert_eq!(arrive(&backups, &state(index)).unwrap().index, index);
         }

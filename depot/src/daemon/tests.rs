@@ -2,7 +2,7 @@
 
 use clap::Parser as _;
 use strongroom_core::error::Code;
-use strongroom_host::program::Ending as _;
+use strongroom_host::program::ExitError as _;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::RealDisk;
 use strongroom_platform::rng::SimEntropy;
@@ -47,7 +47,7 @@ async fn fips_selects_the_receipt_key_and_cannot_change() {
         "depot enrol dir --name vault --token-file - --endpoint 127.0.0.1:1 --listen 127.0.0.1:0 --capacity 1 --fips";
     let Verb::Enrol(options) = Arguments::parse_from(command.split(' ')).verb else { panic!("not `enrol`") };
     let key = signing_key(options.settings().profile(), &Zeroizing::new([9; 32])).unwrap();
-    assert_eq!(VerifyingKey::read(key.verifying_key().as_bytes()).unwrap().profile(), Profile::Fips);
+    assert_eq!(VerifyingKey::read(key.verifying_key().as_bytes()).unwrap().profile(), CipherSuite::Fips);
 
     let directory = tempfile::tempdir().unwrap();
     Home::open(directory.path()).unwrap().write_settings(&options.settings()).unwrap();
@@ -84,10 +84,11 @@ fn identity(machine: &Machine) -> (Identity, String) {
 async fn a_fips_rooms_depot_is_set_up_without_copying_and_starts_after_a_rename() {
     let (room, machine) = (tempfile::tempdir().unwrap(), machine());
     let packs = room.path().join("depot");
-    Domain::new(Profile::Fips, 1).depot(Arc::new(RealDisk::create(&packs).unwrap())).unwrap();
+    Domain::new(CipherSuite::Fips, 1).depot(Arc::new(RealDisk::create(&packs).unwrap())).unwrap();
     let (identity, roots) = identity(&machine);
     let furnish_with = |settings: &Settings| {
-        let known = Known { settings, identity: &identity, roots: &roots, receipt_seed: &[9; 32], packs: &packs };
+        let known =
+            RegisteredDepot { settings, identity: &identity, roots: &roots, receipt_seed: &[9; 32], packs: &packs };
         furnish(&room.path().join("up.new/depot"), &known)
     };
     let mut settings = settings();

@@ -10,12 +10,12 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId, SourceId};
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest, VerifiedManifest};
 use strongroom_core::seal::VerifyingKey;
-use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, PackCheck, Unfit};
+use strongroom_core::upload::{DATA_BYTES_MAX, Found, Object, PackCheck, PackCheckError, TransferId};
 use strongroom_host::chain_of;
 use strongroom_platform::disk::DiskError;
 
 use super::presence::{Presence, identify};
-use super::{Capacity, Limits, Refusal, Site};
+use super::{Capacity, Limits, Refusal, ServerContext};
 use crate::backend::{BackendError, PackSink};
 use crate::depot::{Depot, DepotError};
 use crate::verify::scrub_pack;
@@ -51,8 +51,8 @@ impl From<DepotError> for Refusal {
     }
 }
 
-impl From<Unfit> for Refusal {
-    fn from(unfit: Unfit) -> Self {
+impl From<PackCheckError> for Refusal {
+    fn from(unfit: PackCheckError) -> Self {
         Self::new(Code::Damaged, format!("a pack is invalid: {unfit}"))
     }
 }
@@ -69,7 +69,7 @@ pub(super) struct Budget {
 
 impl Budget {
     /// The budget of an empty source without a quota.
-    pub(super) fn of(site: &Site) -> Self {
+    pub(super) fn of(site: &ServerContext) -> Self {
         Self { limits: site.limits, capacity: Arc::clone(&site.capacity), held: 0, quota_left: None }
     }
 
@@ -103,7 +103,7 @@ pub(super) struct Arrivals {
     budget: Budget,
     /// Whether partial packs may exist.
     has_parts: bool,
-    in_progress: BTreeMap<Intake, Arrival>,
+    in_progress: BTreeMap<TransferId, Arrival>,
 }
 
 /// An object that is being received, or has been received and is not stored yet.
@@ -124,7 +124,7 @@ pub(super) struct PackArrival {
 
 impl Arrivals {
     /// Starts with no objects, and limits the number of partial packs that earlier uploads left behind.
-    pub(super) fn new(depot: Depot, source: SourceId, site: &Site) -> Self {
+    pub(super) fn new(depot: Depot, source: SourceId, site: &ServerContext) -> Self {
         let parts = depot.backend().limit_parts(source, PARTS_MAX).unwrap_or_else(|error| {
             tracing::warn!(%source, %error, "failed to remove incomplete packs");
             PARTS_MAX
@@ -151,7 +151,7 @@ impl Arrivals {
     }
 
     /// Starts receiving an object whose first `kept` bytes are already stored, and reserves space for a pack.
-    pub(super) fn begin(&mut self, intake: Intake, object: Object, bytes: u64, kept: u64) -> Result<(), Refusal> {
+    pub(super) fn begin(&mut self, intake: TransferId, object: Object, bytes: u64, kept: u64) -> Result<(), Refusal> {
         let arrival = match object {
             Object::Manifest(sequence) => Arrival::Manifest { sequence, bytes: Vec::new() },
             Object::Keyring => Arrival::Keyring(Vec::new()),
@@ -197,7 +197,7 @@ impl Arrivals {
     }
 
     /// Appends bytes to an object.
-    pub(super) fn write(&mut self, intake: Intake, piece: &[u8]) -> Result<(), Refusal> {
+    pub(super) fn write(&mut self, intake: TransferId, piece: &[u8]) -> Result<(), Refusal> {
         match self.in_progress.get_mut(&intake) {
             Some(Arrival::Pack(arrival)) => {
                 if let Err(unfit) = arrival.check.feed(piece) {
@@ -223,7 +223,7 @@ impl Arrivals {
     }
 
     /// Removes and returns an object that is complete or abandoned.
-    pub(super) fn take(&mut self, intake: Intake) -> Option<Arrival> {
+    pub(super) fn take(&mut self, intake: TransferId) -> Option<Arrival> {
         self.in_progress.remove(&intake)
     }
 }

@@ -22,7 +22,7 @@ use strongroom_retention::integrity::{Confirmed, CopyState, Extent};
 use tokio::sync::Notify;
 
 use super::collection::locked;
-use super::{Charge, Damage, Refusal, Server, Site, Upkeep, Welcome, beside};
+use super::{Assignment, Damage, Maintenance, Refusal, Server, ServerContext, SourceInfo, beside};
 use crate::depot::Depot;
 use crate::integrity::{Check, Checked};
 
@@ -40,7 +40,7 @@ pub struct SourceCheck {
     /// The source.
     pub source: SourceId,
     /// The source's keys and domain.
-    pub welcome: Welcome,
+    pub welcome: SourceInfo,
     /// What the coordinator has recorded about this copy.
     pub state: CopyState,
 }
@@ -62,7 +62,7 @@ struct LatestCheck {
     failure: Option<Code>,
 }
 
-impl Site {
+impl ServerContext {
     async fn confirmed(&self, source: SourceId, extent: Extent) -> Result<Vec<Confirmed>, Refusal> {
         let (mut snapshots, mut next) = (Vec::new(), Some(0));
         while let Some(after) = next {
@@ -134,7 +134,7 @@ impl Server {
     }
 }
 
-impl Upkeep {
+impl Maintenance {
     /// Checks and repairs the copies, for as long as the depot runs.
     pub async fn keep_checked(&self, clock: &dyn Clock) {
         let (checks, mut routine_at) = (&self.server.checks, clock.monotonic());
@@ -204,7 +204,11 @@ impl Upkeep {
     }
 
     /// Returns whether the copy is still damaged. `charges` caches the depot's assignments for one pass.
-    async fn check_and_repair(&self, order: SourceCheck, charges: &mut Option<Vec<Charge>>) -> Result<bool, Refusal> {
+    async fn check_and_repair(
+        &self,
+        order: SourceCheck,
+        charges: &mut Option<Vec<Assignment>>,
+    ) -> Result<bool, Refusal> {
         let (server, source) = (&self.server, order.source);
         let Checked { snapshots, files } = server.check(&order, &Damage::default()).await?;
         if snapshots.is_empty() {

@@ -24,7 +24,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 use super::segments::JournalWriters;
 use super::segments::handover::Handovers;
-use super::{Refusal, Server, Site, Welcome, beside};
+use super::{Refusal, Server, ServerContext, SourceInfo, beside};
 use crate::Depot;
 use crate::backend::{BackendError, Deletion, StoredPack};
 use crate::gc::{Collector, Swept};
@@ -40,7 +40,7 @@ pub struct SourceOrder<O = Order> {
     /// The source.
     pub source: SourceId,
     /// The source's keys and domain.
-    pub welcome: Welcome,
+    pub welcome: SourceInfo,
     /// The order.
     pub order: O,
 }
@@ -238,7 +238,12 @@ pub(super) fn not_deleted(error: BackendError) -> Refusal {
 }
 
 /// Makes the coordinator stop counting this depot's copies of all snapshots, newest first.
-pub(super) fn release_all(site: &Site, runtime: &Handle, source: SourceId, newest: u64) -> Result<(), Refusal> {
+pub(super) fn release_all(
+    site: &ServerContext,
+    runtime: &Handle,
+    source: SourceId,
+    newest: u64,
+) -> Result<(), Refusal> {
     for batch in (0..newest.div_ceil(RELEASE_BATCH_SIZE)).rev() {
         let (first, last) = (batch * RELEASE_BATCH_SIZE + 1, newest.min((batch + 1) * RELEASE_BATCH_SIZE));
         threads::wait_for(runtime, site.group.release_copies(source, first, last))?;
@@ -248,7 +253,7 @@ pub(super) fn release_all(site: &Site, runtime: &Handle, source: SourceId, newes
 
 /// One execution of an order.
 struct Pass {
-    site: Arc<Site>,
+    site: Arc<ServerContext>,
     collections: Arc<Collections>,
     runtime: Handle,
     ordered: ExtendedSourceOrder,

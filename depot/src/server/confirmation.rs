@@ -6,10 +6,10 @@ use strongroom_core::id::SourceId;
 use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
 use strongroom_core::upload::PACKS_NAMED_MAX;
 
-use super::{Refusal, Site};
+use super::{Refusal, ServerContext};
 use crate::depot::Depot;
 
-impl Site {
+impl ServerContext {
     /// Confirms stored manifests. A failure is only logged, because the manifests are durable either way.
     pub(super) async fn confirm_manifests(&self, depot: &Depot, source: SourceId, epoch: u64, sequences: &[u64]) {
         if let Err(refusal) = self.register_manifests(depot, source, epoch, sequences).await {

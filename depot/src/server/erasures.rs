@@ -7,7 +7,7 @@ use strongroom_core::id::SourceId;
 use strongroom_retention::erasures::ErasureList;
 use strongroom_retention::order::Role;
 
-use super::{Charge, ExtendedSourceOrder, Refusal, Server, Welcome, beside};
+use super::{Assignment, ExtendedSourceOrder, Refusal, Server, SourceInfo, beside};
 
 /// Maximum number of entries in one request. Each entry becomes one command.
 const ENTRIES_PER_REQUEST: usize = 16;
@@ -21,7 +21,12 @@ pub(super) struct ErasureRecovery {
 
 impl ErasureRecovery {
     /// Returns `false` if it should run again soon.
-    pub(super) async fn run(&mut self, server: &Server, orders: &[ExtendedSourceOrder], charges: &[Charge]) -> bool {
+    pub(super) async fn run(
+        &mut self,
+        server: &Server,
+        orders: &[ExtendedSourceOrder],
+        charges: &[Assignment],
+    ) -> bool {
         // A source without an order has no erasures in the cluster.
         let (empty, mut sources, mut is_done) = (ErasureList::default(), BTreeMap::new(), true);
         for charge in charges {
@@ -59,7 +64,12 @@ impl ErasureRecovery {
 }
 
 /// Sends the stored entries that `known` lacks, and returns their number.
-async fn restore(server: &Server, source: SourceId, welcome: Welcome, known: &ErasureList) -> Result<usize, Refusal> {
+async fn restore(
+    server: &Server,
+    source: SourceId,
+    welcome: SourceInfo,
+    known: &ErasureList,
+) -> Result<usize, Refusal> {
     let site = Arc::clone(&server.site);
     let read = move || -> Result<ErasureList, Refusal> {
         let Some(depot) = site.stores.find(source, welcome.domain, welcome.signer.profile())? else {

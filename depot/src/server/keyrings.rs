@@ -78,7 +78,9 @@ impl StoredKeyring {
             (Some(spare), Ok(Some(keyring))) if spare == keyring => (keyring, KeyringState::Intact),
             (Some(spare), Ok(Some(keyring))) if spare.grows_into(&keyring) => (keyring, KeyringState::NoSpare),
             (Some(spare), _) => (spare, KeyringState::KeyringCorrupt),
-            (None, Ok(Some(keyring))) => (keyring, if has_spare { KeyringState::SpareCorrupt } else { KeyringState::NoSpare }),
+            (None, Ok(Some(keyring))) => {
+                (keyring, if has_spare { KeyringState::SpareCorrupt } else { KeyringState::NoSpare })
+            }
             (None, Ok(None)) => return Ok(None),
             (None, Err(error)) => return Err(error),
         };
@@ -162,7 +164,9 @@ fn merge(depot: &Depot, kept: &StoredKeyring, keyring: &Keyring) -> Result<Optio
         return repaired.as_ref().unwrap_or(before).merged_with(keyring).map(Some).ok_or_else(contradicts);
     }
     match (keyring.grows_into(before), before.grows_into(keyring)) {
-        (true, _) if matches!(kept.files, KeyringState::Intact | KeyringState::KeyringCorrupt) => Ok(Some(before.clone())),
+        (true, _) if matches!(kept.files, KeyringState::Intact | KeyringState::KeyringCorrupt) => {
+            Ok(Some(before.clone()))
+        }
         (_, true) => Ok(Some(keyring.clone())),
         // A keyring without a valid spare gets one only when an agent or peer supplies an identical keyring.
         (true, false) => Ok(None),

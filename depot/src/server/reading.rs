@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use strongroom_core::error::Code;
-use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question};
+use strongroom_core::fetch::{FetchRequest, FetchResponse, LISTED_MAX, Part};
 use strongroom_core::id::{DepotId, PackId, SourceId};
 use strongroom_core::incident::IncidentKind;
 use strongroom_core::upload::{DATA_BYTES_MAX, FrameHead};
@@ -21,8 +21,8 @@ use strongroom_proto::uploads::read_frame;
 use strongroom_residency::Countries;
 use tokio::io::AsyncWriteExt;
 
+use super::connection::OPENING_TIMEOUT;
 use super::keyrings::StoredKeyring;
-use super::lane::OPENING_TIMEOUT;
 use super::segments::handover::ACKNOWLEDGEMENT;
 use super::{Refusal, Server, beside};
 use crate::backend::{BackendError, PackSource, RepositoryReader};
@@ -47,7 +47,7 @@ enum File {
 /// A reader's request.
 #[derive(Clone, Copy)]
 enum Request {
-    Snapshots(Question),
+    Snapshots(FetchRequest),
     ListSegments(SegmentName),
     GetSegment(SegmentName, u32),
 }
@@ -57,7 +57,7 @@ impl Request {
         match SegmentFrame::decode(head, content) {
             Ok(SegmentFrame::List(after)) => Ok(Self::ListSegments(after)),
             Ok(SegmentFrame::Get(name, bytes)) => Ok(Self::GetSegment(name, bytes)),
-            _ => Question::decode(head, content)
+            _ => FetchRequest::decode(head, content)
                 .map(Self::Snapshots)
                 .map_err(|it| io::Error::new(io::ErrorKind::InvalidData, it)),
         }
@@ -72,7 +72,7 @@ impl Request {
                 Some(file) => {
                     Response::Range { len: file.len() as u64, file: File::Buffered(0, file), offset: 0, bytes }
                 }
-                None => Response::Frame(Answer::Found(None)),
+                None => Response::Frame(FetchResponse::Found(None)),
             },
         })
     }
@@ -80,7 +80,7 @@ impl Request {
 
 /// A response that is queued behind earlier responses.
 enum Response {
-    Frame(Answer),
+    Frame(FetchResponse),
     Segments(Vec<StoredSegment>),
     Acknowledged(SegmentName),
     Range { file: File, len: u64, offset: u64, bytes: u32 },
@@ -131,9 +131,9 @@ impl Server {
     }
 
     async fn admit(&self, peer: &PeerIdentity, head: FrameHead, content: &[u8]) -> Result<(SourceId, Depot), Refusal> {
-        let (source, countries) = match Question::decode(head, content) {
-            Ok(Question::Open(source)) => (source, Countries::new()),
-            Ok(Question::OpenIn(source, place)) => (source, place.codes().collect()),
+        let (source, countries) = match FetchRequest::decode(head, content) {
+            Ok(FetchRequest::Open(source)) => (source, Countries::new()),
+            Ok(FetchRequest::OpenIn(source, place)) => (source, place.codes().collect()),
             _ => return Err(Refusal::new(Code::Internal, "a stream must begin with its purpose")),
         };
         let welcome = self.site.group.judge_reading(peer, source, true).await?;
@@ -145,12 +145,12 @@ impl Server {
     }
 }
 
-fn refused(Refusal { code, what }: &Refusal) -> Answer {
+fn refused(Refusal { code, what }: &Refusal) -> FetchResponse {
     let may_retry = super::is_transient(*code);
-    Answer::Refused { code: code.number(), may_retry, message: what.clone() }
+    FetchResponse::Refused { code: code.number(), may_retry, message: what.clone() }
 }
 
-async fn write_answer(outgoing: &mut Outgoing, answer: &Answer) -> io::Result<()> {
+async fn write_answer(outgoing: &mut Outgoing, answer: &FetchResponse) -> io::Result<()> {
     let mut bytes = Vec::new();
     answer.encode(&mut bytes);
     outgoing.write_all(&bytes).await?;
@@ -165,7 +165,7 @@ async fn answer_all(
     incoming: &mut Incoming,
     outgoing: &mut Outgoing,
 ) -> io::Result<()> {
-    write_answer(outgoing, &Answer::Ready).await?;
+    write_answer(outgoing, &FetchResponse::Ready).await?;
     let mut journal_read = None;
     let mut responses = responses(depot.clone(), source, incoming);
     while let Some(response) = responses.next().await {
@@ -216,17 +216,17 @@ fn responses(
 }
 
 /// Reads what a request needs from storage.
-fn prepare(depot: &Depot, source: SourceId, question: Question) -> Result<Response, Refusal> {
+fn prepare(depot: &Depot, source: SourceId, question: FetchRequest) -> Result<Response, Refusal> {
     match question {
-        Question::Open(_) | Question::OpenIn(..) => {
+        FetchRequest::Open(_) | FetchRequest::OpenIn(..) => {
             Err(Refusal::new(Code::Internal, "a stream may be used for only one source"))
         }
-        Question::Manifests { from: SUPPORT_PROBE } => Ok(Response::Frame(Answer::Ready)),
-        Question::Manifests { from } => Ok(Response::Frame(manifests(depot.backend().as_ref(), source, from)?)),
-        Question::Packs { after } => Ok(Response::Frame(packs(depot.backend().as_ref(), after)?)),
-        Question::Read { part, offset, bytes } => {
+        FetchRequest::Manifests { from: SUPPORT_PROBE } => Ok(Response::Frame(FetchResponse::Ready)),
+        FetchRequest::Manifests { from } => Ok(Response::Frame(manifests(depot.backend().as_ref(), source, from)?)),
+        FetchRequest::Packs { after } => Ok(Response::Frame(packs(depot.backend().as_ref(), after)?)),
+        FetchRequest::Read { part, offset, bytes } => {
             let Some((mut file, len)) = open(depot, source, part)? else {
-                return Ok(Response::Frame(Answer::Found(None)));
+                return Ok(Response::Frame(FetchResponse::Found(None)));
             };
             let size = u32::try_from(len.saturating_sub(offset)).map_or(bytes, |left| left.min(bytes));
             if matches!(file, File::Pack(_)) && (1..=READ_AHEAD_BYTES_MAX).contains(&size) {
@@ -237,14 +237,14 @@ fn prepare(depot: &Depot, source: SourceId, question: Question) -> Result<Respon
     }
 }
 
-fn manifests(backend: &dyn RepositoryReader, source: SourceId, from: u64) -> Result<Answer, BackendError> {
+fn manifests(backend: &dyn RepositoryReader, source: SourceId, from: u64) -> Result<FetchResponse, BackendError> {
     let listed = backend.list_manifests()?.items.into_iter().filter(|it| it.source == source && it.sequence >= from);
-    Ok(Answer::Manifests(listed.map(|it| it.sequence).take(LISTED_MAX).collect()))
+    Ok(FetchResponse::Manifests(listed.map(|it| it.sequence).take(LISTED_MAX).collect()))
 }
 
-fn packs(backend: &dyn RepositoryReader, after: Option<PackId>) -> Result<Answer, BackendError> {
+fn packs(backend: &dyn RepositoryReader, after: Option<PackId>) -> Result<FetchResponse, BackendError> {
     let listed = backend.list_packs()?.items.into_iter().map(|it| (it.pack, it.bytes));
-    Ok(Answer::Packs(listed.filter(|(pack, _)| Some(*pack) > after).take(LISTED_MAX).collect()))
+    Ok(FetchResponse::Packs(listed.filter(|(pack, _)| Some(*pack) > after).take(LISTED_MAX).collect()))
 }
 
 /// Opens a file and returns it with its length, or `None` if it does not exist.
@@ -278,7 +278,7 @@ async fn send(
     (offset, bytes): (u64, u32),
     outgoing: &mut Outgoing,
 ) -> io::Result<Result<(), Refusal>> {
-    write_answer(outgoing, &Answer::Found(Some(len))).await?;
+    write_answer(outgoing, &FetchResponse::Found(Some(len))).await?;
     let end = offset.saturating_add(bytes.into()).min(len);
     let mut at = offset;
     while at < end {
@@ -296,7 +296,7 @@ async fn send(
             Err(refusal) => return Ok(Err(refusal)),
         };
         for frame in piece.chunks(DATA_BYTES_MAX) {
-            write_answer(outgoing, &Answer::Piece(frame.to_vec())).await?;
+            write_answer(outgoing, &FetchResponse::Piece(frame.to_vec())).await?;
         }
         at += size as u64;
     }

@@ -21,7 +21,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::collection::{locked, not_deleted, release_all};
-use super::{Refusal, Server, Welcome};
+use super::{Refusal, Server, SourceInfo};
 use crate::gc::{Collector, Swept};
 
 /// Delay before a failed removal is retried.
@@ -33,7 +33,7 @@ pub struct SourcePolicy {
     /// The source.
     pub source: SourceId,
     /// The source's keys, domain and policy.
-    pub welcome: Welcome,
+    pub welcome: SourceInfo,
     /// The actions that the coordinator requests.
     pub directive: Directive,
 }
@@ -74,7 +74,7 @@ fn require(ruling: Ruling<'_>, what: impl FnOnce() -> String) -> Result<(), Refu
 
 impl Server {
     /// Refuses data that this depot may not store. Without a reply from the coordinator, the last known policy applies.
-    pub(super) fn check_storage(&self, source: SourceId, welcome: Option<&Welcome>) -> Result<(), Refusal> {
+    pub(super) fn check_storage(&self, source: SourceId, welcome: Option<&SourceInfo>) -> Result<(), Refusal> {
         let local = self.policies.update(source, welcome.and_then(|it| it.policy.as_ref()))?;
         require(local.own_storage(self.site.id), || "a copy in this depot".to_owned())
     }
@@ -83,7 +83,7 @@ impl Server {
     pub(super) fn check_reader(
         &self,
         source: SourceId,
-        welcome: &Welcome,
+        welcome: &SourceInfo,
         reader: &PeerIdentity,
         countries: &Countries,
     ) -> Result<(), Refusal> {

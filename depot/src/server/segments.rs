@@ -25,9 +25,9 @@ use tokio::io::AsyncWriteExt as _;
 
 use super::arrivals::{Budget, bytes_of};
 use super::collection::locked;
+use super::counters::Counters;
 use super::key_updates::{read_revision, rewrite};
-use super::tally::Counters;
-use super::{Refusal, Server, Site, Welcome, beside};
+use super::{Refusal, Server, ServerContext, SourceInfo, beside};
 use crate::Depot;
 
 /// The upload id that represents a source's journal.
@@ -173,11 +173,11 @@ async fn receive_file(incoming: &mut Incoming, len: usize) -> Result<Vec<u8>, Re
 
 /// Handles the requests of one authorised connection, and returns the frames of each reply. It blocks on the storage.
 struct SegmentStore {
-    site: Arc<Site>,
+    site: Arc<ServerContext>,
     counters: Arc<Counters>,
     depot: Depot,
     source: SourceId,
-    welcome: Welcome,
+    welcome: SourceInfo,
     state: Arc<Mutex<JournalState>>,
 }
 

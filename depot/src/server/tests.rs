@@ -1,22 +1,22 @@
 //! Tests of agents and a depot, over in-memory pipes and on simulated disks.
 
 mod fips;
-mod lying;
+mod dishonest_peer;
 mod object_store;
 mod prefetch;
 mod presence;
 mod residency;
-mod rot;
+mod corruption;
 mod segments;
 mod shared;
-mod stolen;
+mod compromised_agent;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use strongroom_core::digest::{IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdKey};
 use strongroom_core::id::UploadId;
 use strongroom_core::incident::Suspect;
 use strongroom_core::manifest::{PackRef, SealedManifest, SignedHead};
@@ -24,7 +24,7 @@ use strongroom_core::pack::SealedPack;
 use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::{Keyring, Recovery};
 use strongroom_core::time::WallTime;
-use strongroom_core::upload::{Load, News, Object};
+use strongroom_core::upload::{Object, SenderEvent, UploadItem};
 use strongroom_host::uploads::{Contents, LaneOver, Shipping};
 use strongroom_platform::clock::SimClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, durable_replace};
@@ -34,8 +34,8 @@ use strongroom_platform::transport::Connection;
 use strongroom_testkit::wait;
 use tokio::sync::watch;
 
-use super::filling::Filled;
-use super::reminding::Reminded;
+use super::replication::Replicated;
+use super::reregistration::Reregistered;
 use super::*;
 use crate::backend::remote::Way;
 use crate::backend::{BackendError, RemoteBackend};
@@ -86,12 +86,12 @@ impl MockCluster {
 
 #[async_trait]
 impl Group for MockCluster {
-    async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
+    async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<SourceInfo, Refusal> {
         let is_its = agent.id == peer("agent", 1).id
             && opening.source == SOURCE
             && !self.is_agent_denied.load(Ordering::Relaxed);
         let refusal = || Refusal::new(Code::GroupRefused, "the source is not assigned to this agent");
-        let welcome = Welcome {
+        let welcome = SourceInfo {
             policy: self.policy.lock().unwrap().clone(),
             keys: None,
             signer: self.signer.clone(),
@@ -103,10 +103,10 @@ impl Group for MockCluster {
         is_its.then_some(welcome).ok_or_else(refusal)
     }
 
-    async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, _: bool) -> Result<Welcome, Refusal> {
+    async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, _: bool) -> Result<SourceInfo, Refusal> {
         let may_read = [peer("depot", 3).id, peer("operator", 5).id].contains(&reader.id) && source == SOURCE;
         let refusal = || Refusal::new(Code::GroupRefused, "only other depots read");
-        let welcome = Welcome {
+        let welcome = SourceInfo {
             policy: self.policy.lock().unwrap().clone(),
             keys: None,
             signer: self.signer.clone(),
@@ -118,7 +118,7 @@ impl Group for MockCluster {
         may_read.then_some(welcome).ok_or_else(refusal)
     }
 
-    async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
+    async fn charges(&self) -> Result<Vec<Assignment>, Refusal> {
         Ok(Vec::new())
     }
 
@@ -180,17 +180,17 @@ struct World {
     disk: SimDisk,
     cluster: Arc<MockCluster>,
     limits: Limits,
-    receipt_profile: Profile,
+    receipt_profile: CipherSuite,
     clock: SimClock,
 }
 
 impl World {
     /// Creates one snapshot of `packs` packs, each slightly larger than `bytes`.
     fn new(packs: usize, bytes: usize) -> Self {
-        Self::of_profile(Profile::Blake3, packs, bytes)
+        Self::of_profile(CipherSuite::Blake3, packs, bytes)
     }
 
-    fn of_profile(profile: Profile, packs: usize, bytes: usize) -> Self {
+    fn of_profile(profile: CipherSuite, packs: usize, bytes: usize) -> Self {
         let domain = Domain::new(profile, 1);
         let made = domain.depot(Arc::new(SimDisk::from_seed(2))).unwrap();
         let mut spool = Spool::default();
@@ -230,7 +230,7 @@ impl World {
             disk,
             cluster,
             limits: Limits::default(),
-            receipt_profile: Profile::Blake3,
+            receipt_profile: CipherSuite::Blake3,
             clock: SimClock::starting_at(WallTime(1_800_000_000_000_000)),
         }
     }
@@ -250,7 +250,7 @@ impl World {
 
     fn serve_from(&self, stores: Arc<dyn Stores>) -> Arc<Server> {
         let key = SigningKey::from_seed(self.receipt_profile, &[9; 32]).unwrap();
-        let site = Site {
+        let site = ServerContext {
             capacity: Arc::default(),
             limits: self.limits,
             stores,
@@ -263,8 +263,8 @@ impl World {
     }
 
     /// Returns the assignment of the source to this depot.
-    fn charge(&self) -> Charge {
-        let welcome = Welcome {
+    fn charge(&self) -> Assignment {
+        let welcome = SourceInfo {
             policy: None,
             keys: None,
             signer: self.cluster.signer.clone(),
@@ -273,7 +273,7 @@ impl World {
             former_signers: Vec::new(),
             quota_left: None,
         };
-        Charge {
+        Assignment {
             source: SOURCE,
             welcome,
             newest: 1,
@@ -293,7 +293,7 @@ impl World {
         let upload = UploadId([u8::try_from(epoch).unwrap(); 16]);
         let shipping = Shipping::new(Opening { source: SOURCE, upload, epoch, base: 0 }, Arc::clone(&self.spool));
         for pack in &self.packs {
-            shipping.add(Load::Pack { pack: pack.pack, root: pack.root, is_in_doubt: in_doubt }, pack.bytes);
+            shipping.add(UploadItem::Pack { pack: pack.pack, root: pack.root, is_in_doubt: in_doubt }, pack.bytes);
         }
         shipping.settle();
         shipping
@@ -360,7 +360,7 @@ fn dial(server: &Arc<Server>, agent: u8) -> Connection {
 }
 
 /// Runs an upload connection until it ends. Returns its result and the notifications that it produced.
-async fn carry(shipping: &Shipping<Spool>, lane: Connection) -> (Result<(), LaneOver>, Vec<News>) {
+async fn carry(shipping: &Shipping<Spool>, lane: Connection) -> (Result<(), LaneOver>, Vec<SenderEvent>) {
     let (news, mut told) = mpsc::channel(1_000);
     let carried = tokio::time::timeout(TIMEOUT, shipping.carry(lane.incoming, lane.outgoing, &news)).await;
     drop(news);
@@ -376,19 +376,21 @@ async fn a_snapshot_arrives_with_its_manifest_and_a_receipt() {
     let world = World::new(3, 700_000);
     let server = world.serve();
     let shipping = world.shipping(1, false);
-    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    shipping.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     let (carried, told) = carry(&shipping, dial(&server, 1)).await;
     carried.unwrap();
     world.assert_intact();
     let receipts = world.cluster.receipts.lock().unwrap();
     let [receipt] = receipts.as_slice() else { panic!("{receipts:?}") };
-    let signed = Receipt::over(Profile::Blake3, DEPOT, SOURCE, 1, &receipt.packs);
-    let key = SigningKey::from_seed(Profile::Blake3, &[9; 32]).unwrap();
+    let signed = Receipt::over(CipherSuite::Blake3, DEPOT, SOURCE, 1, &receipt.packs);
+    let key = SigningKey::from_seed(CipherSuite::Blake3, &[9; 32]).unwrap();
     assert!(signed.is_signed_by(key.verifying_key(), &receipt.signature));
     let packs: BTreeMap<PackId, MerkleRoot> = world.packs.iter().map(|pack| (pack.pack, pack.root)).collect();
     assert_eq!(receipt.packs, packs.into_iter().collect::<Vec<_>>());
-    assert!(told.contains(&News::Ready { has_base: true }) && told.contains(&News::Kept(Object::Manifest(1))));
+    assert!(
+        told.contains(&SenderEvent::Ready { has_base: true }) && told.contains(&SenderEvent::Kept(Object::Manifest(1)))
+    );
     assert_eq!(world.read(), world.bytes() + world.manifest.bytes.len() as u64);
 }
 
@@ -448,7 +450,7 @@ async fn an_upload_resumes_from_disk_after_the_depot_and_agent_crash() {
     // The agent does not remember what it has sent. The second upload waits until the first has closed its files.
     let server = world.serve();
     let shipping = world.shipping(2, true);
-    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    shipping.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
     world.assert_intact();
@@ -473,7 +475,7 @@ async fn a_pack_corrupted_before_its_manifest_arrives_is_replaced_before_the_rec
     file.write_at(corrupt.bytes - 1, &[!corrupt.root.0[31]]).unwrap();
 
     let again = world.shipping(2, true);
-    again.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    again.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     again.close();
     carry(&again, dial(&server, 1)).await.0.unwrap();
     world.assert_intact();
@@ -544,7 +546,7 @@ async fn a_wrong_agent_an_early_manifest_and_a_modified_pack_are_refused() {
         Opening { source: SOURCE, upload: UploadId([1; 16]), epoch: 1, base: 0 },
         Arc::clone(&world.spool),
     );
-    manifest_alone.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    manifest_alone.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     assert_eq!(refused(&manifest_alone, dial(&server, 1)).await, Code::NotFound, "a manifest before its packs");
 
     let object = Object::Pack(world.packs[0].pack);
@@ -561,16 +563,16 @@ async fn an_uncommitted_manifest_is_not_stored() {
     world.cluster.committed.lock().unwrap().clear();
     let server = world.serve();
     let shipping = world.shipping(1, false);
-    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    shipping.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     assert_eq!(refused(&shipping, dial(&server, 1)).await, Code::GroupRefused);
     assert!(world.depot().sequences(SOURCE).unwrap().is_empty());
 }
 
 fn keyring(signer: &VerifyingKey) -> Keyring {
     let (disk, entropy): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::from_seed(5)), SimEntropy::from_seed(4));
-    let key = KeyFile::create(&disk, "key", Profile::Blake3, None, Arc::new(SimEntropy::from_seed(6))).unwrap();
+    let key = KeyFile::create(&disk, "key", CipherSuite::Blake3, None, Arc::new(SimEntropy::from_seed(6))).unwrap();
     let recovery = [Recovery { jurisdiction: "DE", service: &key }];
-    let whole = Keyring::create(Profile::Blake3, Domain::id(), &recovery, &entropy).unwrap();
+    let whole = Keyring::create(CipherSuite::Blake3, Domain::id(), &recovery, &entropy).unwrap();
     whole.for_source(SOURCE, &IdKey::from_bytes([1; 32]), signer, &entropy).unwrap()
 }
 
@@ -580,7 +582,7 @@ async fn upload_keyring(server: &Arc<Server>, keyring: &Keyring, epoch: u64) -> 
     let bytes = json.len() as u64;
     let spool = Spool { objects: BTreeMap::from([(Object::Keyring, json)]), read: AtomicU64::new(0) };
     let shipping = Shipping::new(Opening { source: SOURCE, upload, epoch, base: 0 }, Arc::new(spool));
-    shipping.add(Load::Keyring, bytes);
+    shipping.add(UploadItem::Keyring, bytes);
     shipping.close();
     carry(&shipping, dial(server, 1)).await.0
 }
@@ -589,9 +591,9 @@ async fn upload_keyring(server: &Arc<Server>, keyring: &Keyring, epoch: u64) -> 
 async fn a_keyring_may_gain_keys_but_never_loses_any() {
     let (world, entropy) = (World::new(1, 1_000), SimEntropy::from_seed(4));
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(5));
-    let key = KeyFile::create(&disk, "key", Profile::Blake3, None, Arc::new(SimEntropy::from_seed(6))).unwrap();
+    let key = KeyFile::create(&disk, "key", CipherSuite::Blake3, None, Arc::new(SimEntropy::from_seed(6))).unwrap();
     let recovery = || [Recovery { jurisdiction: "DE", service: &key }];
-    let new = || Keyring::create(Profile::Blake3, Domain::id(), &recovery(), &entropy).unwrap();
+    let new = || Keyring::create(CipherSuite::Blake3, Domain::id(), &recovery(), &entropy).unwrap();
     let (id_key, signer) = (IdKey::from_bytes([1; 32]), &world.cluster.signer);
     let mut own = new().for_source(SOURCE, &id_key, signer, &entropy).unwrap();
     let server = world.serve();
@@ -641,7 +643,7 @@ impl Way for PipeDialer {
 fn remote(server: &Arc<Server>, role: &str, number: u8) -> Depot {
     let way = Arc::new(PipeDialer(Arc::clone(server), peer(role, number)));
     let backend = Arc::new(RemoteBackend::new(SOURCE, way, Handle::current()));
-    Depot::open_as(backend, DepotFormat { profile: Profile::Blake3, domain: Domain::id() })
+    Depot::open_as(backend, DepotFormat { profile: CipherSuite::Blake3, domain: Domain::id() })
 }
 
 /// Returns a fixture whose only snapshot has been uploaded.
@@ -649,7 +651,7 @@ async fn uploaded_world() -> (World, Arc<Server>) {
     let world = World::new(3, 3 * 1024 * 1024);
     let server = world.serve();
     let shipping = world.shipping(1, false);
-    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    shipping.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
     upload_keyring(&server, &keyring(&world.cluster.signer), 2).await.unwrap();
@@ -667,28 +669,29 @@ async fn a_missing_snapshot_is_replicated_from_a_peer_with_a_receipt() {
     // A peer that refuses the read is skipped.
     let others = || vec![(OTHER, remote(&server, "depot", 4)), (OTHER, remote(&server, "depot", 3))];
     let filled = other.fill(charge.clone(), others()).await.unwrap();
-    assert_eq!(filled, Filled { snapshots: 1, bytes: world.bytes() });
+    assert_eq!(filled, Replicated { snapshots: 1, bytes: world.bytes() });
     world.assert_intact_at(&empty);
     let signed: Vec<PackId> =
         world.cluster.receipts.lock().unwrap().iter().flat_map(|it| it.packs.clone()).map(|it| it.0).collect();
     assert_eq!(signed.len(), world.packs.len());
-    assert_eq!(other.fill(charge.clone(), others()).await.unwrap(), Filled::default());
+    assert_eq!(other.fill(charge.clone(), others()).await.unwrap(), Replicated::default());
     assert_eq!(world.cluster.receipts.lock().unwrap().len(), 1);
     // The depot was marked as lost, so its earlier receipts no longer count.
-    other.fill(Charge { is_uncounted: true, ..charge }, others()).await.unwrap();
+    other.fill(Assignment { is_uncounted: true, ..charge }, others()).await.unwrap();
     assert_eq!(world.cluster.receipts.lock().unwrap().len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_that_the_cluster_lost_is_registered_again_with_a_receipt() {
     let (world, server) = uploaded_world().await;
-    let lost = Charge { newest: 0, is_elsewhere: true, ..world.charge() };
+    let lost = Assignment { newest: 0, is_elsewhere: true, ..world.charge() };
     world.cluster.committed.lock().unwrap().clear();
     world.cluster.receipts.lock().unwrap().clear();
-    assert_eq!(server.remind(&lost).await.unwrap(), Reminded { newest: 1, has_regained: true });
+    assert_eq!(server.remind(&lost).await.unwrap(), Reregistered { newest: 1, has_regained: true });
     assert!(world.cluster.committed.lock().unwrap().contains(&world.manifest.head_hash));
-    assert_eq!(server.remind(&lost).await.unwrap(), Reminded { newest: 1, has_regained: false });
-    let signed = |cluster: &MockCluster| -> usize { cluster.receipts.lock().unwrap().iter().map(|it| it.packs.len()).sum() };
+    assert_eq!(server.remind(&lost).await.unwrap(), Reregistered { newest: 1, has_regained: false });
+    let signed =
+        |cluster: &MockCluster| -> usize { cluster.receipts.lock().unwrap().iter().map(|it| it.packs.len()).sum() };
     assert_eq!(signed(&world.cluster), world.packs.len());
     let declaration = strongroom_core::receipt::manifest_entry(SOURCE, strongroom_core::receipt::CONFIRMS_MANIFESTS);
     let confirmations = std::mem::take(&mut *world.cluster.confirmations.lock().unwrap());
@@ -696,7 +699,7 @@ async fn a_snapshot_that_the_cluster_lost_is_registered_again_with_a_receipt() {
     world.cluster.receipts.lock().unwrap().clear();
     // A repeated request is answered only once, because a pack may be missing from this depot.
     for _ in 0..2 {
-        server.remind(&Charge { unsigned: vec![1], ..world.charge() }).await.unwrap();
+        server.remind(&Assignment { unsigned: vec![1], ..world.charge() }).await.unwrap();
         assert_eq!(signed(&world.cluster), world.packs.len());
     }
 }
@@ -775,7 +778,7 @@ async fn a_full_depot_keeps_its_minimum_free_space_and_resumes_when_space_is_fre
     assert!(world.disk.free_space().unwrap() >= 10_000_000 && world.cluster.receipts.lock().unwrap().is_empty());
     world.disk.set_capacity(u64::MAX);
     let shipping = world.shipping(2, true);
-    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    shipping.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
     world.assert_intact();

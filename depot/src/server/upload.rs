@@ -20,7 +20,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId};
 use strongroom_core::receipt::CONFIRMS_MANIFESTS;
 use strongroom_core::seal::{SIGNATURE_LEN, VerifyingKey};
-use strongroom_core::upload::{Effect, Event, Found, Intake, LaneId, Opening, Receiver, ToAgent};
+use strongroom_core::upload::{Effect, Event, Found, LaneId, Opening, Receiver, ToAgent, TransferId};
 use strongroom_platform::mutant::{Mutant, is_active};
 use strongroom_platform::threads;
 use tokio::runtime::Handle;
@@ -29,10 +29,10 @@ use tokio::task::JoinHandle;
 
 use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest, is_prunable};
 use super::confirmation::requested;
-use super::keyrings::{store_keyring_with_revision, read_keyring};
+use super::counters::Counters;
+use super::keyrings::{read_keyring, store_keyring_with_revision};
 use super::retention::extend_for_snapshot;
-use super::tally::Counters;
-use super::{Refusal, Site, Welcome};
+use super::{Refusal, ServerContext, SourceInfo};
 use crate::depot::Depot;
 
 /// How long an upload without a connection stays open. An agent that reconnects later resumes from the data on disk.
@@ -58,7 +58,7 @@ pub(super) struct Upload {
 
 /// Executes the receiver's effects.
 struct Executor {
-    site: Arc<Site>,
+    site: Arc<ServerContext>,
     depot: Depot,
     counters: Arc<Counters>,
     opening: Opening,
@@ -78,9 +78,9 @@ struct Executor {
 impl Upload {
     /// Starts an upload that the coordinator has authorised.
     pub(super) fn begin(
-        (site, depot, counters): (Arc<Site>, Depot, Arc<Counters>),
+        (site, depot, counters): (Arc<ServerContext>, Depot, Arc<Counters>),
         opening: Opening,
-        Welcome { signer, quota_left, keys, .. }: Welcome,
+        SourceInfo { signer, quota_left, keys, .. }: SourceInfo,
         (self_sender, runtime): (mpsc::WeakSender<UploadMessage>, Handle),
     ) -> Self {
         let has_base = has_manifest(&depot, opening.source, opening.base).unwrap_or_else(|error| {
@@ -95,8 +95,20 @@ impl Upload {
         let can_continue = has_base || is_prunable(&depot, opening.source, opening.base).unwrap_or_default();
         let arrivals = Arrivals::new(depot.clone(), opening.source, &site).within(quota_left);
         let (lanes, syncs) = (BTreeMap::new(), Vec::new());
-        let executor =
-            Executor { site, depot, counters, opening, has_base, signer, keys, arrivals, lanes, self_sender, runtime, syncs };
+        let executor = Executor {
+            site,
+            depot,
+            counters,
+            opening,
+            has_base,
+            signer,
+            keys,
+            arrivals,
+            lanes,
+            self_sender,
+            runtime,
+            syncs,
+        };
         Self { receiver: Receiver::new(opening, can_continue), executor }
     }
 
@@ -117,7 +129,11 @@ impl Upload {
         self.receiver.refused()
     }
 
-    async fn process_messages(&mut self, events: &mut mpsc::Receiver<UploadMessage>, cancelled: &mut oneshot::Receiver<()>) {
+    async fn process_messages(
+        &mut self,
+        events: &mut mpsc::Receiver<UploadMessage>,
+        cancelled: &mut oneshot::Receiver<()>,
+    ) {
         loop {
             let next = tokio::select! {
                 biased;
@@ -224,7 +240,7 @@ impl Executor {
     }
 
     /// Makes an object durable, in the background unless `SYNCS_MAX` syncs are already running.
-    async fn commit(&mut self, intake: Intake) -> Option<Event> {
+    async fn commit(&mut self, intake: TransferId) -> Option<Event> {
         let arrival = self.arrivals.take(intake)?;
         let writer = ObjectWriter {
             site: Arc::clone(&self.site),
@@ -273,7 +289,7 @@ async fn with_retries<T, A: Future<Output = Result<T, Refusal>>>(ask: impl Fn() 
 
 /// Verifies a received object and stores it under its final name.
 struct ObjectWriter {
-    site: Arc<Site>,
+    site: Arc<ServerContext>,
     depot: Depot,
     counters: Arc<Counters>,
     opening: Opening,
@@ -282,7 +298,7 @@ struct ObjectWriter {
 }
 
 impl ObjectWriter {
-    async fn keep(self, intake: Intake, arrival: Arrival) -> Event {
+    async fn keep(self, intake: TransferId, arrival: Arrival) -> Event {
         let kept = match arrival {
             Arrival::Pack(pack) => pack.keep(&self.depot, self.opening.source).map(Some),
             Arrival::Manifest { sequence, bytes } => self.accept_manifest(sequence, &bytes).await.map(|()| None),

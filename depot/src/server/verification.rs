@@ -8,26 +8,26 @@ use std::sync::Arc;
 use strongroom_core::error::Code;
 
 use super::arrivals::{check_manifest, is_prunable};
-use super::{Charge, Refusal, Server, Stores, beside};
+use super::{Assignment, Refusal, Server, Stores, beside};
 use crate::depot::Depot;
 
 impl Server {
     /// Checks a source's files. `confirmed` lists manifests that must be among them.
-    pub async fn verify_stored(&self, charge: Charge, confirmed: Vec<u64>) -> Result<(), Refusal> {
+    pub async fn verify_stored(&self, charge: Assignment, confirmed: Vec<u64>) -> Result<(), Refusal> {
         let stores = Arc::clone(&self.site.stores);
         beside(move || verify(stores.as_ref(), &charge, &confirmed)).await?
     }
 
     /// Checks only that the confirmed manifests exist, which is cheap enough for every start.
-    pub async fn find_confirmed(&self, charge: Charge, confirmed: Vec<u64>) -> Result<(), Refusal> {
+    pub async fn find_confirmed(&self, charge: Assignment, confirmed: Vec<u64>) -> Result<(), Refusal> {
         let stores = Arc::clone(&self.site.stores);
         beside(move || list(stores.as_ref(), &charge, &confirmed).map(drop)).await?
     }
 }
 
 /// The source's repository and its manifests, which must include the confirmed ones.
-fn list(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<Option<(Depot, Vec<u64>)>, Refusal> {
-    let Charge { source, ref welcome, .. } = *charge;
+fn list(stores: &dyn Stores, charge: &Assignment, confirmed: &[u64]) -> Result<Option<(Depot, Vec<u64>)>, Refusal> {
+    let Assignment { source, ref welcome, .. } = *charge;
     let depot = stores.find(source, welcome.domain, welcome.signer.profile())?;
     let sequences = depot.as_ref().map(|depot| depot.sequences(source)).transpose()?.unwrap_or_default();
     // Tombstones are written before a deletion, so they are read after the listing.
@@ -39,7 +39,7 @@ fn list(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<Optio
     Ok(depot.map(|depot| (depot, sequences)))
 }
 
-fn verify(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<(), Refusal> {
+fn verify(stores: &dyn Stores, charge: &Assignment, confirmed: &[u64]) -> Result<(), Refusal> {
     let Some((depot, sequences)) = list(stores, charge, confirmed)? else { return Ok(()) };
     let (source, signers) = (charge.source, charge.welcome.signers());
     for (sequence, read) in depot.read_manifests(source, sequences) {

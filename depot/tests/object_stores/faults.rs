@@ -92,7 +92,10 @@ fn persistent_faults_are_reported_with_their_cause() {
         assert_eq!(error.code(), code, "{answer}: {error:?}");
         error
     };
-    assert!(matches!(assert_error(SLOW_DOWN, Code::DepotUnreachable), BackendError::Store(StoreError::Throttled { .. })));
+    assert!(matches!(
+        assert_error(SLOW_DOWN, Code::DepotUnreachable),
+        BackendError::Store(StoreError::Throttled { .. })
+    ));
     assert_error(SKEWED, Code::ClockUnsafe);
     assert_error(DENIED, Code::DepotRefused);
     let elsewhere = assert_error(ELSEWHERE, Code::DepotRefused);

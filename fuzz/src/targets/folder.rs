@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use strongroom_coordinator::id::Position;
 use strongroom_coordinator::member::{
-    Answer, Event, Job, Member, MemberConfig, MemberError, Outbox, PassingFile, SnapshotJob, Ticket,
+    Answer, Event, Job, Member, MemberConfig, MemberError, Outbox, SnapshotJob, TemporaryFile, Ticket,
 };
-use strongroom_coordinator::raft::Standing;
+use strongroom_coordinator::raft::RaftStatus;
 use strongroom_coordinator::state::{Outcome, Rows};
 use strongroom_platform::disk::{Disk, SimDisk, durable_write};
 use strongroom_platform::rng::SimEntropy;
@@ -98,11 +98,11 @@ impl Outbox for Shell {
         self.jobs.push(job);
     }
 
-    fn copy_ready(&mut self, _ticket: Ticket, _copy: PassingFile) {}
+    fn copy_ready(&mut self, _ticket: Ticket, _copy: TemporaryFile) {}
 
     fn send_snapshot(&mut self, _job: SnapshotJob) {}
 
-    fn standing(&mut self, _standing: Standing) {}
+    fn standing(&mut self, _standing: RaftStatus) {}
 
     fn applied(&mut self, _at: Position, _outcome: &Outcome) {}
 }

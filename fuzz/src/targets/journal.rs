@@ -1,6 +1,6 @@
 //! The journal's parts and segments.
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::KeyId;
 use strongroom_core::seal::{SIGNATURE_LEN, SigningKey};
 use strongroom_journal::segment::{HEAD_LEN, Segment, SegmentHead};
@@ -24,7 +24,7 @@ pub(super) fn part(data: &[u8]) {
 pub(super) fn segment(data: &[u8]) {
     let Ok(claimed) = SegmentHead::claimed(data) else { return };
     let Some(pack) = data.get(HEAD_LEN + SIGNATURE_LEN..) else { return };
-    let key = SigningKey::from_seed(Profile::Blake3, &[1; 32]).expect("any seed is a key");
+    let key = SigningKey::from_seed(CipherSuite::Blake3, &[1; 32]).expect("any seed is a key");
     let head = [&data[..HEAD_LEN - KeyId::LEN], &key.verifying_key().id().0[..]].concat();
     let file = [&head[..], &key.sign(&head).expect("signing succeeds")[..], pack].concat();
     if let Ok(segment) = Segment::verify(&file, std::slice::from_ref(key.verifying_key())) {

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use strongroom_coordinator::member::{Founding, Member, MemberIdentity};
+use strongroom_coordinator::member::{Member, MemberIdentity, MemberOrigin};
 use strongroom_coordinator::recovery::Survivor;
 use strongroom_platform::disk::{Disk, SimDisk, durable_write};
 use strongroom_platform::rng::SimEntropy;
@@ -17,7 +17,7 @@ const SEGMENTS_MAX: u64 = 3;
 /// The first member of a group, as it was founded.
 static FOUNDED: LazyLock<(Files, MemberIdentity)> = LazyLock::new(|| {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    let identity = Member::create(&disk, Founding::Group, &CONFIG, &SimEntropy::from_seed(1));
+    let identity = Member::create(&disk, MemberOrigin::Group, &CONFIG, &SimEntropy::from_seed(1));
     (Files::of(disk.as_ref()), identity.expect("a member in an empty folder"))
 });
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use prost::Message as _;
 use strongroom_coordinator::id::MemberId;
-use strongroom_coordinator::member::{Event, Founding, Member, MemberIdentity, Ticket};
+use strongroom_coordinator::member::{Event, Member, MemberIdentity, MemberOrigin, Ticket};
 use strongroom_coordinator::raft::{Change, Role};
 use strongroom_coordinator::state::cluster::session::OpenSession;
 use strongroom_coordinator::state::{Actor, Decision, Request, Sequence, Stamp};
@@ -28,7 +28,8 @@ struct Worlds {
 
 static WORLDS: LazyLock<Worlds> = LazyLock::new(|| {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    let identity = Member::create(&disk, Founding::Group, &CONFIG, &SimEntropy::from_seed(1)).expect("an empty folder");
+    let identity =
+        Member::create(&disk, MemberOrigin::Group, &CONFIG, &SimEntropy::from_seed(1)).expect("an empty folder");
     let mut member = open(&disk).expect("a member that was just made");
     let mut shell = Shell::default();
     shell.ticks(&mut member, 3).expect("nothing fails");

@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use strongroom_coordinator::id::MemberId;
-use strongroom_coordinator::member::{Event, Founding, Incoming, Member, MemberIdentity};
+use strongroom_coordinator::member::{Event, Incoming, Member, MemberIdentity, MemberOrigin};
 use strongroom_coordinator::portable::{ROWS_AT_ONCE, RowsWriter};
 use strongroom_coordinator::raft::configuration_to_wire;
 use strongroom_coordinator::state::{Base, Machine};
@@ -24,8 +24,9 @@ const SNAPSHOT: u32 = 5;
 static NEWCOMER: LazyLock<(Files, MemberIdentity)> = LazyLock::new(|| {
     let (first, disk): (Arc<dyn Disk>, Arc<dyn Disk>) =
         (Arc::new(SimDisk::from_seed(1)), Arc::new(SimDisk::from_seed(2)));
-    let founder = Member::create(&first, Founding::Group, &CONFIG, &SimEntropy::from_seed(1)).expect("an empty folder");
-    let joining = Founding::Joining(founder.group());
+    let founder =
+        Member::create(&first, MemberOrigin::Group, &CONFIG, &SimEntropy::from_seed(1)).expect("an empty folder");
+    let joining = MemberOrigin::Joining(founder.group());
     let identity = Member::create(&disk, joining, &CONFIG, &SimEntropy::from_seed(2)).expect("an empty folder");
     (Files::of(disk.as_ref()), identity)
 });

@@ -2,7 +2,7 @@
 
 use strongroom_core::id::{SourceId, UploadId};
 use strongroom_core::upload::{
-    Effect, Event, Found, FrameHead, LaneId, Load, Opening, Receiver, Sender, ToAgent, ToDepot,
+    Effect, Event, Found, FrameHead, LaneId, Opening, Receiver, Sender, ToAgent, ToDepot, UploadItem,
 };
 
 const OPENING: Opening = Opening { source: SourceId([1; 16]), upload: UploadId([2; 16]), epoch: 3, base: 0 };
@@ -11,8 +11,8 @@ const LANE: LaneId = LaneId(1);
 pub(super) fn both_ends(data: &[u8]) {
     let (mut receiver, mut sender) = (Receiver::new(OPENING, true), Sender::new(OPENING));
     sender.opened(LANE);
-    sender.add(Load::Keyring, 50);
-    sender.add(Load::Manifest(1), 100);
+    sender.add(UploadItem::Keyring, 50);
+    sender.add(UploadItem::Manifest(1), 100);
     receiver.drive(Event::Joined(LANE), |_| None);
     let mut rest = data;
     while let Some((head, behind)) = rest.split_first_chunk() {

@@ -5,15 +5,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_backup::inspection::InspectionReport;
-use strongroom_core::digest::Profile;
+use strongroom_backup::capture::inspection::InspectionReport;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_core::seal::is_fips_module;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::keys::{FIPS_REMEDY, NO_FIPS_MODULE};
+use strongroom_operations::govern::keys::{FIPS_REMEDY, NO_FIPS_MODULE};
 use strongroom_platform::disk::{Disk, DiskError, RealDisk, durable_write};
 use strongroom_repository::backend::object::BucketLock;
 use strongroom_repository::manifests::Signers;
@@ -171,7 +171,7 @@ pub(super) fn clock(client: &Client) -> Check {
 /// Whether the build has the module that a room of the FIPS profile asks for.
 fn fips_module(room: &Room) -> Option<Check> {
     const NAME: &str = "fips module";
-    (room.settings().profile == Profile::Fips).then(|| {
+    (room.settings().profile == CipherSuite::Fips).then(|| {
         if is_fips_module() {
             Check::ok(NAME, "cryptography uses the AWS-LC FIPS module")
         } else {

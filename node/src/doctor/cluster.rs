@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::remote::Need;
-use strongroom_operations::source::inspect::through_agent;
-use strongroom_operations::{Client, secret, status};
+use strongroom_operations::Client;
+use strongroom_operations::installation::agent_job::Need;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::secret;
+use strongroom_operations::protect::status;
+use strongroom_operations::sources::inspect::through_agent;
 
 use super::Check;
 use super::checks::{failed, inspected};
@@ -79,7 +81,7 @@ fn cluster(client: &Client, room: Option<&Room>) -> Result<Vec<Check>, Failure> 
         let seen = if unavailable.contains(&agent) {
             Err(Failure::new(Code::AgentUnavailable, format!("the agent of {name} is not available")))
         } else if embedded.is_some() {
-            strongroom_operations::source::inspect::inspect(client, &name, None, None)
+            strongroom_operations::sources::inspect::inspect(client, &name, None, None)
         } else {
             through_agent(client, &name, None, Need::Optional)
         };

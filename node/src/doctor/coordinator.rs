@@ -4,8 +4,8 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::rows::is_in;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::rows::is_in;
 use strongroom_operations::installation::depots::CatalogSource;
 use strongroom_repository::manifests::Signers;
 

@@ -9,8 +9,9 @@ use strongroom_host::layout::role_directory;
 use strongroom_model::constants::LOCAL;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
-use strongroom_operations::file_lock::FileLock;
-use strongroom_operations::{Client, keys};
+use strongroom_operations::Client;
+use strongroom_operations::govern::keys;
+use strongroom_operations::installation::file_lock::FileLock;
 use strongroom_platform::disk::RealDisk;
 use strongroom_repository::backend::{Backend, BackendError, DirectoryBackend};
 use strongroom_repository::bundle::backend::BundledSource;
@@ -108,7 +109,7 @@ impl Target {
             })?;
         }
         // The room will trust every signer in its keyring.
-        let keys = keys::open_keyring(client, key, &keyring)?;
+        let keys = strongroom_operations::installation::keyring::open_keyring(client, key, &keyring)?;
         let trusted = Trust::AuthenticKeyring.signers(client, &keyring, &keys, "the bundle")?;
         if sources.iter().any(|it| keyring.signers(it.id).iter().any(|key| !trusted.of(it.id).contains(key))) {
             return Err(Failure::new(

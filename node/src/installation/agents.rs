@@ -5,14 +5,14 @@ use std::sync::Arc;
 use strongroom_agent::sets::LocalBarrier;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::registered::RegisteredSource;
-use strongroom_backup::recovery_set::SetCapture;
+use strongroom_backup::snapshot::recovery_set::SetCapture;
 use strongroom_core::id::{RunId, SourceId};
 use strongroom_host::volume;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::file_lock::is_read_only;
 use strongroom_operations::installation::agents::{Agents, BackupReport, BackupRequest, Drift, MemberBackup};
 use strongroom_operations::installation::client::new_run;
+use strongroom_operations::installation::file_lock::is_read_only;
 use strongroom_operations::installation::host::ScratchSpace;
 
 use crate::room::{Room, backup, drift, sources};

@@ -7,11 +7,11 @@ use strongroom_core::error::Code;
 use strongroom_host::Home;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::connection::transport;
-use strongroom_operations::file_lock::FileLock;
-use strongroom_operations::installation::coordinator::{
+use strongroom_operations::installation::connection::transport;
+use strongroom_operations::installation::coordinator_access::{
     CoordinatorAccess, CoordinatorLink, Dialer, EmbeddedCoordinator, Purpose,
 };
+use strongroom_operations::installation::file_lock::FileLock;
 use strongroom_platform::tls::{Role, SpiffeId, TrustBundle};
 use tokio::runtime::Runtime;
 

@@ -4,12 +4,12 @@ use crate::stores::{self, FurtherStore, own_room};
 use std::any::Any;
 use std::sync::Arc;
 
-use strongroom_backup::capture::Progress;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::Failure;
 use strongroom_model::restores::RestoreKind;
 use strongroom_operations::Client;
-use strongroom_operations::finding::Finding;
+use strongroom_operations::installation::finding::Finding;
 use strongroom_operations::installation::host::{Host, SafetyDirectory};
 use strongroom_repository::manifests::{Manifests, RunFacts};
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::host_key::ensure_host_key;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::file_lock::FileLock;
 use strongroom_operations::installation::agents::open_folder;
+use strongroom_operations::installation::file_lock::FileLock;
 use strongroom_operations::installation::host::SafetyDirectory;
 use strongroom_platform::disk::{Disk, RealDisk};
 
@@ -43,9 +43,9 @@ pub(crate) fn open(is_exclusive: bool, client: &Client) -> Result<SafetyDirector
     })?;
     let what = || format!("can't keep safety copies in {}", folder.display());
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&folder).attempt(what)?);
-    let host = ensure_host_key(&disk, HOST_KEY, Profile::Blake3, client.entropy.as_ref()).attempt(what)?;
+    let host = ensure_host_key(&disk, HOST_KEY, CipherSuite::Blake3, client.entropy.as_ref()).attempt(what)?;
     let held = if is_exclusive { Some(FileLock::restores(&folder.join(RESTORES).join("lock"))?) } else { None };
-    Ok(SafetyDirectory { disk, root: folder, folder: RESTORES, host, profile: Profile::Blake3, held })
+    Ok(SafetyDirectory { disk, root: folder, folder: RESTORES, host, profile: CipherSuite::Blake3, held })
 }
 
 fn in_room(root: &Path, is_exclusive: bool) -> Result<SafetyDirectory, Failure> {

@@ -8,9 +8,9 @@ use std::path::Path;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::members::Membership;
-use strongroom_operations::coordinator::topology::Topology;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::members::Membership;
+use strongroom_operations::installation::coordinator::topology::Topology;
 
 use super::{InvitationDocument, InviteRequest, create, keyring};
 use crate::layout::HostRole;

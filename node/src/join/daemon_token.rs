@@ -1,7 +1,7 @@
 //! Lets a host join with a single daemon's token (`srjoin1.`), which holds neither addresses nor a name.
 
 use strongroom_core::error::Code;
-use strongroom_host::desk::Desk;
+use strongroom_host::enrolment_client::EnrolmentService;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_notify::settings::Targets;
 use strongroom_operations::Client;
@@ -50,7 +50,7 @@ fn describe(client: &Client, text: &str, context: TokenContext<'_>) -> Result<In
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let described = runtime
         .attempt(|| "failed to start the async runtime")?
-        .block_on(async { Desk::new(&token, endpoints.clone(), &client.machine())?.describe().await });
+        .block_on(async { EnrolmentService::new(&token, endpoints.clone(), &client.machine())?.describe().await });
     let description = described.attempt(what)?;
     let role = description.role.parse::<HostRole>().map_err(|_| {
         Failure::new(Code::Usage, format!("the token is for an {}, not a host", description.role))

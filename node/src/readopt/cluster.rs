@@ -5,14 +5,15 @@ use std::sync::Arc;
 use strongroom_agent::daemon::LOCK;
 use strongroom_agent::spool::{discard, go_on_behind, spooled_snapshot};
 use strongroom_agent_state::folder::AgentFolder;
-use strongroom_backup::checkpoint::CheckpointStore;
+use strongroom_backup::capture::checkpoint::CheckpointStore;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::rows::no_snapshots;
-use strongroom_operations::reader::SnapshotReader;
-use strongroom_operations::source::registration;
-use strongroom_operations::{Client, list};
+use strongroom_operations::Client;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::rows::no_snapshots;
+use strongroom_operations::read::list;
+use strongroom_operations::read::reader::SnapshotReader;
+use strongroom_operations::sources::registration;
 
 use super::{Approve, Job, ReadoptReport};
 
@@ -22,7 +23,7 @@ pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Resu
         let failure = Failure::new(Code::Usage, format!("the checkpoint of {name} is on the host of its agent"));
         failure.advise("Run the command there, with --agent DIR.")
     })?;
-    let source = registration::need(&folder, name)?;
+    let source = strongroom_operations::installation::login::need(&folder, name)?;
     let (id, disk) = (source.facts.id, folder.disk());
     let rows = Coordinator::look(client)?.snapshots(name)?;
     let newest = list::facts(name, rows.into_iter().max_by_key(|row| row.sequence).ok_or_else(|| no_snapshots(name))?)?;

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use strongroom_coordinator::daemon::home;
-use strongroom_coordinator::member::{Heritage, MemberConfig};
+use strongroom_coordinator::member::{MemberConfig, RecoveredState};
 use strongroom_coordinator::recovery::backup::{Header, Reader, look};
-use strongroom_coordinator::recovery::{LookError, Plan, PlanRefused, Survey, Survivor};
+use strongroom_coordinator::recovery::{InspectionError, Plan, PlanRefused, Survey, Survivor};
 use strongroom_coordinator::state::base::counters::{Counter, count};
-use strongroom_coordinator::state::cluster::forced_bootstrap::RefoundedFrom;
+use strongroom_coordinator::state::cluster::forced_bootstrap::ForcedBootstrapOrigin;
 use strongroom_coordinator::state::{Rows, query};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -129,7 +129,7 @@ impl Remaining {
     }
 
     /// What the new epoch takes from the old one.
-    pub(super) fn heritage(&self) -> Result<Heritage, Failure> {
+    pub(super) fn heritage(&self) -> Result<RecoveredState, Failure> {
         let heritage = match self {
             Self::Survivors { chosen, folder, .. } => {
                 chosen.heritage().attempt(|| format!("{} can't be read", folder.display()))?
@@ -138,12 +138,12 @@ impl Remaining {
                 header.heritage().attempt(|| format!("{} can't be used", file.shown()))?
             }
         };
-        Ok(Heritage { forsaken: self.plan().forsaken.clone(), ..heritage })
+        Ok(RecoveredState { forsaken: self.plan().forsaken.clone(), ..heritage })
     }
 
     /// The region of the member that the state comes from, if it is known.
     pub(super) fn region(&self) -> Option<String> {
-        let (RefoundedFrom::Survivor(member) | RefoundedFrom::Backup(member)) = self.plan().from;
+        let (ForcedBootstrapOrigin::Survivor(member) | ForcedBootstrapOrigin::Backup(member)) = self.plan().from;
         let row = query::member(self.rows(), &member).ok()??;
         row.details.map(|details| details.region.to_string())
     }
@@ -227,7 +227,7 @@ fn survivors(folders: &[PathBuf], depot: Option<Depot>, is_forsaking: bool) -> R
     let planned = if is_forsaking { Plan::forsaking(&all) } else { Plan::of(&all) };
     let plan = planned.map_err(|refused| refused_for(refused, &unread))?;
     let is_chosen =
-        |survey: &Survey| plan.from == RefoundedFrom::Survivor(survey.member) && survey.epoch + 1 == plan.epoch;
+        |survey: &Survey| plan.from == ForcedBootstrapOrigin::Survivor(survey.member) && survey.epoch + 1 == plan.epoch;
     let surveys = looked.iter().map(|(folder, survey, _)| (folder.clone(), survey.clone())).collect();
     let chosen = looked.into_iter().find(|(_, survey, _)| is_chosen(survey));
     // The plan is made of these surveys: it names one of them.
@@ -245,7 +245,7 @@ fn refused_for(refused: PlanRefused, unread: &[(PathBuf, String)]) -> Failure {
 
 /// Inspects a member's directory or data directory. Aborts the recovery if the member is running, or if the directory
 /// is temporarily unreadable and may be intact.
-fn look_at(folder: &Path) -> Result<Result<Survivor, LookError>, Failure> {
+fn look_at(folder: &Path) -> Result<Result<Survivor, InspectionError>, Failure> {
     let unreadable = |error: DiskError| match error {
         // The path does not exist, which is probably a typing error.
         DiskError::NotFound { .. } => {
@@ -261,12 +261,12 @@ fn look_at(folder: &Path) -> Result<Result<Survivor, LookError>, Failure> {
     };
     let disk: Arc<dyn Disk> = Arc::new(disk);
     match Survivor::look(&disk, &MemberConfig::LAN) {
-        Err(error @ LookError::Running) => {
+        Err(error @ InspectionError::Running) => {
             let what = format!("the member in {} is running", folder.display());
             let advice = "Stop the member first; if a majority of the members is running, no recovery is needed.";
             Err(Failure::because(Code::Busy, what, error).advise(advice))
         }
-        Err(error @ LookError::Hindered(_)) => Err(hindered(folder, error)),
+        Err(error @ InspectionError::Hindered(_)) => Err(hindered(folder, error)),
         looked => Ok(looked),
     }
 }

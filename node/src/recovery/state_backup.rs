@@ -13,8 +13,8 @@ use strongroom_coordinator::recovery::backup::{Header, look};
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::connection::{Connection, unanswered};
-use strongroom_operations::installation::coordinator;
+use strongroom_operations::installation::connection::{Connection, unanswered};
+use strongroom_operations::installation::coordinator_access;
 use strongroom_platform::disk::{Disk, DurableFile, RealDisk};
 use strongroom_proto::client::Said;
 use strongroom_proto::common::v1;
@@ -58,7 +58,7 @@ pub struct BackupDocument {
 /// Stores a copy of the state in a depot's directory, or else in a new file.
 pub fn run(client: &Client, out: Option<&Path>, depot: Option<&Path>) -> Result<BackupDocument, Failure> {
     let place = Place::of(out, depot)?;
-    let mut endpoint = Connection::open(coordinator::Purpose::Change, client)?;
+    let mut endpoint = Connection::open(coordinator_access::Purpose::Change, client)?;
     let mut spool = place.spool().attempt(|| "can't create a temporary file for the state backup")?;
     receive(&mut endpoint, &mut spool)?;
     let bytes = spool.metadata().attempt(|| "the copy can't be read")?.len();
@@ -85,7 +85,7 @@ pub fn run(client: &Client, out: Option<&Path>, depot: Option<&Path>) -> Result<
 /// A copy of the state, in memory.
 pub(crate) fn in_memory(client: &Client) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
-    receive(&mut Connection::open(coordinator::Purpose::Change, client)?, &mut bytes).map(|()| bytes)
+    receive(&mut Connection::open(coordinator_access::Purpose::Change, client)?, &mut bytes).map(|()| bytes)
 }
 
 /// Where a copy is kept.

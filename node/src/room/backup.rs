@@ -8,20 +8,21 @@ use strongroom_agent::hooks::thaw_what_is_left;
 use strongroom_agent::sets::SetBarrier;
 use strongroom_agent_state::history::{self, RunRecord};
 use strongroom_agent_state::registered::RegisteredSource;
-use strongroom_backup::backup::BackupOutcome;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::rate_limit::RateLimiter;
+use strongroom_backup::capture::backup::BackupOutcome;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::rate_limit::RateLimiter;
 use strongroom_connector::source::Finding;
 use strongroom_coordinator::state::catalog::retention::suspects;
 use strongroom_coordinator::state::query;
-use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::contracts::BackupPolicyDocument;
 use strongroom_core::id::RunId;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, ErrorDetails, Failure};
 use strongroom_model::text;
+use strongroom_operations::Client;
 use strongroom_operations::installation::agents::{BackupReport, BackupRequest};
-use strongroom_operations::observer::Operation;
-use strongroom_operations::{Client, profiles};
+use strongroom_operations::installation::observer::Operation;
+use strongroom_operations::read::profiles;
 use strongroom_platform::disk::Disk;
 use strongroom_repository::Depot;
 use strongroom_repository::manifests::RunFacts;
@@ -121,7 +122,7 @@ fn take(
         tracker.findings(findings);
         early_findings.borrow_mut().extend_from_slice(findings);
     };
-    let contract = policy.as_ref().map(ContractDocument::contract);
+    let contract = policy.as_ref().map(BackupPolicyDocument::contract);
     let take_into = |depot: &Depot, output: Output| {
         let options = JobOptions {
             source,

@@ -12,7 +12,7 @@ use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
 use strongroom_coordinator::state::registry::agents::NewAgent;
-use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::contracts::BackupPolicyDocument;
 use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
 use strongroom_coordinator::state::registry::members::{MemberDetails, PutMember};
 use strongroom_coordinator::state::registry::operators::AddOperator;
@@ -21,7 +21,7 @@ use strongroom_coordinator::state::registry::sources::{RegisterSource, SourceFac
 use strongroom_coordinator::state::{Actor, Command};
 use strongroom_core::contract::Retention;
 use strongroom_core::contract::built_in_group;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::id::{HostGroup, SourceId, TokenId};
@@ -32,7 +32,7 @@ use strongroom_model::constants::{LOCAL, NOWHERE};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::names::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
 use strongroom_model::registry::{Engine, OperatorRole};
-use strongroom_operations::policy::stored::contract;
+use strongroom_operations::installation::stored_policy::contract;
 use strongroom_platform::tls::{Role, SpiffeId};
 
 use super::settings::{DepotPlace, Settings};
@@ -78,7 +78,7 @@ pub(super) fn commands(
         let token = TokenId(random_array(entropy).attempt(what)?);
         // The secret never leaves this process, which redeems the token itself.
         let secret: [u8; 32] = random_array(entropy).attempt(what)?;
-        let secret_hash = SecretHash(labelled_hash(Profile::Fips, "join token", &secret));
+        let secret_hash = SecretHash(labelled_hash(CipherSuite::Fips, "join token", &secret));
         let expires_ms = now_ms.saturating_add(TOKEN_LIFE_MS);
         let terms = TokenTerms {
             role,
@@ -148,18 +148,19 @@ pub(crate) fn registration(settings: &Settings, new: SourceRegistration<'_>) -> 
         signer: validated(PublicKey::new(signer.as_bytes()))?,
         tags: ClassTags::default(),
     };
-    let contract = ContractDocument::new(contract(&settings.jurisdiction)?);
+    let contract = BackupPolicyDocument::new(contract(&settings.jurisdiction)?);
     let contract =
         contract.map_err(|error| Failure::because(Code::Internal, "the default backup policy is not valid", error))?;
     Ok(RegisterSource { source, facts, contract })
 }
 
 /// The default policy of a source of imported dumps.
-pub(super) fn for_imports(default: &ContractDocument) -> Result<ContractDocument, Failure> {
+pub(super) fn for_imports(default: &BackupPolicyDocument) -> Result<BackupPolicyDocument, Failure> {
     let mut policy = default.contract().clone();
     policy.mark_imported();
-    policy.retention = Retention { last: strongroom_operations::import::DUMPS_KEPT_DEFAULT, ..Retention::default() };
-    ContractDocument::new(policy)
+    policy.retention =
+        Retention { last: strongroom_operations::protect::import::DUMPS_KEPT_DEFAULT, ..Retention::default() };
+    BackupPolicyDocument::new(policy)
         .map_err(|error| Failure::because(Code::Internal, "the default backup policy is not valid", error))
 }
 

@@ -10,8 +10,8 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::backup::Remembered;
-use strongroom_backup::checkpoint::CheckpointStore;
+use strongroom_backup::capture::backup::Remembered;
+use strongroom_backup::capture::checkpoint::CheckpointStore;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::{Attempt as _, Failure};

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use strongroom_coordinator::state::catalog::holdings::ReportInventory;
 use strongroom_coordinator::state::catalog::retention::{ChangeRetention, ReportCollection};
 use strongroom_coordinator::state::placement::DepotConditions;
+use strongroom_coordinator::state::retention::pass::RetentionPass;
 use strongroom_coordinator::state::{Command, query, residency, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SourceId};
@@ -18,7 +19,6 @@ use strongroom_residency::inventory::Holding;
 use strongroom_retention::change::Change;
 use strongroom_retention::guard::{Now, Pause};
 use strongroom_retention::order::{ExtendedOrder, Order, Report, Role};
-use strongroom_retention::rules::Entry;
 
 use super::Room;
 use super::coordinator::{CoordinatorView, state_unreadable};
@@ -52,21 +52,11 @@ impl CoordinatorView<'_> {
     fn scheduled(&self, source: SourceId) -> Result<Vec<Command>, Failure> {
         let state = retention::state(self.rows(), source, self.now()?).attempt(state_unreadable)?;
         let Some(state) = state.filter(|it| it.is_active || it.deletions.version > 0) else { return Ok(Vec::new()) };
-        let mut history: Vec<Entry> = Vec::new();
-        loop {
-            let page = retention::history(self.rows(), source, history.last().map_or(0, |it| it.sequence))
-                .attempt(state_unreadable)?;
-            if page.is_empty() {
-                break;
-            }
-            history.extend(page);
+        let mut pass = RetentionPass::new(state);
+        while pass.has_more() {
+            pass = pass.read_page(self.rows()).attempt(state_unreadable)?;
         }
-        let needs_pruning =
-            state.pause.is_none() && retention::needs_pruning(self.rows(), source).attempt(state_unreadable)?;
-        let collection = (needs_pruning || self.has_idle_gap(source)?).then_some(Change::Collect);
-        let tags = state.needs_tags().then(|| retention::known_tags(self.rows(), source, &history));
-        let tags = tags.transpose().attempt(state_unreadable)?.unwrap_or_default();
-        let changes = state.scheduled_with_tags(&history, &tags, jiff::tz::db()).into_iter().chain(collection);
+        let changes = pass.changes(jiff::tz::db(), self.has_idle_gap(source)?).into_iter();
         Ok(changes.map(|change| ChangeRetention { source, change, is_stopped_room: true }.into()).collect())
     }
 

@@ -25,7 +25,7 @@ use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::names::SourceName;
 use strongroom_model::registry::OperatorRole;
-use strongroom_operations::file_lock::{self, FileLock};
+use strongroom_operations::installation::file_lock::{self, FileLock};
 use strongroom_platform::disk::Disk;
 
 use super::locks::COORDINATOR;
@@ -135,7 +135,7 @@ impl<'r, M: Member> RoomCoordinator<'r, M> {
                 format!("the source {name} belongs to another agent, which can't connect while the room is stopped");
             return Err(Failure::new(Code::AgentUnavailable, what).advise("Start the room: strongroom up"));
         }
-        strongroom_operations::source::local::read(self.room.agent(), name, id)
+        strongroom_operations::sources::local::read(self.room.agent(), name, id)
     }
 
     /// The room.

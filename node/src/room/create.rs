@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SourceId};
 use strongroom_core::seal::{KeyService, Keyring, PassphraseCost, Recovery};
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::secret::Secret;
-use strongroom_operations::{Client, keys};
+use strongroom_operations::Client;
+use strongroom_operations::govern::keys;
+use strongroom_operations::installation::secret::Secret;
 use strongroom_platform::disk::{Disk, RealDisk, durable_write};
 use strongroom_platform::keys::KeyFile;
 use strongroom_repository::backend::{DirectoryBackend, RepositoryReader as _};
@@ -35,7 +36,7 @@ pub(crate) struct NewRoom {
     /// Where the data may be stored.
     pub(crate) jurisdiction: String,
     /// The algorithms.
-    pub(crate) profile: Profile,
+    pub(crate) profile: CipherSuite,
     /// The URL or the path of the depot; without one it is stored in the room.
     pub(crate) depot: Option<String>,
     /// Protects the key file.

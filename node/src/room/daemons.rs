@@ -19,7 +19,7 @@ use strongroom_agent::daemon as agent;
 use strongroom_agent_state::folder::{AgentFolder, HOST_KEY, ROOM_SOURCES};
 use strongroom_coordinator::daemon as coordinator;
 use strongroom_coordinator::daemon::adopt::{Adopted, Adopting, adopt};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_depot::daemon as depot;
 use strongroom_host::volume::FREE_BYTES_MIN;
@@ -130,10 +130,10 @@ impl Room {
             None => settings.directory = Some(Path::new("../..").join(paths::DEPOT)),
         }
         settings.free_bytes_min = FREE_BYTES_MIN;
-        settings.fips = self.settings().profile == Profile::Fips;
+        settings.fips = self.settings().profile == CipherSuite::Fips;
         let seed = keys::read_key(self.disk().as_ref(), paths::DEPOT_KEY, "the depot's key")?;
         let packs = self.root().join(paths::DEPOT);
-        let known = depot::Known { settings: &settings, identity, roots, receipt_seed: &seed, packs: &packs };
+        let known = depot::RegisteredDepot { settings: &settings, identity, roots, receipt_seed: &seed, packs: &packs };
         depot::furnish(folder, &known).attempt(what)
     }
 
@@ -147,7 +147,7 @@ impl Room {
         if disk.exists(HOST_KEY).attempt(what)? {
             disk.remove(HOST_KEY).attempt(what)?;
         }
-        if self.settings().profile == Profile::Fips {
+        if self.settings().profile == CipherSuite::Fips {
             AgentFolder::require_fips(path).attempt(what)?;
         }
         disk.link(&self.root().join(paths::HOST_KEY), HOST_KEY).attempt(what)?;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use strongroom_agent::daemon::job::JobOptions;
-use strongroom_backup::capture::Progress;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::rows;
 use strongroom_operations::installation::agents::Drift;
-use strongroom_operations::observer::Operation;
+use strongroom_operations::installation::coordinator::rows;
+use strongroom_operations::installation::observer::Operation;
 
 use super::backup::limiter;
 use super::repository::{Output, RoomRepository};

@@ -16,13 +16,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use coordinator::{MemberLocation, OnDemandMember};
-use strongroom_agent::courier::{Courier, Reach};
 use strongroom_agent::embedded::{EmbeddedError, EmbeddedUpload};
-use strongroom_agent::group::{Destination, SourceGroup};
+use strongroom_agent::group::{Destination, SourceClient};
 use strongroom_agent::spool::{PackLinker, Spool};
-use strongroom_backup::rate_limit::RateLimiter;
+use strongroom_agent::uploader::{DepotConnector, Uploader};
+use strongroom_backup::snapshot::rate_limit::RateLimiter;
 use strongroom_coordinator::state::cluster::session::newest_outcome;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{ClientSession, SourceId};
 use strongroom_core::merkle::labelled_hash;
 use strongroom_depot::server::Server;
@@ -66,7 +66,7 @@ impl UploadPlan {
 impl<M: Member> RoomCoordinator<'_, M> {
     /// Plans an upload from the agent's spool of a source.
     pub(super) fn plan_upload(&self, source: SourceId) -> Result<UploadPlan, Failure> {
-        let id = labelled_hash(Profile::Blake3, "embedded agent session", source.as_bytes());
+        let id = labelled_hash(CipherSuite::Blake3, "embedded agent session", source.as_bytes());
         let session = ClientSession(id.first_chunk().copied().unwrap_or_default());
         // At time 0 no session counts as idle, and opening an expired one again is harmless.
         let last = newest_outcome(self.rows(), session, 0).attempt(state_unreadable)?.map_or(0, |last| last.0);
@@ -104,10 +104,10 @@ impl Room {
         let linker = linker(rate_limit.is_none().then(|| repository.clone()), path);
         let spool = Spool::open_embedded(disk, source, linker).attempt(|| what)?;
         let members = Arc::new(member.members_for(agent.clone()));
-        let office = SourceGroup::new(members, Arc::clone(&self.machine().entropy), source);
+        let office = SourceClient::new(members, Arc::clone(&self.machine().entropy), source);
         let office = office.embedded(settings.parts.depot, session.0.0, session.1);
         let reach = Arc::new(LocalDepot { server: Arc::clone(&server), member: Arc::clone(&member), agent, depot });
-        let courier = Courier::new(spool.clone(), keyring, office, (reach, Arc::clone(clock))).at_pace(rate_limit);
+        let courier = Uploader::new(spool.clone(), keyring, office, (reach, Arc::clone(clock))).at_pace(rate_limit);
 
         let runtime = runtime()?;
         let outcome = work(EmbeddedUpload { spool, courier, runtime: runtime.handle().clone() }, &repository);
@@ -147,7 +147,7 @@ struct LocalDepot {
 }
 
 #[async_trait]
-impl Reach for LocalDepot {
+impl DepotConnector for LocalDepot {
     async fn dial(&self, _: &Destination) -> io::Result<Connection> {
         // The depot has little time to authorise a connection, so any wait for the member's lock happens here. It reports
         // a failure to open the member itself.

@@ -10,7 +10,7 @@ use strongroom_core::id::SourceId;
 use strongroom_depot::integrity::Check;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::finding::Finding;
+use strongroom_operations::installation::finding::Finding;
 use strongroom_repository::backend::KEYS;
 use strongroom_retention::Sequences;
 use strongroom_retention::integrity::{CopyState, Extent};

@@ -8,11 +8,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use strongroom_agent::daemon::LOCK as AGENT_LOCK;
-use strongroom_backup::capture::SpillArea;
+use strongroom_backup::snapshot::spill::SpillArea;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::file_lock::{FileLock, LockedResource, RETRY_INTERVAL, exclusive, open, open_to_share};
+use strongroom_operations::installation::file_lock::{
+    FileLock, LockedResource, RETRY_INTERVAL, exclusive, open, open_to_share,
+};
 use strongroom_platform::clock::Clock;
 
 use super::Room;

@@ -34,7 +34,7 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::names::SourceName;
 use strongroom_model::registry::Engine;
 use strongroom_model::text;
-use strongroom_operations::source::registration::free_name;
+use strongroom_operations::sources::registration::free_name;
 use strongroom_repository::backend::StoredManifest;
 
 pub(crate) use self::inherited::InheritedState;

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 
 use strongroom_agent::spool::SourceSpool;
-use strongroom_backup::anomaly::Comparison;
-use strongroom_backup::rate_limit::RateLimiter;
-use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
+use strongroom_backup::capture::comparison::Comparison;
+use strongroom_backup::capture::repository::{PackSink, Repository, RepositoryError};
+use strongroom_backup::snapshot::rate_limit::RateLimiter;
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SnapshotId, SourceId};
 use strongroom_model::failure::Coded;

@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use strongroom_coordinator::policy::{Caller, CallerKind};
 use strongroom_coordinator::server::engine::subject_of;
-use strongroom_coordinator::server::{LocalDoor, LocalService};
+use strongroom_coordinator::server::{LocalConnector, LocalService};
 use strongroom_coordinator::state::Unreadable;
 use strongroom_coordinator::state::cluster::features::EnableFeatures;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::file_lock::{FileLock, is_read_only};
-use strongroom_operations::installation::coordinator::{EmbeddedService, Purpose};
+use strongroom_operations::installation::coordinator_access::{EmbeddedService, Purpose};
+use strongroom_operations::installation::file_lock::{FileLock, is_read_only};
 use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
 use tokio::runtime::Runtime;
 
@@ -82,7 +82,7 @@ fn reader(view: &CoordinatorView<'_>, owner: SpiffeId) -> Result<SpiffeId, Unrea
 
 impl RoomService {
     /// An in-memory dialer that authenticates as `caller`.
-    pub(crate) fn dialer(&self, caller: SpiffeId) -> LocalDoor {
+    pub(crate) fn dialer(&self, caller: SpiffeId) -> LocalConnector {
         self.service.door_for(caller)
     }
 

@@ -10,7 +10,7 @@
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use strongroom_core::codec::Hex;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::id::{AgentId, DepotId, DomainId};
@@ -42,7 +42,7 @@ pub(crate) struct Settings {
     /// The key domain of all its sources.
     pub(crate) domain: DomainId,
     /// The algorithms in use.
-    pub(crate) profile: Profile,
+    pub(crate) profile: CipherSuite,
     /// The key that packs are encrypted to.
     pub(crate) epoch: EpochPublicKey,
     /// The URL or the absolute path of the depot, unless it is in the room.
@@ -90,7 +90,7 @@ pub(super) enum Found {
 
 impl Found {
     /// The algorithms in use.
-    pub(super) const fn profile(&self) -> Profile {
+    pub(super) const fn profile(&self) -> CipherSuite {
         match self {
             Self::Current(settings) => settings.profile,
             Self::First(first) => first.0.profile,
@@ -117,7 +117,7 @@ struct Document {
     jurisdiction: String,
     environment: String,
     domain: DomainId,
-    profile: Profile,
+    profile: CipherSuite,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     depot: Option<String>,
     epoch: Epoch,

@@ -22,7 +22,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::Keyring;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::source::local::RETIRED_FILE;
+use strongroom_operations::sources::local::RETIRED_FILE;
 use strongroom_platform::disk::durable_replace;
 use strongroom_repository::manifests::RunFacts;
 use strongroom_retention::guard::Guard;

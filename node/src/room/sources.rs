@@ -4,7 +4,7 @@ use strongroom_agent_state::registered::RegisteredSource;
 use strongroom_coordinator::state::query;
 use strongroom_core::id::SourceId;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::coordinator::rows;
+use strongroom_operations::installation::coordinator::rows;
 
 use super::Room;
 use super::coordinator::state_unreadable;

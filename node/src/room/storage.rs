@@ -9,8 +9,8 @@ use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
 use strongroom_depot::embedded::RoomRepositories;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::file_lock::FileLock;
-use strongroom_operations::keys::domain::read_keyring;
+use strongroom_operations::govern::keys::domain::read_keyring;
+use strongroom_operations::installation::file_lock::FileLock;
 
 use strongroom_platform::disk::{DiskError, RealDisk};
 use strongroom_repository::backend::object::{ObjectBackend, StoreCheckError};

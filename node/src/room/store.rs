@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::merkle::labelled_hash;
@@ -54,7 +54,7 @@ pub(crate) fn is_url(location: &str) -> bool {
 pub(crate) fn owner_id(root: &Path) -> Result<String, Failure> {
     let disk = RealDisk::open(root).attempt(|| format!("can't open the room {}", root.display()))?;
     let key = super::keys::read_key(&disk, paths::HOST_KEY, "this host's key")?;
-    Ok(hex::encode(labelled_hash(Profile::Fips, "store owner", key.as_slice())))
+    Ok(hex::encode(labelled_hash(CipherSuite::Fips, "store owner", key.as_slice())))
 }
 
 /// The failure for a directory whose files are not there.

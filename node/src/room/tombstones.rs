@@ -6,7 +6,7 @@
 use strongroom_coordinator::state::catalog::retention::ChangeRetention;
 use strongroom_coordinator::state::catalog::retention::erasures::{self, ImportErasure};
 use strongroom_coordinator::state::catalog::retention::pruning::SkipCollected;
-use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
+use strongroom_coordinator::state::catalog::snapshots::{CommitSnapshot, CommittingUpload};
 use strongroom_coordinator::state::catalog::uploads::CloseUpload;
 use strongroom_coordinator::state::cluster::features::EnableFeatures;
 use strongroom_coordinator::state::schedule::open_upload::OpenUpload;
@@ -60,11 +60,11 @@ impl RoomCoordinator<'_> {
     }
 
     /// Opens an upload under which snapshots are committed directly.
-    pub(super) fn open_upload(&mut self, source: SourceId, what: &str) -> Result<Bringing, Failure> {
+    pub(super) fn open_upload(&mut self, source: SourceId, what: &str) -> Result<CommittingUpload, Failure> {
         let upload = UploadId(random_array(self.room().entropy()).attempt(|| what)?);
         let open = OpenUpload { upload, source, agent: self.room().settings().parts.agent, run: None };
         match self.submit(vec![open.into()], || what)?.pop() {
-            Some(Answer::Epoch(epoch)) => Ok(Bringing { source, upload, epoch }),
+            Some(Answer::Epoch(epoch)) => Ok(CommittingUpload { source, upload, epoch }),
             _ => Err(Failure::new(Code::Internal, what)),
         }
     }

@@ -18,8 +18,9 @@ use strongroom_agent_state::registered::RegisteredSource;
 use strongroom_coordinator::state::query;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::source::registration::free_name;
-use strongroom_operations::{Client, file_lock};
+use strongroom_operations::Client;
+use strongroom_operations::installation::file_lock;
+use strongroom_operations::sources::registration::free_name;
 use strongroom_platform::disk::{Disk, durable_replace};
 use strongroom_repository::manifests::RunFacts;
 

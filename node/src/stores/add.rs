@@ -8,10 +8,10 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::sites::{NewSite, Step, require_name};
-use strongroom_operations::coordinator::{Coordinator, depots};
-use strongroom_operations::keys::jurisdiction;
-use strongroom_operations::source::copies::CopiesChange;
+use strongroom_operations::govern::keys::jurisdiction;
+use strongroom_operations::installation::coordinator::sites::{NewSite, Step, require_name};
+use strongroom_operations::installation::coordinator::{Coordinator, depots};
+use strongroom_operations::sources::copies::CopiesChange;
 use strongroom_repository::{Depot, DepotFormat};
 
 use super::{FurtherStore, own_room, pending};

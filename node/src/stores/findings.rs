@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use strongroom_operations::Client;
-use strongroom_operations::finding::Finding;
+use strongroom_operations::installation::finding::Finding;
 
 use super::watch::Outage;
 use super::{FurtherStore, own_room};

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use strongroom_agent_state::imports::Imports;
-use strongroom_backup::anomaly::Threshold;
-use strongroom_core::digest::Profile;
+use strongroom_backup::capture::anomaly::Threshold;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::error::Code;
 use strongroom_core::id::{AgentId, DepotId, SourceId};
@@ -67,7 +67,7 @@ pub(super) struct SavedSource {
 
 /// The hash of a state backup.
 pub(super) fn hash(state: &[u8]) -> String {
-    hex::encode(labelled_hash(Profile::Fips, "recovery state", state))
+    hex::encode(labelled_hash(CipherSuite::Fips, "recovery state", state))
 }
 
 pub(super) fn encode(

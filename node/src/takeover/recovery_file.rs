@@ -15,8 +15,8 @@ use strongroom_core::seal::{HostKey, Keyring};
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::{Coordinator, history};
-use strongroom_operations::observer::LogObserver;
+use strongroom_operations::installation::coordinator::{Coordinator, history};
+use strongroom_operations::installation::observer::LogObserver;
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_platform::disk::RealDisk;
 use zeroize::Zeroizing;
@@ -69,7 +69,7 @@ impl Target {
         let mut coordinator = Coordinator::look(client)?;
         for (name, row) in coordinator.sources()? {
             if coordinator.newest_snapshot(&name)?.is_some_and(|it| !it.places.contains(&self.place.name)) {
-                let source = strongroom_operations::coordinator::rows::id_of(&row)?;
+                let source = strongroom_operations::installation::coordinator::rows::id_of(&row)?;
                 let stored = DepotStorage::in_store(store)?.backend.list_manifests_of(source);
                 if !stored.attempt(|| format!("can't list the snapshots in {}", store.storage()))?.is_empty() {
                     return Ok(true);

@@ -19,7 +19,7 @@ use strongroom_host::notify::told_to_stop;
 use strongroom_host::renewal::keep_renewed;
 use strongroom_host::{Home, Machine, Notify, chain_of, volume};
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::file_lock::FileLock;
+use strongroom_operations::installation::file_lock::FileLock;
 use strongroom_platform::clock::pause;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use strongroom_core::upload::{
-    Broken, Course, DATA_BYTES_MAX, FrameHead, LaneId, Load, News, Next, Object, Opening, Sender, ToAgent,
+    DATA_BYTES_MAX, DepotProtocolError, FrameHead, LaneId, Next, Object, Opening, Sender, SenderEvent, ToAgent,
+    UploadItem, UploadProgress,
 };
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, watch};
@@ -37,7 +38,7 @@ pub enum LaneOver {
     Broken(#[source] io::Error),
     /// The depot said what makes no sense.
     #[error(transparent)]
-    Senseless(#[from] Broken),
+    Senseless(#[from] DepotProtocolError),
     /// What is to be sent can't be read here.
     #[error("failed to read the data to upload")]
     Unreadable(#[source] io::Error),
@@ -109,12 +110,12 @@ impl<C: Contents> Shipping<C> {
     }
 
     /// Hands in an object of a length.
-    pub fn add(&self, load: Load, bytes: u64) {
+    pub fn add(&self, load: UploadItem, bytes: u64) {
         self.shared.change(|state| state.sender.add(load, bytes));
     }
 
     /// How far it is.
-    pub fn course(&self) -> Course {
+    pub fn course(&self) -> UploadProgress {
         self.shared.lock().sender.course()
     }
 
@@ -152,7 +153,7 @@ impl<C: Contents> Shipping<C> {
         &self,
         incoming: impl AsyncRead + Unpin,
         outgoing: impl AsyncWrite + Unpin,
-        news: &mpsc::Sender<Vec<News>>,
+        news: &mpsc::Sender<Vec<SenderEvent>>,
     ) -> Result<(), LaneOver> {
         let lane = self.shared.change(|state| {
             state.lanes += 1;
@@ -233,7 +234,7 @@ impl<C: Contents> Shipping<C> {
         &self,
         lane: LaneId,
         mut incoming: impl AsyncRead + Unpin,
-        news: &mpsc::Sender<Vec<News>>,
+        news: &mpsc::Sender<Vec<SenderEvent>>,
     ) -> LaneOver {
         loop {
             let frame = match read_frame(&mut incoming).await {
@@ -252,7 +253,7 @@ impl<C: Contents> Shipping<C> {
                 Ok(heard) => heard,
                 Err(senseless) => return senseless.into(),
             };
-            if let [News::Refused { code, may_retry, message }] = &heard[..] {
+            if let [SenderEvent::Refused { code, may_retry, message }] = &heard[..] {
                 return LaneOver::Refused { code: *code, may_retry: *may_retry, message: message.clone() };
             }
             if let Some(place) = place.filter(|_| !heard.is_empty()) {

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use strongroom_backup::profile::is_masking;
+use strongroom_backup::snapshot::profile::is_masking;
 use strongroom_connector::log::{FollowOptions, Following, LogReader, TransactionLog};
 use strongroom_connector::source::SourceError;
 use strongroom_core::codec::Malformed;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -44,7 +44,7 @@ pub(super) struct Follower<'a> {
     pub context: &'a JobContext,
     pub control: &'a Control,
     pub source: SourceId,
-    pub policy: &'a Contract,
+    pub policy: &'a BackupPolicy,
     /// `None` during a backup in a stopped room, which writes no segments.
     pub outlet: Option<&'a Outlet>,
 }

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use strongroom_backup::backup::{BackupOutcome, ClosedInterval, OpenJournal};
-use strongroom_backup::checkpoint::Checkpoint;
-use strongroom_backup::profile::{OmittedColumns, is_masking};
-use strongroom_backup::recovery_set::corrected;
-use strongroom_backup::replay::Parts;
-use strongroom_backup::scan::ScanMode;
+use strongroom_backup::capture::backup::{BackupOutcome, ClosedInterval, OpenJournal};
+use strongroom_backup::capture::checkpoint::Checkpoint;
+use strongroom_backup::capture::scan::ScanMode;
+use strongroom_backup::snapshot::profile::{OmittedColumns, is_masking};
+use strongroom_backup::snapshot::recovery_set::corrected;
+use strongroom_backup::snapshot::replay::Parts;
 use strongroom_connector::source::Finding;
 use strongroom_connector::view_time;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::manifest::{AbsorbedJournal, JournalCheck, ManifestBody};
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::Disk;
@@ -142,12 +142,12 @@ pub(super) fn report(
 
 fn store_of<'a>(context: &'a JobContext, options: &JobOptions<'_>) -> Option<Store<'a>> {
     let is_continuous =
-        options.policy.is_some_and(Contract::is_continuous) && !is_masking(&options.source.facts.profile);
+        options.policy.is_some_and(BackupPolicy::is_continuous) && !is_masking(&options.source.facts.profile);
     is_continuous.then(|| Store::open(context, options.source).ok())?
 }
 
 impl JobContext {
-    /// Like [`Self::take_with`], for use without a daemon. Follows the log of a continuous source during the backup, so
+    /// Takes a snapshot without a daemon. Follows the log of a continuous source during the backup, so
     /// that the snapshot absorbs the transactions committed since the daemon stopped, and the slot advances.
     pub fn take_embedded(
         &self,
@@ -168,7 +168,7 @@ impl JobContext {
                 // The log may hold days of changes.
                 control.sync(CLOSE_TIMEOUT, &options.progress.stop);
             }
-            self.take_controlled(options, known, scan, markers, on_findings, Some(control))
+            self.take_snapshot(options, known, scan, markers, on_findings, Some(control))
         })?;
         let is_removed = |id| matches!(self.folder.source(id), Ok(None));
         for id in self.folder.sources_with_slots().into_iter().filter(|id| *id == source || is_removed(*id)) {

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use strongroom_backup::profile::OmittedColumns;
+use strongroom_backup::snapshot::profile::OmittedColumns;
 use strongroom_core::codec::{Reader, put_bytes};
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::id::SourceId;
 use strongroom_core::record::ClassSchema;
 use strongroom_core::seal::{HostKey, Recipient, SigningKey};
@@ -83,7 +83,7 @@ impl<'a> Store<'a> {
     }
 
     /// Writes an interval's newest part, as an unchained segment for this host.
-    pub(super) fn save_part(&self, interval: &Interval, part: &[u8], policy: &Contract) -> Result<(), Failure> {
+    pub(super) fn save_part(&self, interval: &Interval, part: &[u8], policy: &BackupPolicy) -> Result<(), Failure> {
         let head = self.head(&interval.base, interval.part_until);
         let segment = self.encrypt(&head, part, policy, Some(&self.host))?;
         durable_replace(self.context.folder.disk(), &self.part_path(&interval.base, interval.parts), &segment.bytes)
@@ -105,7 +105,7 @@ impl<'a> Store<'a> {
         interval: &Interval,
         part: &[u8],
         until: Option<WallTime>,
-        policy: &Contract,
+        policy: &BackupPolicy,
     ) -> Result<SealedSegment, Failure> {
         let (number, previous) = (interval.segments + 1, interval.last_segment);
         self.encrypt(&SegmentHead { number, previous, ..self.head(&interval.base, until) }, part, policy, None)
@@ -157,7 +157,7 @@ impl<'a> Store<'a> {
         &self,
         head: &SegmentHead,
         part: &[u8],
-        policy: &Contract,
+        policy: &BackupPolicy,
         host: Option<&HostKey>,
     ) -> Result<SealedSegment, Failure> {
         let (what, missing) = ("the agent can't encrypt the journal", || FolderError::NoKeyring { id: self.source });

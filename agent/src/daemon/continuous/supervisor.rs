@@ -5,8 +5,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use strongroom_backup::profile::is_masking;
-use strongroom_core::contract::{Contract, QUOTA_REACHED};
+use strongroom_backup::snapshot::profile::is_masking;
+use strongroom_core::contract::{BackupPolicy, QUOTA_REACHED};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
@@ -22,8 +22,8 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use super::control::{Control, Recovery, Shared, Stop};
 use super::follower::{Follower, Outlet};
 use super::store::{RECOVERY, Store};
+use crate::daemon::agent_state::AgentState;
 use crate::daemon::job::JobContext;
-use crate::daemon::site::AgentState;
 use crate::spool::SegmentSpool;
 
 const TICK: Duration = Duration::from_secs(1);
@@ -42,7 +42,7 @@ pub(in crate::daemon) struct Followers(Mutex<BTreeMap<SourceId, Supervised>>);
 struct Supervised {
     control: Arc<Control>,
     /// The policy with which the follower was started.
-    policy: Option<Contract>,
+    policy: Option<BackupPolicy>,
     /// When following was last enabled. Earlier receipts are ignored, or the disabled period would count as a breach.
     enabled: Option<MonotonicTime>,
     /// The recovery point that was saved last.
@@ -79,13 +79,15 @@ pub(in crate::daemon) async fn supervise(agent: Arc<AgentState>) {
 pub(in crate::daemon) async fn refresh(agent: &Arc<AgentState>, source: SourceId) {
     agent.fetch_policies().await;
     let control = agent.followers().control(source);
-    let is_retired = agent.policy_cache().followed(source).is_none() && agent.folder().sources_with_slots().contains(&source);
+    let is_retired =
+        agent.policy_cache().followed(source).is_none() && agent.folder().sources_with_slots().contains(&source);
     if is_retired {
         stop_follower(Arc::clone(&control), Stop::Retire).await;
     }
     reconcile(agent);
     let dropped = async {
-        while is_retired && agent.folder().sources_with_slots().contains(&source) && !control.lock().has_undropped_slot {
+        while is_retired && agent.folder().sources_with_slots().contains(&source) && !control.lock().has_undropped_slot
+        {
             pause(TICK / 20).await;
         }
     };
@@ -119,7 +121,7 @@ fn reconcile(agent: &Arc<AgentState>) {
 }
 
 impl Supervised {
-    fn reconcile(&mut self, agent: &Arc<AgentState>, source: SourceId, wanted: Option<&Contract>, has_slot: bool) {
+    fn reconcile(&mut self, agent: &Arc<AgentState>, source: SourceId, wanted: Option<&BackupPolicy>, has_slot: bool) {
         let is_running = self.control.lock().is_running;
         if is_running && self.policy.as_ref() != wanted {
             let stop = if wanted.is_some() { Stop::Suspend } else { Stop::Retire };
@@ -153,7 +155,7 @@ impl Supervised {
         }
     }
 
-    fn start(&mut self, agent: &AgentState, source: SourceId, policy: &Contract) -> Result<(), Failure> {
+    fn start(&mut self, agent: &AgentState, source: SourceId, policy: &BackupPolicy) -> Result<(), Failure> {
         let what = "the agent can't start to follow the transaction log";
         if self.policy.replace(policy.clone()).is_none() {
             self.enabled = Some(agent.machine().clock.monotonic());

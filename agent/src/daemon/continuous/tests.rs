@@ -1,7 +1,7 @@
 //! Tests of the follower's decisions.
 
 use proptest::prelude::*;
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::{AbsorbedJournal, JournalCheck};
 use strongroom_core::time::WallTime;
@@ -16,7 +16,7 @@ use super::state::{Base, Observed, Slot, State, Step};
 const URL: &str = "postgres://db.example/cmdb";
 
 fn ids() -> IdFunctions {
-    IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]))
+    IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32]))
 }
 
 fn slot(created: i64) -> Slot {

@@ -11,7 +11,7 @@ use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
 use strongroom_host::health::Page;
 
-use crate::daemon::tally::SourceCounters;
+use crate::daemon::backup_counters::SourceCounters;
 use crate::spool::Waiting;
 
 /// The status of an agent at one moment.

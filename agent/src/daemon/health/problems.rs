@@ -33,7 +33,8 @@ impl Problems for AgentProblems {
         let (agent, status) = (&self.pages.agent, self.pages.status());
         let offset = agent.context().corrected.as_ref().and_then(CorrectedClock::ahead);
         let clock = offset.and_then(|(ahead_us, error_us)| problems::of_clock(ahead_us, error_us));
-        let own = [self.volume.problem(agent.machine().clock.monotonic()), clock, backlog(&status), slow_upload(&status)];
+        let own =
+            [self.volume.problem(agent.machine().clock.monotonic()), clock, backlog(&status), slow_upload(&status)];
         own.into_iter()
             .flatten()
             .chain(agent.followers().problem(agent.context()))

@@ -27,7 +27,7 @@ use tonic::transport::{Channel, Endpoint, Server};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{order, run};
-use crate::orders::{Dial, Follower, Host, Memory, RunEnd, RunHandle, RunOrder, Runner};
+use crate::orders::{Dial, Follower, Host, RunEnd, RunHandle, RunOrder, RunStore, Runner};
 
 /// A stream that an agent has opened.
 struct AgentStream {
@@ -58,7 +58,15 @@ impl AgentStream {
     async fn send_start(&self, number: u8) {
         let order = order(number);
         let (run, source) = (order.run.0.to_vec(), order.source.0.to_vec());
-        self.send_message(Message::Start(StartRun { run, source, period: 7, attempt: 1, cause: 1, fence: order.fence })).await;
+        self.send_message(Message::Start(StartRun {
+            run,
+            source,
+            period: 7,
+            attempt: 1,
+            cause: 1,
+            fence: order.fence,
+        }))
+        .await;
     }
 }
 
@@ -132,7 +140,9 @@ async fn listen() -> (SocketAddr, mpsc::Receiver<AgentStream>) {
     let address = listener.local_addr().unwrap();
     let (opened, streams) = mpsc::channel(4);
     let incoming = TcpListenerStream::new(listener).filter(Result::is_ok);
-    tokio::spawn(Server::builder().add_service(AgentsServer::new(ScriptedLeader(opened))).serve_with_incoming(incoming));
+    tokio::spawn(
+        Server::builder().add_service(AgentsServer::new(ScriptedLeader(opened))).serve_with_incoming(incoming),
+    );
     (address, streams)
 }
 
@@ -155,7 +165,11 @@ impl Runner for ForwardingRunner {
     }
 }
 
-fn host<D: Dial>(dial: D, handed: mpsc::Sender<(RunOrder, RunHandle)>, members: &[SocketAddr]) -> Host<D, ForwardingRunner> {
+fn host<D: Dial>(
+    dial: D,
+    handed: mpsc::Sender<(RunOrder, RunHandle)>,
+    members: &[SocketAddr],
+) -> Host<D, ForwardingRunner> {
     Host {
         dial,
         runner: ForwardingRunner(handed),
@@ -173,7 +187,7 @@ struct Agent {
 
 impl Agent {
     fn start(disk: &Arc<dyn Disk>, members: &[SocketAddr]) -> Self {
-        let (memory, book) = Memory::open(Arc::clone(disk), "orders").unwrap();
+        let (memory, book) = RunStore::open(Arc::clone(disk), "orders").unwrap();
         let (handed, begun) = mpsc::channel(16);
         let host = host(PlainDialer, handed, members);
         let (stop, stopped) = watch::channel(false);
@@ -265,8 +279,8 @@ impl Dial for HangingDialer {
 #[tokio::test]
 async fn result_is_saved_while_the_agent_dials() {
     let (disk, address) = (disk(), SocketAddr::from(([127, 0, 0, 1], 1)));
-    let (memory, mut book) = Memory::open(Arc::clone(&disk), "orders").unwrap();
-    book.heard(crate::orders::Said::Start(order(1)));
+    let (memory, mut book) = RunStore::open(Arc::clone(&disk), "orders").unwrap();
+    book.heard(crate::orders::LeaderMessage::Start(order(1)));
     memory.keep(&book).unwrap();
     let (handed, mut begun) = mpsc::channel(1);
     let mut follower = Follower::new(host(HangingDialer, handed, &[address]), memory, book);
@@ -295,7 +309,9 @@ async fn a_newer_run_of_a_source_waits_for_the_older_one() {
     stream.send_start(1).await;
     let (_, older) = agent.begins().await;
     let (newer, source) = (run(2).0.to_vec(), order(1).source.0.to_vec());
-    stream.send_message(Message::Start(StartRun { run: newer, source, period: 8, attempt: 1, cause: 1, fence: 2 })).await;
+    stream
+        .send_message(Message::Start(StartRun { run: newer, source, period: 8, attempt: 1, cause: 1, fence: 2 }))
+        .await;
     within(older.stop().wait_for(|stop| *stop)).await.unwrap();
     assert!(agent.begun.try_recv().is_err());
     older.end(RunEnd::CalledOff);

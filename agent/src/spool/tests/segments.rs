@@ -10,7 +10,7 @@ const A: DepotId = DepotId([1; 16]);
 const B: DepotId = DepotId([2; 16]);
 
 fn segment(base_sequence: u64, number: u64) -> Vec<u8> {
-    let (profile, entropy) = (Profile::Blake3, SimEntropy::from_seed(1));
+    let (profile, entropy) = (CipherSuite::Blake3, SimEntropy::from_seed(1));
     let key = EpochPrivateKey::generate(profile, EpochNumber(1), &entropy).unwrap();
     let signing_key = &SigningKey::from_seed(profile, &[7; 32]).unwrap();
     let scope = Scope::new(profile, DomainId([3; 16]), "production", "DE");

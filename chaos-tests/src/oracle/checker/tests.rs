@@ -1,12 +1,12 @@
 //! Tests the checker on known valid and invalid histories, against a naive checker, and on long histories.
 
 mod naive;
-mod picture;
+mod rendering;
 mod random;
-mod right;
+mod linearizable;
 mod scale;
-mod world;
-mod wrong;
+mod generator;
+mod violations;
 
 use super::{Steps, Verdict, check};
 use crate::oracle::spec::{

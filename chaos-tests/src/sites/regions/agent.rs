@@ -4,15 +4,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use strongroom_agent::courier::{Courier, Office, Standing};
 use strongroom_agent::group::{Destination, GroupError, OpenedUpload, Route};
-use strongroom_agent::spool::{RunUnderWay, SourceSpool, Spool, discard, set_delivered};
-use strongroom_backup::repository::Repository as _;
+use strongroom_agent::spool::{ActiveRun, SourceSpool, Spool, discard, set_delivered};
+use strongroom_agent::uploader::{CoordinatorClient, UploadStatus, Uploader};
+use strongroom_backup::capture::repository::Repository as _;
 use strongroom_coordinator::member::Answer;
 use strongroom_coordinator::state::schedule::runs::commands::{FinishRun, StartRun};
 use strongroom_coordinator::state::schedule::runs::{RunCause, RunOutcome, RunPlan, ScheduleSeen};
 use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp, query};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{AgentId, HeadHash, RunId, UploadId};
 use strongroom_core::incident::{Incident, Suspect};
 use strongroom_core::seal::{Keyring, SigningKey};
@@ -28,13 +28,13 @@ use strongroom_proto::agents::v1::{
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::checks::Checker;
 use super::cluster::{Cluster, rpc};
-use super::judge::Checker;
 use super::network::Region;
 use super::{Installation, lock};
-use crate::dice::Dice;
 use crate::installation::{SOURCE, id};
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
+use crate::random::SeededRng;
 use crate::sites::agent::LIMITS;
 use crate::sites::depot::DepotHost;
 use crate::sites::domain::{Author, Domain, Failure};
@@ -53,7 +53,7 @@ pub(super) struct Agent {
 }
 
 struct State {
-    dice: Dice,
+    dice: SeededRng,
     ownership: Option<Ownership>,
     tasks: Option<JoinSet<()>>,
 }
@@ -68,11 +68,11 @@ pub(super) struct Ownership {
 }
 
 /// Returns the key that signs heads after `moves` moves.
-pub(super) fn signing_key(moves: u8) -> Result<SigningKey, Broken> {
-    SigningKey::from_seed(Profile::Blake3, &[7 + moves; 32]).map_err(|error| simulator_error(&error))
+pub(super) fn signing_key(moves: u8) -> Result<SigningKey, InvariantViolation> {
+    SigningKey::from_seed(CipherSuite::Blake3, &[7 + moves; 32]).map_err(|error| simulator_error(&error))
 }
 
-fn keyring(domain: &Domain, moves: u8) -> Result<Vec<u8>, Broken> {
+fn keyring(domain: &Domain, moves: u8) -> Result<Vec<u8>, InvariantViolation> {
     let mut keyring = Keyring::from_json(&domain.keyring).map_err(|error| simulator_error(&error))?;
     for number in 1..=moves {
         keyring.add_signer(SOURCE, signing_key(number)?.verifying_key()).map_err(|error| simulator_error(&error))?;
@@ -81,8 +81,8 @@ fn keyring(domain: &Domain, moves: u8) -> Result<Vec<u8>, Broken> {
 }
 
 impl Agent {
-    pub(super) fn new(seed: u64, region: Region, depots: &[Arc<DepotHost>]) -> Result<Self, Broken> {
-        let (id, mut dice) = (AgentId(id(3, region as u64)), Dice::new(seed, region.name()));
+    pub(super) fn new(seed: u64, region: Region, depots: &[Arc<DepotHost>]) -> Result<Self, InvariantViolation> {
+        let (id, mut dice) = (AgentId(id(3, region as u64)), SeededRng::new(seed, region.name()));
         let piece_takes = Duration::from_millis(dice.between(1, 400));
         let links = Arc::new(Links::new(region.identity("agent", id.0)?, piece_takes, depots.to_vec()));
         let ownership = (region == Region::Berlin).then_some(Ownership { moves: 0, base: None });
@@ -100,23 +100,25 @@ impl Agent {
     }
 
     /// Empties the agent's spool and gives the agent a new key, as adopting a source does.
-    pub(super) fn adopt(&self, ownership: Ownership, installation: &Installation) -> Result<(), Broken> {
+    pub(super) fn adopt(&self, ownership: Ownership, installation: &Installation) -> Result<(), InvariantViolation> {
         self.stop(Unsynced::Kept);
         let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
         let sequence = ownership.base.map_or(0, |(sequence, _)| sequence);
-        discard(&disk, SOURCE).and_then(|()| set_delivered(&disk, SOURCE, sequence)).map_err(|error| simulator_error(&error))?;
+        discard(&disk, SOURCE)
+            .and_then(|()| set_delivered(&disk, SOURCE, sequence))
+            .map_err(|error| simulator_error(&error))?;
         lock(&self.state).ownership = Some(ownership);
         self.start(installation)
     }
 
-    pub(super) fn start(&self, installation: &Installation) -> Result<(), Broken> {
+    pub(super) fn start(&self, installation: &Installation) -> Result<(), InvariantViolation> {
         let Installation { plan, domain, network, cluster, checker, depots, .. } = installation;
         let State { dice, ownership, tasks } = &mut *lock(&self.state);
         let Some((tasks, ownership)) = tasks.is_none().then(|| tasks.insert(JoinSet::new())).zip(*ownership) else {
             return Ok(());
         };
         let spool = Spool::open(Arc::new(self.disk.clone()), LIMITS).and_then(|spool| spool.of(SOURCE));
-        let spool = spool.map_err(|error| Broken::new("agents start", error.to_string()))?;
+        let spool = spool.map_err(|error| InvariantViolation::new("agents start", error.to_string()))?;
         let identity = self.region.identity("agent", self.id.0)?;
         let mut client = || Client {
             region: self.region,
@@ -124,12 +126,12 @@ impl Agent {
             cluster: Arc::clone(cluster),
             checker: Arc::clone(checker),
             depots: depots.iter().map(|host| host.destination()).collect(),
-            dice: Dice::new(dice.below(u64::MAX), "client"),
+            dice: SeededRng::new(dice.below(u64::MAX), "client"),
             session: None,
         };
         let clock = network.clock(self.region);
         let reach = (Arc::clone(&self.links) as _, Arc::clone(&clock));
-        let courier = Courier::new(spool.clone(), keyring(domain, ownership.moves)?, client(), reach);
+        let courier = Uploader::new(spool.clone(), keyring(domain, ownership.moves)?, client(), reach);
         tasks.spawn(note_stored(courier.standing(), Arc::clone(checker)));
         tasks.spawn(courier.keep());
         let (signing, base) = (signing_key(ownership.moves)?, ownership.base.map(|(_, head)| head));
@@ -141,7 +143,7 @@ impl Agent {
 }
 
 /// Records the snapshots for which `backup` would report success.
-async fn note_stored(mut standing: watch::Receiver<Standing>, checker: Arc<Checker>) {
+async fn note_stored(mut standing: watch::Receiver<UploadStatus>, checker: Arc<Checker>) {
     let mut known = standing.borrow().kept;
     while let Ok(kept) = standing.wait_for(|it| it.kept > known).await.map(|it| it.kept) {
         checker.stored(kept);
@@ -173,7 +175,7 @@ impl Backups {
                 self.client.checker.count("full snapshot for a substitute");
             }
             let run = self.has_retention.then(|| self.start_run()).flatten();
-            self.spool.set_run(Some(RunUnderWay { run: None }));
+            self.spool.set_run(Some(ActiveRun { run: None }));
             let taken =
                 self.take().await.map_err(|error| self.client.checker.fail("snapshots are taken", error.to_string()));
             self.spool.set_run(None);
@@ -235,7 +237,7 @@ struct Client {
     cluster: Arc<Cluster>,
     checker: Arc<Checker>,
     depots: Vec<Destination>,
-    dice: Dice,
+    dice: SeededRng,
     session: Option<Session>,
 }
 
@@ -292,7 +294,7 @@ impl Client {
 }
 
 #[async_trait]
-impl Office for Client {
+impl CoordinatorClient for Client {
     async fn depots(&self) -> Result<Vec<Destination>, GroupError> {
         Ok(self.locate(0).await?.depots)
     }

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use strongroom_coordinator::id::{GroupIdentity, MemberId};
-use strongroom_coordinator::member::{Event, Founding, Incoming, Member, MemberConfig, SnapshotJob};
+use strongroom_coordinator::member::{Event, Incoming, Member, MemberConfig, MemberOrigin, SnapshotJob};
 use strongroom_coordinator::raft::Role;
 use strongroom_coordinator::server::Engine;
 use strongroom_coordinator::server::agents::{AgentLinks, AgentService};
@@ -28,9 +28,9 @@ use strongroom_proto::peers::v1::Envelope;
 
 use super::lock;
 use super::network::{Network, Region};
-use crate::dice::Dice;
-use crate::invariants::Broken;
-use crate::sites::diary::EventLog;
+use crate::invariants::InvariantViolation;
+use crate::random::SeededRng;
+use crate::sites::event_log::EventLog;
 use crate::sites::simulator_error;
 
 /// Longer than a real tick, so that simulating minutes is cheap. An election takes 5 to 10 seconds.
@@ -52,7 +52,7 @@ pub(super) struct Cluster {
 }
 
 struct State {
-    dice: Dice,
+    dice: SeededRng,
     loss: u64,
     group: Option<GroupIdentity>,
     disks: BTreeMap<Region, SimDisk>,
@@ -118,7 +118,7 @@ pub(super) use rpc;
 
 impl Cluster {
     pub(super) fn new(seed: u64, network: &Arc<Network>, log: &Arc<EventLog>) -> Self {
-        let mut dice = Dice::new(seed, "cluster");
+        let mut dice = SeededRng::new(seed, "cluster");
         let disks = Region::OF_MEMBERS.map(|region| (region, SimDisk::from_seed(dice.below(u64::MAX)))).into();
         let state = State { dice, loss: 0, group: None, disks, running: BTreeMap::new() };
         Self { network: Arc::clone(network), log: Arc::clone(log), state: Mutex::new(state) }
@@ -129,7 +129,7 @@ impl Cluster {
     }
 
     /// Starts a region's member, if it has one that is not running. The first member bootstraps the cluster.
-    pub(super) fn start(&self, region: Region) -> Result<(), Broken> {
+    pub(super) fn start(&self, region: Region) -> Result<(), InvariantViolation> {
         let mut state = lock(&self.state);
         let Some(disk) = state.disks.get(&region).filter(|_| !state.running.contains_key(&region)) else {
             return Ok(());
@@ -137,11 +137,12 @@ impl Cluster {
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
         let entropy = SimEntropy::from_seed(state.dice.below(u64::MAX));
         if !Member::exists(disk.as_ref()).map_err(|error| simulator_error(&error))? {
-            let founding = state.group.map_or(Founding::Group, Founding::Joining);
+            let founding = state.group.map_or(MemberOrigin::Group, MemberOrigin::Joining);
             Member::create(&disk, founding, &CONFIG, &entropy).map_err(|error| simulator_error(&error))?;
         }
         let member = Member::open(&disk, CONFIG, &entropy);
-        let member = member.map_err(|error| Broken::new("members start", format!("{region:?}: {error}")))?;
+        let member =
+            member.map_err(|error| InvariantViolation::new("members start", format!("{region:?}: {error}")))?;
         state.group.get_or_insert(member.identity().group());
         let (sent, clock) = (Arc::new(Sent::default()), self.network.clock(region));
         let (engine, stepped) = Stepped::new(member, Arc::clone(&sent) as _, Arc::clone(&clock), TICK);
@@ -192,7 +193,9 @@ impl Cluster {
             for (region, process) in running.iter_mut() {
                 match process.stepped.step() {
                     Ok(has_stepped) => is_idle &= !has_stepped,
-                    Err(error) => self.log.record_violation(Broken::new("members run", format!("{region:?}: {error:?}"))),
+                    Err(error) => self
+                        .log
+                        .record_violation(InvariantViolation::new("members run", format!("{region:?}: {error:?}"))),
                 }
                 messages.extend(lock(&process.sent.0).drain(..).map(|envelope| (*region, envelope)));
             }

@@ -14,7 +14,7 @@ use strongroom_platform::disk::Unsynced;
 use super::network::Region;
 use super::{HEALING, Installation};
 use crate::installation::SOURCE;
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 use crate::sites::simulator_error;
 
 /// The event counted when a depot reports new damage.
@@ -38,7 +38,7 @@ fn restorable(depot: &Depot) -> Vec<u64> {
 
 impl Installation {
     /// Damages one protected snapshot, in one of its depots or in all of them.
-    pub(super) async fn damage_copies(&mut self) -> Result<(), Broken> {
+    pub(super) async fn damage_copies(&mut self) -> Result<(), InvariantViolation> {
         let protected: Vec<u64> =
             self.catalogue()?.into_iter().filter(|(_, it)| it.1).map(|(sequence, _)| sequence).collect();
         let Some(sequence) = self.dice.one_of(&protected).copied() else { return Ok(()) };
@@ -59,7 +59,7 @@ impl Installation {
         self.require_true_claims(&protected)?;
         // A deletion need not be reported: replication may restore a manifest before any check finds it missing.
         if is_corrupt && self.checker.events().get(REPORTED).copied() == reports {
-            return Err(Broken::new("damage is announced", format!("snapshot {sequence}")));
+            return Err(InvariantViolation::new("damage is announced", format!("snapshot {sequence}")));
         }
         let restarted = self.region();
         self.stop(restarted, Unsynced::BySeed);
@@ -68,7 +68,7 @@ impl Installation {
     }
 
     /// Corrupts or deletes one file of a snapshot. Returns true if the file was corrupted.
-    fn damage_file(&self, region: Region, sequence: u64, kind: u64) -> Result<bool, Broken> {
+    fn damage_file(&self, region: Region, sequence: u64, kind: u64) -> Result<bool, InvariantViolation> {
         let Some((_, host)) = self.depots().find(|(its, _)| *its == region) else { return Ok(false) };
         self.checker.note_damaged(host.id);
         let manifest = host.depot().read_manifest(SOURCE, sequence).map_err(|error| simulator_error(&error))?;
@@ -94,31 +94,31 @@ impl Installation {
     }
 
     /// Checks that every protected snapshot has its copies on disk, and that a snapshot with none is listed as damaged.
-    fn require_true_claims(&self, once_protected: &[u64]) -> Result<(), Broken> {
+    fn require_true_claims(&self, once_protected: &[u64]) -> Result<(), InvariantViolation> {
         self.log.check_violation()?;
         let stored: Vec<u64> = self.depots().flat_map(|(_, host)| restorable(&host.depot())).collect();
         let damaged = self.impact().unrestorable;
         for (sequence, (_, is_protected)) in self.catalogue()? {
             let copies = stored.iter().filter(|it| **it == sequence).count();
             if is_protected && copies < self.plan.copies.into() {
-                return Err(Broken::new(
+                return Err(InvariantViolation::new(
                     "protected snapshots restore",
                     format!("snapshot {sequence} has {copies} intact copies"),
                 ));
             }
             if copies == 0 && once_protected.contains(&sequence) && !damaged.contains(&sequence) {
-                return Err(Broken::new("damaged snapshots are listed", format!("snapshot {sequence}")));
+                return Err(InvariantViolation::new("damaged snapshots are listed", format!("snapshot {sequence}")));
             }
         }
         Ok(())
     }
 
     /// Waits until a new snapshot is protected and every snapshot with an intact copy is fully replicated again.
-    async fn wait_for_repair(&mut self, once_protected: &[u64]) -> Result<(), Broken> {
+    async fn wait_for_repair(&mut self, once_protected: &[u64]) -> Result<(), InvariantViolation> {
         let (began, newest) = (self.log.elapsed(), self.checker.newest());
         while self.impact().degraded > 0 || !self.catalogue()?.range(newest + 1..).any(|(_, it)| it.1) {
             if self.log.elapsed() > began + HEALING {
-                return Err(Broken::new("protection returns after damage", format!("{:?}", self.impact())));
+                return Err(InvariantViolation::new("protection returns after damage", format!("{:?}", self.impact())));
             }
             self.continue_move();
             pause(Duration::from_secs(20)).await;

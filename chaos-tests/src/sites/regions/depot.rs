@@ -10,7 +10,7 @@ use strongroom_core::upload::Opening;
 use strongroom_depot::Depot;
 use strongroom_depot::daemon::replies;
 use strongroom_depot::server::{
-    Charge, ExtendedSourceOrder, Group, Neighbours, Refusal, Server, SignedReceipt, SourceCheck, Welcome,
+    Assignment, ExtendedSourceOrder, Group, Neighbours, Refusal, Server, SignedReceipt, SourceCheck, SourceInfo,
 };
 use strongroom_host::Unanswered;
 use strongroom_host::residency::source_report;
@@ -28,12 +28,12 @@ use strongroom_retention::integrity::{ConfirmedPage, DamageReport, Extent};
 use strongroom_retention::order::Report;
 
 use super::Installation;
+use super::checks::Checker;
 use super::cluster::{Cluster, request, rpc};
 use super::damage::REPORTED;
-use super::judge::Checker;
 use super::network::{Network, Region};
 use crate::installation::id;
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 use crate::sites::depot::PeerDisks;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
@@ -51,12 +51,16 @@ struct DepotEnvironment {
 }
 
 impl Installation {
-    pub(super) fn start_depot(&self, region: Region) -> Result<(), Broken> {
+    pub(super) fn start_depot(&self, region: Region) -> Result<(), InvariantViolation> {
         self.start_depot_with(region, None)
     }
 
     /// Starts a region's depot, optionally with a fault at one of its disk operations.
-    pub(super) fn start_depot_with(&self, region: Region, fault: Option<(usize, Fault)>) -> Result<(), Broken> {
+    pub(super) fn start_depot_with(
+        &self,
+        region: Region,
+        fault: Option<(usize, Fault)>,
+    ) -> Result<(), InvariantViolation> {
         let Some((_, host)) = self.depots().find(|(its, host)| *its == region && !host.is_up()) else { return Ok(()) };
         let around = Arc::new(DepotEnvironment {
             region,
@@ -131,7 +135,7 @@ impl DepotEnvironment {
         Verification::Passed
     }
 
-    fn list(&self, is_for_verification: bool) -> Result<Vec<(Charge, Vec<u64>)>, Refusal> {
+    fn list(&self, is_for_verification: bool) -> Result<Vec<(Assignment, Vec<u64>)>, Refusal> {
         let asked = GetChargesRequest { after: Vec::new(), sends_heartbeats: true, is_for_verification };
         let page = retried(|| rpc!(self, Depots::get_charges, depots, asked.clone(), get_charges_reply::Charges))?;
         let rate = page.repair_bytes_per_s;
@@ -140,7 +144,7 @@ impl DepotEnvironment {
 }
 
 impl Neighbours for DepotEnvironment {
-    fn holders(&self, charge: &Charge) -> Vec<(DepotId, Depot)> {
+    fn holders(&self, charge: &Assignment) -> Vec<(DepotId, Depot)> {
         let is_reached =
             |depot| self.regions.iter().any(|(id, region)| *id == depot && self.network.connects(self.region, *region));
         self.peers.holders(charge).into_iter().filter(|(depot, _)| is_reached(*depot)).collect()
@@ -149,7 +153,7 @@ impl Neighbours for DepotEnvironment {
 
 #[async_trait]
 impl Group for DepotEnvironment {
-    async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
+    async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<SourceInfo, Refusal> {
         let asked = JudgeUploadRequest {
             source: opening.source.0.to_vec(),
             upload: opening.upload.0.to_vec(),
@@ -161,11 +165,11 @@ impl Group for DepotEnvironment {
             .and_then(replies::welcome)
     }
 
-    async fn judge_reading(&self, _: &PeerIdentity, _: SourceId, _: bool) -> Result<Welcome, Refusal> {
+    async fn judge_reading(&self, _: &PeerIdentity, _: SourceId, _: bool) -> Result<SourceInfo, Refusal> {
         Err(refusal(&Unanswered::Silent { last: "simulated depots read each other's disks".to_owned() }))
     }
 
-    async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
+    async fn charges(&self) -> Result<Vec<Assignment>, Refusal> {
         Ok(self.list(false)?.into_iter().map(|(charge, _)| charge).collect())
     }
 

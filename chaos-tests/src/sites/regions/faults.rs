@@ -8,7 +8,7 @@ use strongroom_platform::disk::Unsynced;
 use super::Installation;
 use super::network::Region;
 use super::operator::Assignment;
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 
 /// Wall-clock errors: seven minutes, three hours and a month.
 const SKEWS_S: [i64; 6] = [420, -420, 10_800, -10_800, 2_592_000, -2_592_000];
@@ -19,7 +19,7 @@ const FAILOVER_TIME: Duration = Duration::from_mins(10);
 
 impl Installation {
     /// Injects one or two faults, may move the source while they last, and then ends them.
-    pub(super) async fn outage(&mut self) -> Result<(), Broken> {
+    pub(super) async fn outage(&mut self) -> Result<(), InvariantViolation> {
         if self.dice.in_a_thousand(400) {
             let errors = if self.plan.has_retention { &LARGE_SKEWS_S[..] } else { &SKEWS_S };
             let (region, skew_s) = (self.region(), self.dice.one_of(errors).copied().unwrap_or_default());
@@ -94,7 +94,7 @@ impl Installation {
 
     /// If the source's agent is running, requires a new snapshot to get all its copies outside the lost region, with no
     /// operator action.
-    async fn require_failover(&self, lost: Region) -> Result<(), Broken> {
+    async fn require_failover(&self, lost: Region) -> Result<(), InvariantViolation> {
         let assignment = self.cluster.inspect(|member| Assignment::read(member.machine().rows())).flatten();
         let assignment = assignment.filter(|it| it.moves.current.is_none_or(|it| it.is_adopted));
         if !assignment.is_some_and(|it| self.agents.iter().any(|agent| agent.id == it.agent && agent.is_up())) {
@@ -105,7 +105,10 @@ impl Installation {
             |sequence| self.holders(sequence).filter(|it| *it != lost).count() >= self.plan.copies.into();
         while !(before + 1..=self.checker.newest()).any(is_protected) {
             if self.log.elapsed() > began + FAILOVER_TIME {
-                return Err(Broken::new("storage fails over", format!("no snapshot after {before} without {lost:?}")));
+                return Err(InvariantViolation::new(
+                    "storage fails over",
+                    format!("no snapshot after {before} without {lost:?}"),
+                ));
             }
             pause(Duration::from_secs(10)).await;
         }

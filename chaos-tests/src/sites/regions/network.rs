@@ -9,8 +9,8 @@ use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::PeerIdentity;
 
 use super::lock;
-use crate::invariants::Broken;
-use crate::sites::diary::EventLog;
+use crate::invariants::InvariantViolation;
+use crate::sites::event_log::EventLog;
 use crate::sites::{links, simulator_error};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,7 +44,7 @@ impl Region {
     }
 
     /// Returns the identity of a host in this region.
-    pub(super) fn identity(self, role: &str, id: [u8; 16]) -> Result<PeerIdentity, Broken> {
+    pub(super) fn identity(self, role: &str, id: [u8; 16]) -> Result<PeerIdentity, InvariantViolation> {
         links::peer(self.name(), role, id).map_err(|error| simulator_error(&error))
     }
 }

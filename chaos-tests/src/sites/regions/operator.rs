@@ -12,13 +12,13 @@ use strongroom_coordinator::state::cluster::features::EnableFeatures;
 use strongroom_coordinator::state::cluster::session::OpenSession;
 use strongroom_coordinator::state::enrolment::tokens::{Enrolment, JoinRole};
 use strongroom_coordinator::state::registry::agents::NewAgent;
-use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::contracts::BackupPolicyDocument;
 use strongroom_coordinator::state::registry::depots::NewDepot;
 use strongroom_coordinator::state::registry::members::{MemberDetails, PutMember};
 use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use strongroom_coordinator::state::schedule::source_move::{MoveRow, MoveSource, MoveStep};
 use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Request, Rows, Sequence, Stamp, query};
-use strongroom_core::contract::{Contract, Retention};
+use strongroom_core::contract::{BackupPolicy, Retention};
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{AgentId, ClientSession, HeadHash, HostGroup, TokenId};
 use strongroom_failover::placement::Settings;
@@ -29,7 +29,7 @@ use super::agent::{Agent, Ownership, signing_key};
 use super::network::Region;
 use super::retention::{KEEP_LAST, activation};
 use crate::installation::{self as named, SOURCE, mint, name, spend};
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 
 const SESSION: ClientSession = ClientSession([7; 16]);
 
@@ -57,8 +57,8 @@ fn subject(region: Region, role: &str, id: [u8; 16]) -> Option<Subject> {
 
 impl Installation {
     /// Creates the cluster, its hosts and the source.
-    pub(super) async fn install(&mut self) -> Result<(), Broken> {
-        let failed = |what: &str| Broken::new("simulator", format!("the set-up failed: {what}"));
+    pub(super) async fn install(&mut self) -> Result<(), InvariantViolation> {
+        let failed = |what: &str| InvariantViolation::new("simulator", format!("the set-up failed: {what}"));
         Region::OF_MEMBERS.into_iter().try_for_each(|region| self.cluster.start(region))?;
         pause(Duration::from_secs(12)).await;
         let commands = self.places().zip(self.hosts()).ok_or_else(|| failed("an invalid name"))?;
@@ -131,13 +131,14 @@ impl Installation {
         let mut source = named::source(signing_key(0).ok()?.verifying_key().as_bytes(), 2)?;
         let (copies, jurisdictions) = (self.plan.copies, self.plan.countries.iter().map(|it| it.parse().ok()));
         let jurisdictions = jurisdictions.collect::<Option<_>>()?;
-        let mut contract = Contract { jurisdictions, copies, regions: copies, ..source.contract.contract().clone() };
+        let mut contract =
+            BackupPolicy { jurisdictions, copies, regions: copies, ..source.contract.contract().clone() };
         let [enable, trash, activate] = activation();
         if self.plan.has_retention {
             contract.retention = Retention { last: KEEP_LAST, ..Retention::default() };
             commands.extend([enable, trash]);
         }
-        (source.facts.agent, source.contract) = (self.agents.first()?.id, ContractDocument::new(contract).ok()?);
+        (source.facts.agent, source.contract) = (self.agents.first()?.id, BackupPolicyDocument::new(contract).ok()?);
         commands.push(source.into());
         commands.extend(self.plan.has_retention.then_some(activate));
         Some(commands)
@@ -190,7 +191,10 @@ impl Installation {
             ("cancelled move", MoveStep::Cancel)
         } else {
             let moves = u8::try_from(assignment.moves.former_signers.len() + 1).ok()?;
-            agent.adopt(Ownership { moves, base: assignment.newest }, self).map_err(|it| self.log.record_violation(it)).ok()?;
+            agent
+                .adopt(Ownership { moves, base: assignment.newest }, self)
+                .map_err(|it| self.log.record_violation(it))
+                .ok()?;
             let signer = PublicKey::new(signing_key(moves).ok()?.verifying_key().as_bytes()).ok()?;
             (if moves > 1 { "move back" } else { "move" }, MoveStep::Adopt { signer, host_group: HostGroup([1; 16]) })
         };

@@ -20,10 +20,10 @@ use strongroom_retention::holds::{HoldReason, Scope};
 use strongroom_retention::order::Tombstones;
 
 use super::Installation;
-use super::judge::holds;
+use super::checks::holds;
 use super::network::Region;
 use crate::installation::SOURCE;
-use crate::invariants::Broken;
+use crate::invariants::InvariantViolation;
 
 /// The number of most recent snapshots that the policy keeps.
 pub(super) const KEEP_LAST: u32 = 2;
@@ -73,7 +73,7 @@ impl Installation {
     }
 
     /// Sleeps for `duration`. In a run with retention, the operator and the leader keep working meanwhile.
-    pub(super) async fn wait(&mut self, duration: Duration) -> Result<(), Broken> {
+    pub(super) async fn wait(&mut self, duration: Duration) -> Result<(), InvariantViolation> {
         if !self.plan.has_retention {
             pause(duration).await;
             return Ok(());
@@ -87,7 +87,7 @@ impl Installation {
         Ok(())
     }
 
-    fn operate(&mut self) -> Result<(), Broken> {
+    fn operate(&mut self) -> Result<(), InvariantViolation> {
         let from = self.region();
         drop(self.cluster.call(from, async |it| Some(apply_all(&it.engine).await)));
         let Some(tombstones) = self.tombstones() else { return Ok(()) };
@@ -150,7 +150,7 @@ impl Installation {
     }
 
     /// Restarts a running depot with a fault that kills it at a random disk operation.
-    fn arm_depot_kill(&mut self, region: Region) -> Result<(), Broken> {
+    fn arm_depot_kill(&mut self, region: Region) -> Result<(), InvariantViolation> {
         if !self.depots().any(|(its, host)| its == region && host.is_up()) {
             return Ok(());
         }
@@ -161,7 +161,7 @@ impl Installation {
         self.start_depot_with(region, Some((at, Fault::Kill)))
     }
 
-    fn check_operations(&mut self) -> Result<(), Broken> {
+    fn check_operations(&mut self) -> Result<(), InvariantViolation> {
         for region in std::mem::take(&mut self.operations.armed_depots) {
             self.stop_depot(region, Unsynced::BySeed);
             self.start_depot(region)?;
@@ -169,7 +169,7 @@ impl Installation {
         let tombstones = self.tombstones().unwrap_or_default();
         // A lagging member may see a held snapshot as forgotten, but a held snapshot is never collected.
         if let Some(held) = self.operations.held.values().find(|held| tombstones.collected.contains(**held)) {
-            return Err(Broken::new("a hold beats every rule", format!("snapshot {held} was collected")));
+            return Err(InvariantViolation::new("a hold beats every rule", format!("snapshot {held} was collected")));
         }
         for restore in std::mem::take(&mut self.operations.restores) {
             let Restore { region, sequence, ends, .. } = restore;
@@ -180,7 +180,7 @@ impl Installation {
                 continue;
             };
             if !holds(&host.depot(), sequence) {
-                return Err(Broken::new(
+                return Err(InvariantViolation::new(
                     "restores finish",
                     format!("{region:?} deleted snapshot {sequence} during a read"),
                 ));
@@ -199,12 +199,12 @@ impl Installation {
     }
 
     /// Checks that the catalogue lacks exactly the snapshots that may be pruned.
-    pub(super) fn check_pruning(&self, listed: &Sequences) -> Result<(), Broken> {
+    pub(super) fn check_pruning(&self, listed: &Sequences) -> Result<(), InvariantViolation> {
         let absent = Sequences::range(1, listed.last().unwrap_or_default()).without(listed);
         let prunable = self.tombstones().unwrap_or_default().prunable();
         if absent != prunable {
             let seen = format!("the catalogue lacks {absent:?} instead of {prunable:?}");
-            return Err(Broken::new("only collected history is pruned", seen));
+            return Err(InvariantViolation::new("only collected history is pruned", seen));
         }
         if absent.ranges().iter().any(|(first, _)| *first > 2) {
             self.checker.count("gap after a retained snapshot");

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_chaos_tests::processes::cluster::{Cluster, REGION};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::entropy::{Entropy as _, random_array};
 use strongroom_core::frame::{Compressor, FrameBuilder, ObjectKind};
 use strongroom_core::id::{ChunkId, DomainId, ObjectId, PackId, SnapshotId, SourceId, UploadId};
@@ -18,11 +18,11 @@ use strongroom_core::manifest::{
 use strongroom_core::pack::PackIdentity;
 use strongroom_core::seal::{EpochNumber, EpochPrivateKey, Recipient, Scope, SigningKey};
 use strongroom_core::time::WallTime;
-use strongroom_core::upload::{Load, Object, Opening};
+use strongroom_core::upload::{Object, Opening, UploadItem};
 use strongroom_depot::backend::DirectoryBackend;
 use strongroom_depot::verify::verify;
 use strongroom_depot::{Depot, DepotFormat, daemon};
-use strongroom_host::enrol::{Enrolling, Newcomer, enrol};
+use strongroom_host::enrol::{Enrolling, EnrollingParty, enrol};
 use strongroom_host::transport::UPLOAD_ALPN;
 use strongroom_host::uploads::{Contents, LaneOver, Shipping};
 use strongroom_host::{Home, Machine, Notify, Transport};
@@ -30,7 +30,7 @@ use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::RealDisk;
 use strongroom_platform::rng::SystemEntropy;
 use strongroom_platform::tls::{HotIdentity, JoinToken, Role};
-use strongroom_platform::transport::{Dialer, Way};
+use strongroom_platform::transport::{Dialer, TransportKind};
 use strongroom_proto::agents::v1::agents_client::AgentsClient;
 use strongroom_proto::agents::v1::{
     ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Done, OpenSessionRequest, OpenUploadRequest, Session,
@@ -47,7 +47,7 @@ use tonic::transport::Channel;
 const TIMEOUT: Duration = Duration::from_mins(1);
 const SOURCE: SourceId = SourceId([2; 16]);
 const DOMAIN: DomainId = DomainId([3; 16]);
-const PROFILE: Profile = Profile::Blake3;
+const PROFILE: CipherSuite = CipherSuite::Blake3;
 
 fn machine() -> Machine {
     Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) }
@@ -141,7 +141,7 @@ struct Agent {
 impl Agent {
     async fn enrol(cluster: &Cluster, root: &Path, name: &str) -> Self {
         let token = JoinToken::from_text(&cluster.mint("agent", REGION).await.unwrap()).unwrap();
-        let newcomer = Newcomer::Agent { name: name.to_owned() };
+        let newcomer = EnrollingParty::Agent { name: name.to_owned() };
         let folder = root.join(name);
         enrol(&folder, Enrolling { token, endpoints: cluster.addresses(), newcomer }, &machine()).await.unwrap();
         let home = Home::open(&folder).unwrap();
@@ -153,9 +153,15 @@ impl Agent {
     }
 
     /// Uploads objects to a depot, and waits until it has signed receipts for all packs.
-    async fn upload_to(&self, to: &RunningDepot, opening: Opening, spool: &Arc<Spool>, loads: &[Load]) -> Result<(), LaneOver> {
+    async fn upload_to(
+        &self,
+        to: &RunningDepot,
+        opening: Opening,
+        spool: &Arc<Spool>,
+        loads: &[UploadItem],
+    ) -> Result<(), LaneOver> {
         let lane = self.dialer.dial(&to.address).await.unwrap();
-        assert_eq!(lane.way, Way::Quic);
+        assert_eq!(lane.way, TransportKind::Quic);
         let shipping = Shipping::new(opening, Arc::clone(spool));
         for load in loads {
             shipping.add(*load, spool.0.get(&load.object()).unwrap().len() as u64);
@@ -237,8 +243,8 @@ async fn play(root: &Path) {
     let signer = SigningKey::from_seed(PROFILE, &[5; 32]).unwrap();
     register(&cluster, &agent, &signer).await;
     let (pack, bytes, manifest) = build_snapshot(root.join("sealed"), &signer);
-    let packs = [Load::Pack { pack: pack.pack, root: pack.root, is_in_doubt: false }];
-    let manifests = [Load::Manifest(1)];
+    let packs = [UploadItem::Pack { pack: pack.pack, root: pack.root, is_in_doubt: false }];
+    let manifests = [UploadItem::Manifest(1)];
     let spool =
         Arc::new(Spool(BTreeMap::from([(packs[0].object(), bytes), (manifests[0].object(), manifest.bytes.clone())])));
 
@@ -254,7 +260,10 @@ async fn play(root: &Path) {
     for server in &servers {
         agent.upload_to(server, opening, &spool, &packs).await.unwrap();
     }
-    assert!(is_refused(&agent.upload_to(&servers[0], opening, &spool, &manifests).await), "a head that is not committed");
+    assert!(
+        is_refused(&agent.upload_to(&servers[0], opening, &spool, &manifests).await),
+        "a head that is not committed"
+    );
     let signed_head = SignedHead::of_manifest(&manifest.bytes).unwrap().to_vec();
     let commit = CommitSnapshotRequest {
         session: Some(agent_session.session()),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use strongroom_chaos_tests::invariants::Broken;
+use strongroom_chaos_tests::invariants::InvariantViolation;
 use strongroom_chaos_tests::sites::regions::{Plan, run};
 
 use super::{COVERING_SEEDS, log_if_asked, seeds};
@@ -58,7 +58,7 @@ fn run_all(plan: fn(u64) -> Plan, expected: &[&str]) {
     let (mut events, mut elapsed, mut failed) = (BTreeMap::new(), Duration::ZERO, Vec::new());
     for seed in seeds() {
         let run = std::panic::catch_unwind(|| run(plan(seed)));
-        match run.unwrap_or_else(|_| Err(Broken::new("panic", "something panicked".to_owned()))) {
+        match run.unwrap_or_else(|_| Err(InvariantViolation::new("panic", "something panicked".to_owned()))) {
             Ok(report) => {
                 elapsed += report.elapsed;
                 report.events.into_iter().for_each(|(kind, count)| *events.entry(kind).or_insert(0) += count);

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use strongroom_chaos_tests::invariants::Broken;
-use strongroom_chaos_tests::sites::{Ordeal, Plan, Report, run};
+use strongroom_chaos_tests::invariants::InvariantViolation;
+use strongroom_chaos_tests::sites::{PersistentFault, Plan, Report, run};
 use strongroom_core::incident::IncidentKind;
 
 use super::{COVERING_SEEDS, log_if_asked, seeds};
@@ -20,7 +20,11 @@ fn slow_snapshots_reach_their_depots_without_faults() {
 }
 
 /// Runs a simulation with regular snapshots and one persistent fault.
-fn run_with_persistent_fault(ordeal: Ordeal, length: Duration, snapshot_gap: Duration) -> Result<Report, Broken> {
+fn run_with_persistent_fault(
+    ordeal: PersistentFault,
+    length: Duration,
+    snapshot_gap: Duration,
+) -> Result<Report, InvariantViolation> {
     let piece_takes = Duration::from_millis(8);
     let plan = Plan { ordeal: Some(ordeal), copies: 3, length, snapshot_gap, piece_takes, ..Plan::calm(1) };
     run(plan)
@@ -28,19 +32,25 @@ fn run_with_persistent_fault(ordeal: Ordeal, length: Duration, snapshot_gap: Dur
 
 #[test]
 fn slow_a_very_slow_depot_gets_more_connections_and_delays_no_commit() {
-    let report = run_with_persistent_fault(Ordeal::SlowDepot, Duration::from_mins(15), Duration::from_secs(10)).unwrap();
+    let report =
+        run_with_persistent_fault(PersistentFault::SlowDepot, Duration::from_mins(15), Duration::from_secs(10))
+            .unwrap();
     assert!(report.snapshots > 50 && report.waited <= 1 && report.lanes_max == 4, "{report:?}");
 }
 
 #[test]
 fn slow_all_snapshots_are_committed_in_order_after_days_offline() {
-    let report = run_with_persistent_fault(Ordeal::NoNetwork, Duration::from_hours(72), Duration::from_hours(2)).unwrap();
+    let report =
+        run_with_persistent_fault(PersistentFault::NoNetwork, Duration::from_hours(72), Duration::from_hours(2))
+            .unwrap();
     assert!(report.waited > 50 && report.waited == report.snapshots, "{report:?}");
 }
 
 #[test]
 fn forged_receipts_are_reported_and_delay_no_commit() {
-    let report = run_with_persistent_fault(Ordeal::FalseReceipts, Duration::from_mins(15), Duration::from_mins(1)).unwrap();
+    let report =
+        run_with_persistent_fault(PersistentFault::FalseReceipts, Duration::from_mins(15), Duration::from_mins(1))
+            .unwrap();
     assert!(report.snapshots > 10 && report.waited <= 1, "{report:?}");
     assert!(report.incidents.contains_key(&IncidentKind::FalseReceipt), "{report:?}");
 }
@@ -60,7 +70,7 @@ fn slow_every_seed_delivers_every_snapshot_to_its_depots() {
     for seed in seeds() {
         // Treat a panic like any other violation, so that its seed is reported.
         let run = std::panic::catch_unwind(|| run(Plan::from_seed(seed)));
-        match run.unwrap_or_else(|_| Err(Broken::new("panic", "something panicked".to_owned()))) {
+        match run.unwrap_or_else(|_| Err(InvariantViolation::new("panic", "something panicked".to_owned()))) {
             Ok(report) => {
                 snapshots += report.snapshots;
                 for (kind, count) in report.faults {

@@ -6,7 +6,7 @@ use strongroom_core::id::SnapshotId;
 use strongroom_testkit::installation::{Files, Installation, handle, volume};
 use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
 
-use crate::sweeps::rescue::{Contents, read_all, rescue};
+use crate::sweeps::read_back::{Contents, read_all, rescue};
 
 #[derive(Clone, Copy)]
 enum Damage {

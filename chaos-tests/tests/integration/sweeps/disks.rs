@@ -8,7 +8,7 @@ use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, Unsynced};
 use strongroom_testkit::installation::{Installation, World, handle};
 use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
 
-use crate::sweeps::rescue::{Contents, read_all, rescue};
+use crate::sweeps::read_back::{Contents, read_all, rescue};
 
 /// Each fault, and what happens to unsynced writes if a crash follows it.
 const FAILURE_MODES: [(Fault, Option<Unsynced>); 8] = [

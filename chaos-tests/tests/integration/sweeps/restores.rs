@@ -5,11 +5,13 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_backup::capture::{Progress, SpillArea, SpillMemory};
-use strongroom_backup::masking::{MaskCheck, Masker, Options};
-use strongroom_backup::profile::parse_profile;
-use strongroom_backup::restore::{RestoreJob, restore};
-use strongroom_backup::view::ClassView;
+use strongroom_backup::restore::restore;
+use strongroom_backup::snapshot::masking::{MaskCheck, Masker, Options};
+use strongroom_backup::snapshot::profile::parse_profile;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::restore::RestoreJob;
+use strongroom_backup::snapshot::spill::{SpillArea, SpillMemory};
+use strongroom_backup::snapshot::view::ClassView;
 use strongroom_connector::target::RestoreOptions;
 use strongroom_connector_sqlite::{SqliteLocation, SqliteTarget};
 use strongroom_core::id::SnapshotId;
@@ -19,7 +21,7 @@ use strongroom_platform::rng::SystemEntropy;
 use strongroom_testkit::installation::{Installation, handle, volume};
 use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
 
-use crate::sweeps::rescue::Opened;
+use crate::sweeps::read_back::Opened;
 
 const FAULTS: [Fault; 5] = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails, Fault::Kill];
 

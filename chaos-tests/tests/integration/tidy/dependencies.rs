@@ -7,6 +7,7 @@
 //!
 //! Any package may have the testkit as a dev-dependency.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 use std::{env, io};
 
@@ -98,6 +99,18 @@ pub(crate) fn features(package: &str) -> Result<Vec<Edge>, CargoError> {
     let named = lines.filter_map(|(name, features)| Some((name.split_whitespace().next()?, features)));
     let edges = named.flat_map(|(name, features)| features.split(',').map(move |feature| (name, feature.trim())));
     Ok(edges.map(|(name, feature)| Edge { from: name.to_owned(), to: feature.to_owned() }).collect())
+}
+
+/// Third-party packages that have other features in the tests than in `strongroom` alone, so that both builds compile them.
+pub(crate) fn rebuilt_for_tests() -> Result<Vec<Finding>, CargoError> {
+    let list = |scope: &[&str]| -> Result<BTreeSet<String>, CargoError> {
+        let printed = cargo(&[&["tree", "--locked", "--prefix", "none", "--format", "{p} {f}"], scope].concat())?;
+        let lines = printed.lines().filter(|line| !line.starts_with("strongroom"));
+        Ok(lines.map(|line| line.trim_end_matches("(*)").trim_end().to_owned()).collect())
+    };
+    let (program, tests) = (list(&["--package", "strongroom", "--edges", "no-dev"])?, list(&["--workspace"])?);
+    let remedy = "has other features in the tests: enable them in `[workspace.dependencies]`";
+    Ok(program.difference(&tests).map(|it| Finding { place: it.clone(), remedy: remedy.to_owned() }).collect())
 }
 
 /// Packages that would be built with the defects that tests seed.
@@ -195,28 +208,6 @@ pub(crate) fn raft_beside_the_wrapper(files: &[SourceFile]) -> Vec<Finding> {
     findings
 }
 
-/// Imports between the modules of the coordinator's state that point to a module which `state.rs` lists later.
-pub(crate) fn state_cycles(files: &[SourceFile]) -> Vec<Finding> {
-    const STATE: &str = "coordinator/src/state";
-    let root = files.iter().filter(|file| file.path == format!("{STATE}.rs")).flat_map(|file| file.text.lines());
-    let order: Vec<&str> = root.filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';')).collect();
-    let position = |path: &str| {
-        let name = path.split(|c: char| !c.is_ascii_lowercase() && c != '_').next();
-        order.iter().position(|module| Some(*module) == name)
-    };
-    let mut findings = Vec::new();
-    for file in files {
-        let Some(own) = file.path.strip_prefix(&format!("{STATE}/")).and_then(position) else { continue };
-        for (number, line) in file.production_lines() {
-            let imported = line.split_once("use crate::state::").and_then(|(_, path)| position(path));
-            if imported.is_some_and(|imported| imported > own) {
-                findings.push(file.finding(number, "move the imported item to a module that `state.rs` lists earlier"));
-            }
-        }
-    }
-    findings
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -255,16 +246,6 @@ mod tests {
         ];
         let found = across_the_roles(&edges, &[sample("crates/drill/Cargo.toml", "")]);
         assert_eq!(places(&found), ["strongroom-drill", "strongroom-agent"]);
-    }
-
-    #[test]
-    fn an_upward_import_in_the_state_is_found() {
-        let files = [
-            sample("coordinator/src/state.rs", "pub mod base;\npub mod catalog;\n"),
-            sample("coordinator/src/state/base/rows.rs", "use crate::state::catalog::packs::Packs;\n"),
-            sample("coordinator/src/state/catalog/packs.rs", "use crate::state::base::rows::Rows;\n"),
-        ];
-        assert_eq!(places(&state_cycles(&files)), ["coordinator/src/state/base/rows.rs:1"]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Checks the imports between the top-level modules of a crate, and where code may test how it is hosted.
+//! Checks the imports between the modules of a directory, and where code may test how it is hosted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,54 +8,97 @@ fn first_word(path: &str) -> &str {
     path.trim_start().split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default()
 }
 
-/// The first segment of each path that follows `prefix`, including those in a list.
+/// The first segment of each path that starts with `prefix`, including those in a list.
 fn imported<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
-    code.split(prefix).skip(1).flat_map(|path| match path.strip_prefix('{') {
+    let starts = code.match_indices(prefix).filter(|(at, _)| !code[..*at].ends_with(':'));
+    starts.map(|(at, _)| &code[at + prefix.len()..]).flat_map(|path| match path.strip_prefix('{') {
         Some(list) => list.split(';').next().unwrap_or_default().split(',').map(first_word).collect(),
         None => vec![first_word(path)],
     })
 }
 
-/// The top-level modules in a source directory that import themselves through others.
-pub(crate) fn cycles(files: &[SourceFile], directory: &str) -> Vec<Finding> {
-    let root = files.iter().filter(|file| file.path == format!("{directory}lib.rs"));
-    let exports: Vec<&str> =
-        root.flat_map(|file| file.text.lines()).filter_map(|it| it.strip_prefix("pub use ")).collect();
-    let owner = |name: &str| {
-        let export = exports.iter().find(|line| name.starts_with(char::is_uppercase) && line.contains(name));
-        export.map_or(name, |line| first_word(line)).to_owned()
-    };
-    let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
-    for file in files {
-        let Some(path) = file.path.strip_prefix(directory) else { continue };
-        let code: String =
-            file.production_lines().map(|(_, line)| line).filter(|it| !it.trim_start().starts_with("//")).collect();
-        let (module, to_root) = (first_word(path), "super::".repeat(path.split('/').count()));
-        let others = imported(&code, "crate::").chain(imported(&code, &to_root)).map(owner).filter(|it| it != module);
-        imports.entry(module.to_owned()).or_default().extend(others);
-    }
-    assert!(!imports.is_empty(), "{directory} has no modules");
-    let mut findings = Vec::new();
-    for (module, direct) in &imports {
-        let (mut reached, mut pending) = (BTreeSet::new(), direct.iter().collect::<Vec<_>>());
-        while let Some(next) = pending.pop() {
-            pending.extend(imports.get(next).filter(|_| reached.insert(next)).into_iter().flatten());
-        }
-        let remedy = "is part of an import cycle: move the shared item to a lower module".to_owned();
-        findings.extend(reached.contains(module).then(|| Finding { place: format!("{directory}{module}"), remedy }));
-    }
-    findings
+/// The modules of a directory below `src/`, in the order of their declarations, and which of them each one imports.
+struct Modules<'a> {
+    order: Vec<&'a str>,
+    imports: BTreeMap<&'a str, BTreeSet<&'a str>>,
 }
 
-/// Tests for the kind of host outside `node`, the facade and the code that connects.
-pub(crate) fn mode_branches(files: &[SourceFile]) -> Vec<Finding> {
-    // Raft has an unrelated method of one of these names.
-    const ALLOWED: [&str; 5] =
-        ["coordinator/src/raft/", "node/", "client/", "cli/src/app.rs", "crates/operations/src/coordinator.rs"];
-    const TESTS: [&str; 6] = ["is_cluster()", "up_room()", "has_room()", "is_room()", "joined_host()", "HostLayout"];
+impl<'a> Modules<'a> {
+    fn of(files: &'a [SourceFile], directory: &str) -> Self {
+        let parents = [format!("{directory}.rs"), format!("{directory}/lib.rs"), format!("{directory}/main.rs")];
+        let parent: Vec<&str> =
+            files.iter().filter(|file| parents.contains(&file.path)).flat_map(|file| file.text.lines()).collect();
+        let declared = |line: &'a str| line.strip_suffix(';')?.rsplit_once("mod ").map(|(_, name)| name);
+        let order: Vec<&str> = parent.iter().copied().filter_map(declared).collect();
+        let exports: Vec<&str> = parent.iter().filter_map(|line| Some(line.split_once("use ")?.1)).collect();
+        let owner = |name: &str| {
+            let is_exported = |line: &&&str| name.starts_with(char::is_uppercase) && line.contains(name);
+            let name = exports.iter().find(is_exported).map_or(name, |line| first_word(line));
+            order.iter().copied().find(|module| *module == name)
+        };
+        let from_crate = format!("crate{}::", directory.rsplit_once("/src").unwrap().1.replace('/', "::"));
+        let mut imports = BTreeMap::<_, BTreeSet<_>>::new();
+        for file in files {
+            let Some(path) = file.path.strip_prefix(&format!("{directory}/")) else { continue };
+            let Some(module) = owner(first_word(path)) else { continue };
+            let lines = file.production_lines().map(|(_, line)| line);
+            let code: String = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
+            let from_file = "super::".repeat(path.split('/').count());
+            let others = imported(&code, &from_crate).chain(imported(&code, &from_file)).filter_map(owner);
+            imports.entry(module).or_default().extend(others.filter(|other| *other != module));
+        }
+        Self { order, imports }
+    }
+
+    /// The modules that a module imports, directly or through others.
+    fn reached_from(&self, module: &'a str) -> BTreeSet<&'a str> {
+        let (mut reached, mut pending) = (BTreeSet::new(), vec![module]);
+        while let Some(next) = pending.pop() {
+            pending.extend(self.imports.get(next).into_iter().flatten().filter(|it| reached.insert(**it)));
+        }
+        reached
+    }
+}
+
+/// The modules in a directory that are in an import cycle of more than `members_max` modules.
+pub(crate) fn cycles(files: &[SourceFile], directory: &str, members_max: usize) -> Vec<Finding> {
+    let modules = Modules::of(files, directory);
+    let members = |module| {
+        modules.reached_from(module).into_iter().filter(|it| modules.reached_from(it).contains(module)).count()
+    };
+    let remedy = "is part of an import cycle: move the shared item to a lower module";
+    let found = modules.imports.keys().filter(|module| members(module) > members_max);
+    found.map(|module| Finding { place: format!("{directory}/{module}"), remedy: remedy.to_owned() }).collect()
+}
+
+/// The modules in a directory that import one which is declared after them.
+pub(crate) fn upward_imports(files: &[SourceFile], directory: &str) -> Vec<Finding> {
+    let Modules { order, imports } = Modules::of(files, directory);
+    assert!(!imports.is_empty(), "{directory} has no modules");
+    let position = |module: &str| order.iter().position(|it| *it == module);
+    let edges = imports.iter().flat_map(|(module, others)| others.iter().map(move |other| (module, other)));
+    edges
+        .filter(|(module, other)| position(other) > position(module))
+        .map(|(module, other)| Finding {
+            place: format!("{directory}/{module}"),
+            remedy: format!("imports `{other}`, which is declared after it: move the shared item to an earlier module"),
+        })
+        .collect()
+}
+
+/// The lines that call one of `tests` for the kind of host, outside `node`, the facade and the code that connects.
+pub(crate) fn host_branches(files: &[SourceFile], tests: &[&str]) -> Vec<Finding> {
+    // Raft has an unrelated `is_cluster()`.
+    const ALLOWED: [&str; 5] = [
+        "coordinator/src/raft/",
+        "node/",
+        "client/",
+        "cli/src/app.rs",
+        "crates/operations/src/installation/coordinator.rs",
+    ];
     let checked = files.iter().filter(|file| !ALLOWED.iter().any(|it| file.path.starts_with(it)));
     let lines = checked.flat_map(|file| file.production_lines().map(move |line| (file, line)));
-    let branches = lines.filter(|(_, (_, line))| TESTS.iter().any(|it| line.contains(it)));
+    let branches = lines.filter(|(_, (_, line))| tests.iter().any(|it| line.contains(it)));
     branches
         .map(|(file, (number, _))| file.finding(number, "make the difference data or a method of `Installation`"))
         .collect()
@@ -69,18 +112,29 @@ mod tests {
     #[test]
     fn a_cycle_through_a_list_a_child_and_a_re_export_is_found() {
         let files = [
-            sample("x/lib.rs", "pub use a::Client;\n"),
-            sample("x/a.rs", "use crate::{d, b};\n"),
-            sample("x/b/child.rs", "super::super::c::run();\n"),
-            sample("x/c.rs", "use crate::Client;\n"),
-            sample("x/d.rs", "//! See crate::a.\n"),
+            sample("x/src/lib.rs", "mod a;\nmod b;\nmod c;\nmod d;\npub use a::Client;\n"),
+            sample("x/src/a.rs", "use crate::{d, b};\n"),
+            sample("x/src/b/child.rs", "super::super::c::run();\n"),
+            sample("x/src/c.rs", "use crate::Client;\n"),
+            sample("x/src/d.rs", "//! See crate::a.\n"),
         ];
-        assert_eq!(places(&cycles(&files, "x/")), ["x/a", "x/b", "x/c"]);
+        assert_eq!(places(&cycles(&files, "x/src", 2)), ["x/src/a", "x/src/b", "x/src/c"]);
+        assert!(cycles(&files, "x/src", 3).is_empty());
+    }
+
+    #[test]
+    fn an_upward_import_is_found() {
+        let files = [
+            sample("x/src/state.rs", "pub mod base;\npub mod catalog;\n"),
+            sample("x/src/state/base/rows.rs", "use crate::state::catalog::packs::Packs;\n"),
+            sample("x/src/state/catalog/packs.rs", "use crate::state::base::rows::Rows;\n"),
+        ];
+        assert_eq!(places(&upward_imports(&files, "x/src/state")), ["x/src/state/base"]);
     }
 
     #[test]
     fn a_branch_on_the_kind_of_host_is_found() {
         let files = [sample("node/src/a.rs", "it.is_room()\n"), sample("cli/src/a.rs", "it.is_room()\n")];
-        assert_eq!(places(&mode_branches(&files)), ["cli/src/a.rs:1"]);
+        assert_eq!(places(&host_branches(&files, &["is_room()"])), ["cli/src/a.rs:1"]);
     }
 }

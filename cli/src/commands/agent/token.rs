@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::Serialize;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::tokens::{self, Wanted};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::tokens::{self, Wanted};
 
 use crate::app::App;
 use crate::args::agent::{AgentToken, Joins};

@@ -4,8 +4,8 @@ use std::io::{BufWriter, Write};
 
 use serde::Serialize;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::audit::{signed, stream, to_file, write};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::audit::{signed, stream, to_file, write};
 
 use crate::app::App;
 use crate::args::audit::AuditExport;

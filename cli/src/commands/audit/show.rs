@@ -3,7 +3,7 @@
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::events;
+use strongroom_operations::govern::events;
 
 use crate::app::App;
 use crate::args::audit::AuditShow;

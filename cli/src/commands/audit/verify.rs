@@ -1,7 +1,7 @@
 //! `audit verify`: checks an export or a proof offline.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::audit::verify;
+use strongroom_operations::govern::audit::verify;
 
 use crate::app::App;
 use crate::args::audit::AuditVerify;

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::members::{MemberRow, Membership};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::members::{MemberRow, Membership};
 
 use crate::app::App;
 use crate::args::coordinator::Cluster;

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::members::{self, Membership};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::members::{self, Membership};
 use strongroom_proto::operators::v1::GroupRules;
 
 use crate::app::App;

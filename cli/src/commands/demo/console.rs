@@ -10,8 +10,8 @@ use std::time::Duration;
 use strongroom_console::Options;
 use strongroom_drill::{Drill, Overrides};
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::backup::backup;
 use strongroom_operations::installation::agents::BackupRequest;
+use strongroom_operations::protect::backup::backup;
 use strongroom_platform::clock::{Clock, MonotonicTime, WallTime};
 
 use super::NAME;

@@ -7,9 +7,9 @@ use serde::Serialize;
 use strongroom_core::error::Code;
 use strongroom_core::id::ClassRoot;
 use strongroom_model::failure::Failure;
-use strongroom_operations::diff::{DiffRequest, diff};
-use strongroom_operations::drift::drift;
-use strongroom_operations::list;
+use strongroom_operations::read::diff::{DiffRequest, diff};
+use strongroom_operations::read::list;
+use strongroom_operations::sources::drift::drift;
 use strongroom_platform::clock::MonotonicTime;
 
 use crate::app::App;

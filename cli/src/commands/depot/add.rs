@@ -31,9 +31,7 @@ pub(super) fn run(options: &DepotAdd, app: &App) -> Result<Exit, Failure> {
             output.result("Made these changes.");
         }
     }
-    if !app.has_scheduler() {
-        output.say("The store is filled only while `strongroom up` is running.");
-    }
+    app.note_if_stopped("The store is filled");
     output.document(Schema::DepotAddition, &addition);
     Ok(Exit::Done)
 }

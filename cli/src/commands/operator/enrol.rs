@@ -1,7 +1,7 @@
 //! `operator token` and `operator enrol`: how a registered operator gets a certificate.
 
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::{Coordinator, operators};
+use strongroom_operations::installation::coordinator::{Coordinator, operators};
 
 use super::{OperatorDocument, tell_of};
 use crate::app::App;

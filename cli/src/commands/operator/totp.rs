@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::access::totp::{self, Enrolment, parse_code};
+use strongroom_operations::govern::access::totp::{self, Enrolment, parse_code};
 
 use super::tell;
 use crate::app::App;

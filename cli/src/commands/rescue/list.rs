@@ -2,7 +2,7 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::rescue::{self, Listed, RescueRequest, State};
+use strongroom_operations::restore::rescue::{self, Listed, RescueRequest, State};
 
 use crate::app::App;
 use crate::exit::Exit;

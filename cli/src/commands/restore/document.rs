@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 use serde_json::Value;
-use strongroom_backup::partial::{Action, Conflict, FieldStates, Origin, Plan, PlannedRecord};
+use strongroom_backup::repair::partial::{Action, Conflict, FieldStates, Origin, Plan, PlannedRecord};
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::profile::RestoreStep;
-use strongroom_operations::point::RecoveryPoint;
+use strongroom_operations::read::point::RecoveryPoint;
 use strongroom_operations::restore::revert::RevertRange;
 use strongroom_operations::restore::summary::{ClassSummary, by_class};
 use strongroom_operations::restore::{PartialReport, Subject, conflicts};
@@ -389,7 +389,7 @@ fn show_result(output: &Output, report: &PartialReport, to: &str, revert: Option
 fn class_result<'p>(
     plan: &'p Plan,
     number: usize,
-    class: &'p strongroom_backup::partial::PlannedClass,
+    class: &'p strongroom_backup::repair::partial::PlannedClass,
 ) -> ClassResult<'p> {
     let own = plan.records.iter().filter(|record| record.triple.class == number);
     let own: Vec<&PlannedRecord> = own.collect();

@@ -1,6 +1,6 @@
 //! Ends a restore whose result is printed: thaws the applications, then runs the `after_restore` hooks.
 
-use strongroom_backup::profile::Recovery;
+use strongroom_backup::snapshot::profile::Recovery;
 use strongroom_model::failure::Failure;
 use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::freeze::Freeze;

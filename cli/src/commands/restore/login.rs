@@ -1,8 +1,8 @@
 //! Asks for a login that may write into a source that has none.
 
 use strongroom_model::failure::Failure;
+use strongroom_operations::installation::write_login;
 use strongroom_operations::restore::Destination;
-use strongroom_operations::source::write_login;
 
 use crate::app::App;
 use crate::commands::confirm::answer;

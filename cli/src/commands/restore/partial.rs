@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use strongroom_backup::partial::{Action, Plan};
+use strongroom_backup::repair::partial::{Action, Plan};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::restore::after_restore::AfterRestore;

@@ -1,13 +1,13 @@
 //! The result of a whole restore, for people and for programs.
 
 use serde::Serialize;
-use strongroom_backup::profile::Recovery;
-use strongroom_backup::restore::{ClassVerification, RestoreOutcome, Verification, claim};
+use strongroom_backup::snapshot::profile::Recovery;
+use strongroom_backup::snapshot::restore::{ClassVerification, RestoreOutcome, Verification, claim};
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::similar;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::id::{RestoreId, SnapshotId};
-use strongroom_operations::point::RecoveryPoint;
+use strongroom_operations::read::point::RecoveryPoint;
 use strongroom_operations::restore::full::Restored;
 use strongroom_operations::restore::tiers::Remaining;
 

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::io::{BufWriter, ErrorKind, Write as _};
 
-use strongroom_backup::partial::Plan;
+use strongroom_backup::repair::partial::Plan;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::restore::freeze::Freeze;

@@ -6,7 +6,7 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::restore::set::{MemberRequest, SetRestore};
-use strongroom_operations::set::{self, SetSnapshotMember};
+use strongroom_operations::sources::recovery_sets::{self, SetSnapshotMember};
 
 use super::{hooks, whole};
 use crate::app::App;
@@ -22,10 +22,10 @@ fn select(options: &Restore, app: &App, name: &str) -> Result<(String, Vec<(Stri
             return Err(Failure::new(Code::Usage, "both a snapshot of the set and a point were given")
                 .advise("Leave out one of the two."));
         }
-        let point = set::select_point(app, name, &wanted)?;
+        let point = recovery_sets::select_point(app, name, &wanted)?;
         return Ok((format!("The recovery set {name} at {}.", text::fine_time(point.time)), point.members));
     }
-    let snapshot = set::select(app, name, options.snapshot.as_deref().unwrap_or("latest"))?;
+    let snapshot = recovery_sets::select(app, name, options.snapshot.as_deref().unwrap_or("latest"))?;
     let (id, taken, window) =
         (text::short(snapshot.id), text::time(snapshot.taken), crate::commands::set::window(&snapshot));
     let member = |it: SetSnapshotMember| (it.source, it.snapshot.map(|id| id.to_string()).unwrap_or_default());
@@ -37,7 +37,7 @@ fn select(options: &Restore, app: &App, name: &str) -> Result<(String, Vec<(Stri
 pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Failure> {
     let (heading, members) = select(options, app, name)?;
     let names: Vec<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
-    let (targets, output) = (set::targets_of(&names, &options.to)?, &app.output);
+    let (targets, output) = (recovery_sets::targets_of(&names, &options.to)?, &app.output);
     let mut freeze = options.freeze.then(|| Freeze::prepare(app, &names)).transpose()?;
     let requests = members.iter().zip(&targets);
     let requests: Vec<_> =

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use strongroom_backup::partial::Plan;
+use strongroom_backup::repair::partial::Plan;
 use strongroom_core::profile::Tier;
 use strongroom_model::failure::Failure;
 use strongroom_operations::restore::freeze::Freeze;

@@ -2,7 +2,7 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::read::reader::SelectedSnapshot;
 use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::restore::full::{self, FullPlan, FullRequest, FullRestore, Restored};

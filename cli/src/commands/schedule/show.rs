@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_core::contract::{Cadence, Contract};
+use strongroom_core::contract::{BackupPolicy, Cadence};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::coordinator::forecast::{NO_SCHEDULER, reason};
-use strongroom_operations::coordinator::rows::name;
-use strongroom_operations::policy::format::{self, quota};
-use strongroom_operations::policy::{self};
-use strongroom_operations::schedule::{self, Schedule};
+use strongroom_operations::govern::policy;
+use strongroom_operations::govern::policy::format::{self, quota};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::coordinator::forecast::{NO_SCHEDULER, reason};
+use strongroom_operations::installation::coordinator::rows::name;
+use strongroom_operations::installation::schedule::{self, Schedule};
 use strongroom_proto::operators::v1::{SourceOutlook, SourceRow};
 
 use crate::app::App;
@@ -33,7 +33,7 @@ pub(crate) struct ScheduleDocument<'a> {
     paused: bool,
     disabled: bool,
     /// The backup policy, as `docs/guides/schedule.md` describes it.
-    contract: &'a Contract,
+    contract: &'a BackupPolicy,
 }
 
 #[derive(Serialize, schemars::JsonSchema)]
@@ -109,10 +109,10 @@ fn cadence(cadence: &Cadence) -> String {
     }
 }
 
-fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
+fn page(name: &str, contract: &BackupPolicy, row: &SourceRow) -> String {
     let jurisdictions: Vec<&str> =
         contract.jurisdictions.iter().map(strongroom_core::contract::Jurisdiction::as_str).collect();
-    let state = strongroom_operations::source::state(row);
+    let state = strongroom_operations::sources::state(row);
     let lines = [
         ("source", format!("{name} ({state}, policy version {})", row.terms_version)),
         ("RPO", if row.is_imported { "none".to_owned() } else { text::interval(contract.rpo_s) }),
@@ -155,7 +155,7 @@ pub(super) fn all(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
         let line = next_line(row, outlook.source(&row.source));
         let debt = Duration::from_millis(row.rpo_debt_ms).as_secs();
         let owes = if debt > 0 { text::rough(debt.saturating_mul(1_000)) } else { "-".to_owned() };
-        let state = strongroom_operations::source::state(row);
+        let state = strongroom_operations::sources::state(row);
         let next = line.start.map(text::time).unwrap_or_default();
         let rpo = if row.is_imported { "-".to_owned() } else { text::interval(row.rpo_ms / 1_000) };
         table.row([name(row), &rpo, &owes, state, &next]);

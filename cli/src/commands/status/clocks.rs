@@ -2,8 +2,8 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::status::clocks::{ClockSeen, look};
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::protect::status::clocks::{ClockSeen, look};
 
 use crate::app::App;
 use crate::exit::Exit;

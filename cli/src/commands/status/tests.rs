@@ -2,8 +2,8 @@
 
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
-use strongroom_operations::status::findings::{code, judge};
-use strongroom_operations::status::model::{
+use strongroom_operations::protect::status::findings::{code, judge};
+use strongroom_operations::protect::status::model::{
     AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, SourceSeen,
 };
 

@@ -8,7 +8,7 @@ use strongroom_testkit::postgres::clusters;
 
 use crate::harness::Place;
 use crate::mysql::assert_prints;
-use crate::partial_postgres::Live;
+use crate::partial::postgres::Live;
 use crate::up::Running;
 
 const CI: &str = "CREATE TABLE ci (id integer PRIMARY KEY, name text, data text);";

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::harness::{Place, holding};
+use crate::support::webhook::Webhook;
 use crate::up::{Running, wait_for};
-use crate::webhook::Webhook;
 
 const TABLES: &str = "CREATE TABLE gadget (id INTEGER PRIMARY KEY, name TEXT);
     CREATE TABLE port (id INTEGER PRIMARY KEY, name TEXT);

@@ -8,7 +8,7 @@ use strongroom_testkit::standin::StandIn;
 
 use super::{Room, control, counter, get};
 use crate::mysql::assert_prints;
-use crate::webhook::Webhook;
+use crate::support::webhook::Webhook;
 
 pub(super) fn catalog(columns: u64) -> StandIn {
     let server = StandIn::start("alation");

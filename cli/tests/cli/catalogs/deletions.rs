@@ -2,7 +2,7 @@
 
 use strongroom_testkit::postgres::clusters;
 
-use crate::partial_postgres::Live;
+use crate::partial::postgres::Live;
 
 /// A product's tables, and the deletion of the object `doomed`.
 struct Case {

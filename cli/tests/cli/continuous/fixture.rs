@@ -7,9 +7,9 @@ use strongroom_core::time::WallTime;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use super::database::Database;
-use crate::daemons::Daemons;
+use crate::cluster::site::Site;
 use crate::harness::{Place, Ran};
-use crate::sites::site::Site;
+use crate::support::daemons::Daemons;
 use crate::up::{Running, wait_for};
 
 /// A value for `--at` that is ten to eleven hours away. The default schedule would take a snapshot in any test that

@@ -153,7 +153,7 @@ mod slow {
             let mut it = Continuous::cluster(database);
             let site = it.site.as_mut().unwrap();
             let spooled =
-                |site: &crate::sites::site::Site| site.log("a1").matches("a snapshot is in the spool").count();
+                |site: &crate::cluster::site::Site| site.log("a1").matches("a snapshot is in the spool").count();
             site.daemons.kill("m0");
             site.configure("a1", &["alone_after_s = 10"]);
             let before = spooled(site);

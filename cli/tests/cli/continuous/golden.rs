@@ -38,7 +38,7 @@ fn every_point_of_a_golden_journal_is_rescued() {
 
 #[test]
 fn the_reader_in_python_lists_the_same_transactions() {
-    let python = match crate::golden::python() {
+    let python = match crate::releases::golden::python() {
         Ok(python) => python,
         Err(needs) => return not_run("the_reader_in_python_lists_the_same_transactions", &needs),
     };

@@ -160,7 +160,7 @@ mod slow {
     use super::{
         COUNT, Continuous, Database, check_random_points, on_mysql, on_postgres, restore, state, write_during,
     };
-    use crate::sites::site::Site;
+    use crate::cluster::site::Site;
 
     const MEMBERS: [&str; 3] = ["m0", "m1", "m2"];
 

@@ -2,9 +2,9 @@
 
 use super::database::Database;
 use super::fixture::Continuous;
-use super::tiers::{protect, run, sqlite};
 use crate::harness::Place;
 use crate::mysql::assert_prints;
+use crate::tiers::{protect, run, sqlite};
 
 const PLAIN: &str = "name = 'assets'\nproduct = 'Assets'\nclasses.'*'.tier = 2\n";
 const SCRIPT: &str = "

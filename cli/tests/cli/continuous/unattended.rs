@@ -7,13 +7,13 @@ mod slow {
     use strongroom_core::time::WallTime;
     use strongroom_platform::clock::{Clock as _, SystemClock};
 
+    use crate::console::visitor::Visitor;
+    use crate::console::{browse, has_browser};
     use crate::continuous::database::Database;
     use crate::continuous::fixture::Continuous;
     use crate::harness::files_below;
-    use crate::restore_outcomes::console::visitor::Visitor;
-    use crate::restore_outcomes::console::{browse, has_browser};
+    use crate::support::webhook::Webhook;
     use crate::up::{Running, wait_for};
-    use crate::webhook::Webhook;
 
     const SCRIPT: &str = "CREATE TABLE ci (id int PRIMARY KEY)";
     const DAY_US: i64 = 86_400_000_000;

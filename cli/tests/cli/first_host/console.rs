@@ -6,11 +6,11 @@ use strongroom_testkit::corpora::netbox;
 use strongroom_testkit::not_run::cache;
 
 use super::{ACCIDENT, BLANKED, PASSWORD, Postgres};
+use crate::console::has_browser;
+use crate::console::visitor::{Visitor, serve};
 use crate::harness::{Place, holding};
-use crate::restore_outcomes::console::has_browser;
-use crate::restore_outcomes::console::visitor::{Visitor, serve};
+use crate::support::webhook::Webhook;
 use crate::up::{Running, free_address};
-use crate::webhook::Webhook;
 
 fn up(place: &Place) -> (Running, String) {
     serve(
@@ -64,7 +64,7 @@ fn a_passphrase_and_a_typed_login_last_for_one_session() {
     place.run(&["source", "add", "cmdb", &server.url(&format!("backup:{PASSWORD}"))]).done();
     place.run(&["backup", "cmdb"]).done();
     if has_browser("the_page_that_asks_for_the_passphrase_is_accessible") {
-        crate::restore_outcomes::console::browse(&place, &["--listen", "127.0.0.1:0"], &["unlock"]);
+        crate::console::browse(&place, &["--listen", "127.0.0.1:0"], &["unlock"]);
     }
     let mut command = place.command(&["console", "--quiet", "--listen", "127.0.0.1:0"]);
     let mut process = command.spawn().unwrap();

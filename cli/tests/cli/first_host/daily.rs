@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use super::{BLANKED, PASSWORD, Postgres, on_terminal, printed};
 use crate::harness::{Place, Ran, holding};
 use crate::mysql::assert_prints;
+use crate::support::webhook::Webhook;
 use crate::up::{Running, wait_for};
-use crate::webhook::Webhook;
 
 fn run_line(place: &Place, line: &str) -> Ran {
     place.run(&line.split(' ').map(|it| it.trim_matches('\'')).collect::<Vec<_>>())

@@ -8,11 +8,11 @@ use serde_json::Value;
 use strongroom_testkit::{mysql, port, wait};
 
 use super::{ACCIDENT, BLANKED, MANUAL, PASSWORD, Postgres, blocks, printed};
+use crate::console::visitor::Visitor;
 use crate::harness::{Place, Ran, holding};
 use crate::mysql::assert_prints;
-use crate::restore_outcomes::console::visitor::Visitor;
+use crate::support::webhook::Webhook;
 use crate::up::{Running, free_address, wait_for};
-use crate::webhook::Webhook;
 
 const PASSPHRASE: &str = "a long passphrase";
 

@@ -4,8 +4,8 @@ use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 use crate::harness::{Place, files_below};
 use crate::mysql::assert_prints;
+use crate::support::webhook::Webhook;
 use crate::up::{Running, wait_for};
-use crate::webhook::Webhook;
 
 pub(super) fn wait_for_copies(place: &Place, snapshots: usize, copies: usize) {
     wait_for(place, "the copies", || {

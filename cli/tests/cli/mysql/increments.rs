@@ -3,7 +3,7 @@
 use strongroom_testkit::mysql::installations;
 
 use super::{Protected, assert_prints, assert_same};
-use crate::webhook::Webhook;
+use crate::support::webhook::Webhook;
 
 #[test]
 fn slow_an_unlogged_write_is_found_by_the_daily_audit_and_reported() {

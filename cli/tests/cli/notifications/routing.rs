@@ -2,9 +2,9 @@
 
 use super::move_file;
 use crate::harness::{Place, holding};
+use crate::support::webhook::Webhook;
 use crate::unattended::three_sites;
 use crate::up::wait_for;
-use crate::webhook::Webhook;
 
 #[test]
 fn slow_a_webhook_that_is_set_once_hears_of_the_first_sites_loss_in_one_message() {

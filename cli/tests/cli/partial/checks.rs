@@ -7,7 +7,7 @@ use serde_json::Value;
 use strongroom_testkit::postgres::clusters;
 
 use crate::harness::Ran;
-use crate::partial_postgres::{Live, conflicts};
+use crate::partial::postgres::{Live, conflicts};
 
 fn plan(live: &Live<'_>, arguments: &[&str]) -> Value {
     live.restore(&[arguments, &["--plan", "--json"]].concat()).restore_plan()

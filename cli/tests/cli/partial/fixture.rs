@@ -3,7 +3,7 @@
 use strongroom_testkit::postgres::{Cluster, clusters};
 
 use crate::harness::{Place, Ran};
-use crate::partial_postgres::conflicts;
+use crate::partial::postgres::conflicts;
 
 const SCHEMA: &str = "
     CREATE TABLE kind (id serial PRIMARY KEY, model text NOT NULL UNIQUE);

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use super::{assert_kept, recorded, strings};
+use crate::console::settings;
 use crate::harness::{Place, Ran};
-use crate::restore_outcomes::console::settings;
 use crate::up::{Running, free_address};
 
 /// A client of a console.

@@ -10,8 +10,8 @@ use serde_json::Value;
 use strongroom_testkit::postgres::logical_clusters;
 
 use crate::harness::{Place, Ran, program};
+use crate::support::webhook::Webhook;
 use crate::up::{Running, free_address, wait_for};
-use crate::webhook::Webhook;
 
 const HOSTS: [&str; 3] = ["paris", "berlin", "lyon"];
 

@@ -2,8 +2,8 @@
 
 use super::absences::enrol;
 use super::{assert_backup_arrives_and_restores, assert_healthy, finding, single_host};
+use crate::console::visitor::{Visitor, serve};
 use crate::harness::Place;
-use crate::restore_outcomes::console::visitor::{Visitor, serve};
 use crate::up::wait_for;
 
 const AS_OWNER: [&str; 3] = ["up", "--console-listen", "127.0.0.1:0"];

@@ -6,8 +6,8 @@ use super::{
 };
 use crate::harness::{Place, Ran};
 use crate::hosts::{join, on, start};
+use crate::support::webhook::Webhook;
 use crate::up::{Running, wait_for};
-use crate::webhook::Webhook;
 
 fn renew(place: &Place, options: &[&str]) -> Ran {
     place.run(&[&["coordinator", "issuer", "renew", "--root-key", OFFLINE_KEY], options].concat())

@@ -6,8 +6,8 @@ use std::process::Command;
 use super::{create_room, finding};
 use crate::harness::{Place, files_below};
 use crate::hosts::{join, start};
+use crate::support::webhook::Webhook;
 use crate::up::{Running, wait_for};
-use crate::webhook::Webhook;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Layout {

@@ -166,7 +166,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;
-    use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+    use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
     use strongroom_core::id::RecordDigest;
     use strongroom_core::record::{Codec, Encoded};
 
@@ -183,7 +183,7 @@ mod tests {
             given.push((row.key.to_vec(), row.digest, row.large_bytes.to_vec()));
             Ok(())
         };
-        let (schema, ids) = (schema(), IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32])));
+        let (schema, ids) = (schema(), IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32])));
         let mut rows = RowWriter::new(ids, &schema, &mut keep);
         let mut pieces = Pieces::new(&schema, &mut rows);
         for (object, at, bytes) in pages {
@@ -239,7 +239,7 @@ mod tests {
     fn pages_that_overlap_are_refused() {
         let schema = schema();
         let mut ignore = |_: &Encoded<'_>| Ok(());
-        let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]));
+        let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]));
         let mut rows = RowWriter::new(ids, &schema, &mut ignore);
         let mut pieces = Pieces::new(&schema, &mut rows);
         pieces.put(0, b"0102").unwrap();

@@ -14,11 +14,11 @@ use strongroom_core::record::ClassSchema;
 use tokio_postgres::types::Type;
 
 use super::table::{column_list, table_name};
-use super::text_format::RowFormat;
 use crate::copy::{RowParser, RowSink};
 use crate::copy_options;
 use crate::names::class_name;
 use crate::session::Session;
+use crate::text_format::RowFormat;
 
 /// Leaves and roots of the partitioned tables that have such a key at any level. `$1`: whether text sorts differently.
 const ROUTED: &str = "SELECT n.nspname, c.relname, r.oid::regclass::text

@@ -11,10 +11,10 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use super::binary::{BinaryFormat, HEAD, TAIL};
-use super::text_format::RowFormat;
 use crate::names::{literal, parse_class_name, qualified, quoted};
 use crate::raw_encoding;
 use crate::session::{CopyIn, Session};
+use crate::text_format::RowFormat;
 
 /// Where a table comes from, which decides how it is loaded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Tests of the connectors and the backup engine, in one binary so that they are linked once.
+//! Tests of the connectors, in one binary so that they are linked once.
 #![expect(
     clippy::unwrap_used,
     clippy::indexing_slicing,
@@ -8,8 +8,7 @@
 )]
 
 mod conformance;
-mod differential;
-mod engine;
+
 mod files;
 mod mysql;
 mod partial;

@@ -1,12 +1,15 @@
 //! Checks of references for tests: of a live source, and violations in a line each.
 
+mod snapshots;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_backup::capture::{Progress, SpillArea};
-use strongroom_backup::integrity::{Baseline, CheckJob, Naming, Report, check_cut};
+use strongroom_backup::snapshot::integrity::{Baseline, CheckJob, Naming, Report, check_cut};
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::spill::SpillArea;
 use strongroom_connector::source::{CaptureOptions, Source};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::graph::TupleKey;
 use strongroom_core::graph::rules::ReferenceRules;
 use strongroom_platform::disk::SimDisk;
@@ -39,7 +42,7 @@ pub(crate) fn check(
     };
     let options = CaptureOptions { readers: LANES, records_only: true, ..CaptureOptions::default() };
     let cut = source.open(&options).unwrap();
-    let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]));
+    let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]));
     let report = check_cut(cut.as_ref(), &ids, LANES, &job).unwrap();
     cut.close().unwrap();
     report
@@ -47,7 +50,7 @@ pub(crate) fn check(
 
 /// Violations as `code class.reference ×count`, in order.
 pub(crate) fn lines(report: &Report) -> Vec<String> {
-    let line = |broken: &strongroom_backup::integrity::Broken| {
+    let line = |broken: &strongroom_backup::snapshot::integrity::Broken| {
         format!("{} {}.{} ×{}", broken.rule.code(), broken.class, broken.reference, broken.count)
     };
     report.broken.iter().map(line).collect()

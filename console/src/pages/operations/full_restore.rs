@@ -6,8 +6,8 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::list::{self, SnapshotFacts};
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::read::list::{self, SnapshotFacts};
+use strongroom_operations::read::reader::SelectedSnapshot;
 use strongroom_operations::restore::Destination;
 use strongroom_operations::restore::full::{self, FullRequest, FullRestore};
 

@@ -5,8 +5,8 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::list::{self, SnapshotFacts};
-use strongroom_operations::retention::holds::{self, HoldChange, HoldLine, NewHold};
+use strongroom_operations::govern::retention::holds::{self, HoldChange, HoldLine, NewHold};
+use strongroom_operations::read::list::{self, SnapshotFacts};
 
 use super::{HOLD_ROLES, done, owned_field, require_role};
 use crate::http::Response;

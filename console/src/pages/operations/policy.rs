@@ -4,10 +4,11 @@ use maud::{Markup, html};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::policy::Terms;
-use strongroom_operations::retention::impact::RetentionImpact;
-use strongroom_operations::schedule::{PolicyChange, Schedule};
+use strongroom_operations::govern::policy::Terms;
+use strongroom_operations::govern::policy_change::PolicyChange;
+use strongroom_operations::govern::retention::impact::RetentionImpact;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::installation::schedule::Schedule;
 
 use super::{POLICY_ROLES, address, done, owned_field, planned, reason_field, require_role};
 use crate::http::Response;

@@ -3,12 +3,13 @@
 use maud::html;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_operations::coordinator::{Coordinator, rows};
+use strongroom_operations::Client;
 use strongroom_operations::installation::agents::{BackupReport, BackupRequest};
 use strongroom_operations::installation::client::new_run;
-use strongroom_operations::schedule::Schedule;
-use strongroom_operations::source::continuous;
-use strongroom_operations::{Client, backup};
+use strongroom_operations::installation::coordinator::{Coordinator, rows};
+use strongroom_operations::installation::schedule::Schedule;
+use strongroom_operations::protect::backup;
+use strongroom_operations::sources::continuous;
 
 use super::{BACKUP_ROLES, RUN_ROLES, done, findings, owned_field, reason_field, require_role};
 use crate::http::Response;

@@ -2,14 +2,14 @@
 
 use maud::{Markup, html};
 use strongroom_model::text;
-use strongroom_operations::access::approvals::RequestLine;
-use strongroom_operations::dashboard::Dashboard;
-use strongroom_operations::dashboard::problems::{Problem, REGION_DOWN, Urgency};
-use strongroom_operations::finding::Finding;
-use strongroom_operations::status::damage::NEWEST_DAMAGED;
-use strongroom_operations::status::drills::DRILL_FAILED;
-use strongroom_operations::status::findings::{RPO_BREACHED, RUN_FAILED};
-use strongroom_operations::suspect::{SUSPECT_SNAPSHOT, describe_totals};
+use strongroom_operations::govern::access::approvals::RequestLine;
+use strongroom_operations::installation::finding::Finding;
+use strongroom_operations::protect::dashboard::Dashboard;
+use strongroom_operations::protect::dashboard::problems::{Problem, REGION_DOWN, Urgency};
+use strongroom_operations::protect::status::damage::NEWEST_DAMAGED;
+use strongroom_operations::protect::status::drills::DRILL_FAILED;
+use strongroom_operations::protect::status::findings::{RPO_BREACHED, RUN_FAILED};
+use strongroom_operations::read::suspect::{SUSPECT_SNAPSHOT, describe_totals};
 
 use crate::pages::widgets::{Tone, badge, with_commands};
 use crate::pages::{Context, failover, operations};

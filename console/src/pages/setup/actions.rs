@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use maud::{Markup, html};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_model::constants::LOCAL;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -14,12 +14,12 @@ use strongroom_node::stores::add::{NewStore, StoreAddition};
 use strongroom_node::{init, readiness};
 use strongroom_notify::{Destination, Setting};
 use strongroom_operations::Client;
-use strongroom_operations::access::people;
-use strongroom_operations::policy::format::summary;
-use strongroom_operations::secret::{Passphrase, Secret};
-use strongroom_operations::source::NewSource;
-use strongroom_operations::source::server_url::ServerUrl;
-use strongroom_operations::source::write_login::WriteLoginUpdate;
+use strongroom_operations::govern::access::people;
+use strongroom_operations::govern::policy::format::summary;
+use strongroom_operations::installation::secret::{Passphrase, Secret};
+use strongroom_operations::installation::server_url::ServerUrl;
+use strongroom_operations::sources::NewSource;
+use strongroom_operations::sources::write_login_change::WriteLoginUpdate;
 
 use crate::http::Response;
 use crate::pages::{Context, unlock};
@@ -54,7 +54,7 @@ pub(super) fn create_room(context: &Context<'_>, client: &Client) -> Result<Mark
         creator.passphrase = Arc::new(Typed(passphrase.to_owned().into()));
     }
     let country = context.typed("country");
-    let room = init::create_room(&creator, country.as_deref().unwrap_or(LOCAL), None, Profile::Blake3)?;
+    let room = init::create_room(&creator, country.as_deref().unwrap_or(LOCAL), None, CipherSuite::Blake3)?;
     let began = client.clock.monotonic();
     while !client.has_scheduler() || people::whoami(client).is_err() {
         if client.clock.monotonic().since(began) > START_TIMEOUT {
@@ -154,6 +154,6 @@ pub(super) fn add_store(context: &Context<'_>, client: &Client) -> Result<Markup
 pub(super) fn set_alerts(context: &Context<'_>, client: &Client) -> Result<Markup, Failure> {
     let url = context.typed("destination").unwrap_or_default();
     let destination = if url.starts_with("smtp") { Destination::Email } else { Destination::Webhook };
-    strongroom_notify::set(client, &[Setting { destination, url: Some(&url), file: None }], false)?;
+    strongroom_notify::configure::set_with_console(client, &[Setting { destination, url: Some(&url), file: None }], None, false)?;
     Ok(html! { "The " (destination.label()) " was saved." })
 }

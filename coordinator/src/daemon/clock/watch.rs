@@ -13,8 +13,8 @@ use strongroom_proto::peers::v1::neighbours_client::NeighboursClient;
 use strongroom_proto::peers::v1::{ReadClockReply, ReadClockRequest};
 use tokio::task::JoinSet;
 
-use super::vote::{Reading, VoteResult, PeerTime};
-use super::{TimeSource, MemberClock};
+use super::vote::{PeerTime, Reading, VoteResult};
+use super::{MemberClock, TimeSource};
 use crate::id::MemberId;
 use crate::server::dial::dial_member;
 use crate::server::peers::Links;
@@ -119,7 +119,8 @@ mod tests {
         let asked = clock.monotonic();
         let reply = ReadClockReply { machine_us: 7, member_us: 8 };
         clock.advance(RESPONSE_TIMEOUT);
-        let heard = peer_time(asked, clock.monotonic(), &reply).map(|peer_time| (peer_time.machine.wall, peer_time.member.wall));
+        let heard = peer_time(asked, clock.monotonic(), &reply)
+            .map(|peer_time| (peer_time.machine.wall, peer_time.member.wall));
         assert_eq!(heard, Some((WallTime(7), WallTime(8))));
         clock.advance(Duration::from_millis(1));
         assert_eq!(peer_time(asked, clock.monotonic(), &reply), None);

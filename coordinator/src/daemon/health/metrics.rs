@@ -187,7 +187,8 @@ impl Metrics {
 
     /// Adds the backup metrics of each source.
     fn put_backups(&mut self, sources: &[SourceMetrics]) {
-        let mut of = |name, help, value: fn(&SourceMetrics) -> Option<u64>| self.put_of_sources(name, help, sources, value);
+        let mut of =
+            |name, help, value: fn(&SourceMetrics) -> Option<u64>| self.put_of_sources(name, help, sources, value);
         let attempts = "Runs started by this member.";
         of("strongroom_backup_attempts_total", attempts, |it| Some(it.counts?.attempts));
         let successes = "Runs that ended with a complete snapshot, as recorded by this member.";
@@ -277,8 +278,8 @@ const fn counter_metric(counter: Counter) -> Option<(&'static str, &'static str,
 #[cfg(test)]
 mod tests {
     use strongroom_core::id::SourceId;
-    use strongroom_core::schedule::{Debt, Plan};
-    use strongroom_core::time::{AccruedMs, WallTime};
+    use strongroom_core::schedule::{OverdueTime, Plan};
+    use strongroom_core::time::{ClusterTimeMs, WallTime};
 
     use super::*;
     use crate::server::engine::BackupCounts;
@@ -291,7 +292,7 @@ mod tests {
     }
 
     fn with_overdue_sources(sources: u8) -> MetricInputs {
-        let debt = |source| Debt {
+        let debt = |source| OverdueTime {
             source: SourceId([source; 16]),
             rpo_debt_s: 60,
             rpo_s: 3_600,
@@ -299,7 +300,7 @@ mod tests {
             is_unprotected: false,
         };
         let plan = Plan { debts: (0..sources).map(debt).collect(), ..Plan::default() };
-        let outlook = Arc::new(Outlook { as_of: AccruedMs(1), plan, ..Outlook::default() });
+        let outlook = Arc::new(Outlook { as_of: ClusterTimeMs(1), plan, ..Outlook::default() });
         let of = |number| SourceMetrics {
             source: SourceId([number; 16]),
             site: "rack-1".to_owned(),

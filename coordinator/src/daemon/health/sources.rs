@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::id::SourceId;
-use strongroom_core::schedule::{SourceView, Standing};
+use strongroom_core::schedule::{SourceStatus, SourceView};
 use strongroom_core::time::WallTime;
 use strongroom_retention::journal::JournalStatus;
 
@@ -48,8 +48,9 @@ pub(super) struct SourceMetrics {
 
 /// Seconds by which a source exceeds its RPO on the wall clock. The scheduler's figure omits cluster downtime.
 fn wall_clock_debt_s(view: &SourceView, now: WallTime) -> Option<u64> {
-    let newest =
-        view.last_success.filter(|_| view.standing != Standing::Disabled && !view.terms.contract().is_imported())?;
+    let newest = view
+        .last_success
+        .filter(|_| view.standing != SourceStatus::Disabled && !view.terms.contract().is_imported())?;
     let age_s = u64::try_from(now.0.saturating_sub(newest.cut_wall.0) / 1_000_000).ok()?;
     age_s.checked_sub(view.terms.contract().snapshot_rpo_s()).filter(|debt_s| *debt_s > 0)
 }
@@ -128,7 +129,7 @@ pub(super) fn add_details(rows: &Rows, selected: Vec<SourceMetrics>, now: Observ
 mod tests {
     use std::sync::Arc;
 
-    use strongroom_core::schedule::{Debt, Plan};
+    use strongroom_core::schedule::{OverdueTime, Plan};
 
     use super::*;
 
@@ -140,7 +141,7 @@ mod tests {
 
     #[test]
     fn overdue_sources_come_first_up_to_a_limit_without_duplicates() {
-        let debt = |number: u16| Debt {
+        let debt = |number: u16| OverdueTime {
             source: id(60_000 + number),
             rpo_debt_s: 60,
             rpo_s: 3_600,

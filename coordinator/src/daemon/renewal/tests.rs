@@ -13,16 +13,16 @@ use strongroom_platform::tls::{
 use tempfile::TempDir;
 
 use super::*;
-use crate::daemon::doors;
+use crate::daemon::listeners;
 use crate::id::MemberId;
-use crate::member::{Answer, Founding, Member, MemberConfig};
+use crate::member::{Answer, Member, MemberConfig, MemberOrigin};
 use crate::server::certifier::note_of;
 use crate::server::engine::subject_of;
 use crate::server::forward::Forwarder;
-use crate::server::{Desk, Extras, Running, Settings, run_with};
+use crate::server::{IssuanceSettings, NetworkSettings, Running, Settings, run_with};
 use crate::state::base::text::{Address, JurisdictionName, Name, Subject};
 use crate::state::cluster::session::OpenSession;
-use crate::state::enrolment::issuance::Ground;
+use crate::state::enrolment::issuance::IssuanceBasis;
 use crate::state::registry::members::{MemberDetails, PutMember};
 use crate::state::registry::places::{PutJurisdiction, PutRegion};
 use crate::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp};
@@ -80,7 +80,7 @@ impl World {
         let clock = SimClock::starting_at(now);
         let root = RootAuthority::found(&"acme.example".parse().unwrap(), NOON, &SimEntropy::from_seed(1)).unwrap();
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(5));
-        Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SimEntropy::from_seed(3)).unwrap();
+        Member::create(&disk, MemberOrigin::Group, &MemberConfig::LAN, &SimEntropy::from_seed(3)).unwrap();
         let member = Member::open(&disk, MemberConfig::LAN, &SimEntropy::from_seed(4)).unwrap();
         let first = member.identity().member;
         let issuer = issuer(&root, subject_of(first), WallTime(now.0 - 1_000_000));
@@ -91,14 +91,15 @@ impl World {
             tick: Duration::from_millis(2),
             disk,
             clock: Arc::new(clock.clone()),
-            server: doors::door(&transport).unwrap(),
+            server: listeners::door(&transport).unwrap(),
             client: transport.to_members().unwrap(),
             listener: tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(),
             known: BTreeMap::new(),
         };
         let entropy = Arc::new(SimEntropy::from_seed(9));
-        let served = Desk { doors: doors::desk_doors(&transport).unwrap(), issuer, actor, entropy };
-        let running = run_with(member, settings, Extras { desk: Some(served), ..Extras::default() }).unwrap();
+        let served = IssuanceSettings { doors: listeners::desk_doors(&transport).unwrap(), issuer, actor, entropy };
+        let running =
+            run_with(member, settings, NetworkSettings { desk: Some(served), ..NetworkSettings::default() }).unwrap();
         let mut standing = running.engine().watch();
         while standing.borrow_and_update().role != crate::raft::Role::Leader {
             clock.advance(Duration::from_millis(50));
@@ -135,7 +136,7 @@ impl World {
         let details = MemberDetails { name: Name::new("m2").unwrap(), region: here, peer_address, api_address };
         self.done(3, PutMember { member: self.first, details: details.clone() }).await;
         self.done(4, PutMember { member: second, details }).await;
-        self.done(5, note_of(identity.chain(), Ground::Founding).unwrap()).await;
+        self.done(5, note_of(identity.chain(), IssuanceBasis::Founding).unwrap()).await;
 
         let transport = Arc::new(transport(&self.root, identity, &self.clock));
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(6));
@@ -177,7 +178,7 @@ async fn member_with_expired_issuer_renews_through_another() {
     renewal.renew().await.unwrap();
     let renewed = renewal.transport.own.current();
     assert_eq!(signer(&renewed), name(Role::Issuer, subject_of(world.first)));
-    assert_eq!(renewed.standing(world.clock.wall()), Standing::Fresh);
+    assert_eq!(renewed.standing(world.clock.wall()), CertificateStatus::Fresh);
     assert_eq!(signer(&renewal.home.identity(home::OWN).unwrap()).subject.0, subject_of(world.first));
 }
 

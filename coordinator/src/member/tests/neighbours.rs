@@ -39,7 +39,13 @@ fn deliver(member: &mut Member, outbox: &mut TestOutbox, from: MemberId, kind: u
 }
 
 /// The same, with the given founder in the envelope.
-fn deliver_with_founder(member: &mut Member, outbox: &mut TestOutbox, from: MemberId, kind: u32, founder: MemberId) -> Term {
+fn deliver_with_founder(
+    member: &mut Member,
+    outbox: &mut TestOutbox,
+    from: MemberId,
+    kind: u32,
+    founder: MemberId,
+) -> Term {
     let identity = *member.identity();
     let term = member.standing().term.0 + 5;
     let message = LogMessage { kind, term, index: 1, log_term: 1, ..LogMessage::default() };

@@ -10,10 +10,10 @@ use strongroom_proto::peers::v1::envelope::Content;
 
 use crate::id::{MemberId, Position};
 use crate::member::{
-    Answer, CopyJob, Event, FlushJob, Founding, Job, Member, MemberConfig, OpenError, Outbox, PassingFile, SnapshotJob,
-    Ticket,
+    Answer, CopyJob, Event, FlushJob, Job, Member, MemberConfig, MemberOrigin, OpenError, Outbox, SnapshotJob,
+    TemporaryFile, Ticket,
 };
-use crate::raft::{Role, Standing};
+use crate::raft::{RaftStatus, Role};
 use crate::state::cluster::session;
 use crate::state::{Actor, Decision, Outcome, Request, Rows, Sequence, Stamp};
 
@@ -26,7 +26,7 @@ pub(super) struct TestOutbox {
     pub(super) copies: Vec<CopyJob>,
     /// Pack and scan jobs.
     pub(super) others: Vec<Job>,
-    pub(super) copied: Vec<PassingFile>,
+    pub(super) copied: Vec<TemporaryFile>,
     pub(super) snapshots: Vec<SnapshotJob>,
 }
 
@@ -49,7 +49,7 @@ impl Outbox for TestOutbox {
         }
     }
 
-    fn copy_ready(&mut self, _ticket: Ticket, copy: PassingFile) {
+    fn copy_ready(&mut self, _ticket: Ticket, copy: TemporaryFile) {
         self.copied.push(copy);
     }
 
@@ -57,7 +57,7 @@ impl Outbox for TestOutbox {
         self.snapshots.push(job);
     }
 
-    fn standing(&mut self, _standing: Standing) {}
+    fn standing(&mut self, _standing: RaftStatus) {}
 
     fn applied(&mut self, _at: Position, _outcome: &Outcome) {}
 }
@@ -106,7 +106,7 @@ pub(super) fn open(disk: &SimDisk) -> Result<Member, OpenError> {
 
 /// Creates the first member of a new cluster, and ticks it until it is the leader.
 pub(super) fn leader(disk: &SimDisk) -> (Member, TestOutbox) {
-    Member::create(&shared(disk), Founding::Group, &CONFIG, &SimEntropy::from_seed(1)).unwrap();
+    Member::create(&shared(disk), MemberOrigin::Group, &CONFIG, &SimEntropy::from_seed(1)).unwrap();
     let mut member = open(disk).unwrap();
     let mut outbox = TestOutbox::default();
     for _ in 0..100 {

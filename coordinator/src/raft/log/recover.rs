@@ -20,7 +20,9 @@ use super::register::Register;
 use super::segment::{self, Spare};
 use super::{DIR, Damage, Log, LogError, LogIdentity, Recovered, Segment};
 use crate::id::LogIndex;
-use crate::raft::frame::{Address, Floor, HEADER_BYTES, Hard, Header, Link, Payload, SECTOR_BYTES};
+use crate::raft::frame::{
+    Address, CompactionPoint, DurableRaftState, HEADER_BYTES, Header, Link, Payload, SECTOR_BYTES,
+};
 
 /// Read size when searching for frames. A segment is mostly zeros.
 const PIECE_BYTES: usize = 64 * 1024;
@@ -217,8 +219,8 @@ impl<'a> FrameReader<'a> {
 /// The log's contents, accumulated from its frames.
 #[derive(Default)]
 struct Contents {
-    hard: Hard,
-    floor: Floor,
+    hard: DurableRaftState,
+    floor: CompactionPoint,
     entries: BTreeMap<u64, Entry>,
 }
 

@@ -22,7 +22,7 @@ fn entry(index: u64, term: u64, len: usize) -> Entry {
 }
 
 fn new_log(disk: &Arc<dyn Disk>) -> Log {
-    Log::create(disk, identity(), SEGMENT_BYTES, Hard::default(), Floor::default()).unwrap();
+    Log::create(disk, identity(), SEGMENT_BYTES, DurableRaftState::default(), CompactionPoint::default()).unwrap();
     open(disk).unwrap().0
 }
 
@@ -32,7 +32,7 @@ fn open(disk: &Arc<dyn Disk>) -> Result<(Log, Recovered), LogError> {
 
 fn append(log: &mut Log, first: u64, term: u64, count: u64, len: usize) -> Result<(), LogError> {
     let entries: Vec<Entry> = (first..first + count).map(|index| entry(index, term, len)).collect();
-    let hard = Hard { term: Term(term), vote: None, commit: LogIndex(first.saturating_sub(1)) };
+    let hard = DurableRaftState { term: Term(term), vote: None, commit: LogIndex(first.saturating_sub(1)) };
     log.append(&Payload { hard: Some(hard), entries, ..Payload::default() })
 }
 
@@ -74,7 +74,7 @@ fn compaction_removes_segments_and_survives_reopening() {
         append(&mut log, index, 1, 1, 700).unwrap();
     }
     let before = segment::list(disk.as_ref()).unwrap().len();
-    let floor = Floor { position: Position { index: LogIndex(50), term: Term(1) }, generation: 3 };
+    let floor = CompactionPoint { position: Position { index: LogIndex(50), term: Term(1) }, generation: 3 };
     log.compact(floor).unwrap();
     assert!(segment::list(disk.as_ref()).unwrap().len() < before);
     append(&mut log, 61, 1, 1, 700).unwrap();
@@ -89,8 +89,8 @@ fn reset_discards_every_entry() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     let mut log = new_log(&disk);
     append(&mut log, 1, 1, 9, 10).unwrap();
-    let floor = Floor { position: Position { index: LogIndex(100), term: Term(4) }, generation: 2 };
-    log.reset(Hard { term: Term(4), vote: None, commit: LogIndex(100) }, floor).unwrap();
+    let floor = CompactionPoint { position: Position { index: LogIndex(100), term: Term(4) }, generation: 2 };
+    log.reset(DurableRaftState { term: Term(4), vote: None, commit: LogIndex(100) }, floor).unwrap();
     append(&mut log, 101, 4, 1, 10).unwrap();
     drop(log);
     let (log, recovered) = open(&disk).unwrap();
@@ -173,7 +173,7 @@ fn a_later_frame_is_found_however_long_the_damaged_one_is() {
     let sim = SimDisk::from_seed(1);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     let segment_bytes = 1 << 20;
-    Log::create(&disk, identity(), segment_bytes, Hard::default(), Floor::default()).unwrap();
+    Log::create(&disk, identity(), segment_bytes, DurableRaftState::default(), CompactionPoint::default()).unwrap();
     let mut log = Log::open(&disk, identity(), segment_bytes).unwrap().0;
     append(&mut log, 1, 1, 1, 300_000).unwrap();
     append(&mut log, 2, 1, 1, 40).unwrap();
@@ -257,7 +257,7 @@ fn scenario(disk: &Arc<dyn Disk>) -> (BTreeMap<u64, u64>, LogIndex) {
     let mut floored = LogIndex(0);
     let mut life = || -> Result<(), LogError> {
         if !Log::exists(disk.as_ref())? {
-            Log::create(disk, identity(), SEGMENT_BYTES, Hard::default(), Floor::default())?;
+            Log::create(disk, identity(), SEGMENT_BYTES, DurableRaftState::default(), CompactionPoint::default())?;
         }
         let (mut log, _) = open(disk)?;
         for round in 0..12_u64 {
@@ -267,7 +267,7 @@ fn scenario(disk: &Arc<dyn Disk>) -> (BTreeMap<u64, u64>, LogIndex) {
             log.prepare()?;
             if round % 4 == 3 {
                 let position = Position { index: LogIndex(first - 3), term: Term(1) };
-                log.compact(Floor { position, generation: 1 })?;
+                log.compact(CompactionPoint { position, generation: 1 })?;
                 floored = position.index;
                 log.attest()?;
             }
@@ -335,19 +335,19 @@ proptest! {
     fn payload_round_trips(term in 1..NUMBER_MAX, index in 1..NUMBER_MAX, sizes in proptest::collection::vec(0..300_usize, 0..6)) {
         let numbered = sizes.iter().zip(index..);
         let entries = numbered.map(|(len, index)| entry(index, term, *len)).collect();
-        let floor = Floor { position: Position { index: LogIndex(index), term: Term(term) }, generation: 8 };
+        let floor = CompactionPoint { position: Position { index: LogIndex(index), term: Term(term) }, generation: 8 };
         let payload = Payload { hard: None, floor: Some(floor), is_reset: true, entries };
         prop_assert_eq!(Payload::decode(&payload.encode()).unwrap(), payload);
     }
 
     #[test]
     fn numbers_above_the_maximum_are_rejected(beyond in NUMBER_MAX + 1..) {
-        let hard = Hard { term: Term(beyond), ..Hard::default() };
+        let hard = DurableRaftState { term: Term(beyond), ..DurableRaftState::default() };
         let position = Position { index: LogIndex(beyond), term: Term(1) };
-        let floor = Floor { position, generation: 1 };
+        let floor = CompactionPoint { position, generation: 1 };
         for payload in [
             Payload { hard: Some(hard), ..Payload::default() },
-            Payload { hard: Some(Hard { commit: LogIndex(beyond), ..Hard::default() }), ..Payload::default() },
+            Payload { hard: Some(DurableRaftState { commit: LogIndex(beyond), ..DurableRaftState::default() }), ..Payload::default() },
             Payload { floor: Some(floor), ..Payload::default() },
             Payload { entries: vec![entry(beyond, 1, 1)], ..Payload::default() },
             Payload { entries: vec![entry(1, beyond, 1)], ..Payload::default() },

@@ -14,7 +14,7 @@ fn place(term: u64, index: u64) -> Position {
 }
 
 fn from(plan: &Plan) -> MemberId {
-    let RefoundedFrom::Survivor(member) = plan.from else { panic!("it is of a survivor") };
+    let ForcedBootstrapOrigin::Survivor(member) = plan.from else { panic!("it is of a survivor") };
     member
 }
 

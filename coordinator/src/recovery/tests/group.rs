@@ -11,8 +11,8 @@ use strongroom_proto::peers::v1::Envelope;
 
 use super::CONFIG;
 use crate::id::{GroupIdentity, MemberId, Position};
-use crate::member::{Answer, Event, Founding, Incoming, Job, Member, Outbox, PassingFile, SnapshotJob, Ticket};
-use crate::raft::{Change, Role, Standing};
+use crate::member::{Answer, Event, Incoming, Job, Member, MemberOrigin, Outbox, SnapshotJob, TemporaryFile, Ticket};
+use crate::raft::{Change, RaftStatus, Role};
 use crate::state::base::text::{CountryCode, JurisdictionName};
 use crate::state::cluster::session;
 use crate::state::registry::places::PutJurisdiction;
@@ -25,7 +25,7 @@ pub(crate) struct Group {
     members: Vec<Option<Member>>,
     disks: Vec<Arc<dyn Disk>>,
     session: u8,
-    copied: Vec<PassingFile>,
+    copied: Vec<TemporaryFile>,
     /// The last snapshot that was sent.
     carried: Option<(Envelope, Vec<u8>)>,
 }
@@ -35,7 +35,7 @@ struct Effects {
     sent: Vec<Envelope>,
     answers: BTreeMap<Ticket, Answer>,
     jobs: Vec<Job>,
-    copied: Vec<PassingFile>,
+    copied: Vec<TemporaryFile>,
     snapshots: Vec<SnapshotJob>,
 }
 
@@ -54,7 +54,7 @@ impl Outbox for Effects {
         self.jobs.push(job);
     }
 
-    fn copy_ready(&mut self, _ticket: Ticket, copy: PassingFile) {
+    fn copy_ready(&mut self, _ticket: Ticket, copy: TemporaryFile) {
         self.copied.push(copy);
     }
 
@@ -62,7 +62,7 @@ impl Outbox for Effects {
         self.snapshots.push(job);
     }
 
-    fn standing(&mut self, _standing: Standing) {}
+    fn standing(&mut self, _standing: RaftStatus) {}
 
     fn applied(&mut self, _at: Position, _outcome: &Outcome) {}
 }
@@ -71,7 +71,7 @@ impl Group {
     /// Creates a cluster with this many voters.
     pub(crate) fn of(members: u64) -> Self {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-        Member::create(&disk, Founding::Group, &CONFIG, &SimEntropy::from_seed(1)).unwrap();
+        Member::create(&disk, MemberOrigin::Group, &CONFIG, &SimEntropy::from_seed(1)).unwrap();
         let mut group = Self::over(vec![disk]);
         for _ in 1..members {
             group.grow();
@@ -123,7 +123,7 @@ impl Group {
     pub(crate) fn newcomer(disk: &Arc<dyn Disk>, group: GroupIdentity, number: u64) -> Member {
         // A removed id can't be added again, so the seed includes the epoch.
         let entropy = SimEntropy::from_seed(1_000 * group.epoch.0 + 200 + number);
-        Member::create(disk, Founding::Joining(group), &CONFIG, &entropy).unwrap();
+        Member::create(disk, MemberOrigin::Joining(group), &CONFIG, &entropy).unwrap();
         Member::open(disk, CONFIG, &entropy).unwrap()
     }
 
@@ -170,7 +170,7 @@ impl Group {
     }
 
     /// Copies a running member's state.
-    pub(crate) fn copy(&mut self, number: usize) -> PassingFile {
+    pub(crate) fn copy(&mut self, number: usize) -> TemporaryFile {
         self.feed(number, Event::Copy { ticket: Ticket(9) });
         self.run_until(|group| !group.copied.is_empty());
         self.copied.pop().unwrap()

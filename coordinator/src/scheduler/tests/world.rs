@@ -12,10 +12,10 @@ use strongroom_core::id::{
 };
 use strongroom_core::manifest::ClassTags;
 use strongroom_core::schedule::{Caps, Now};
-use strongroom_core::time::{AccruedMs, WallTime};
+use strongroom_core::time::{ClusterTimeMs, WallTime};
 
 use crate::id::{ClusterId, LogIndex, Position, Term};
-use crate::scheduler::{Attendance, Attending, Order, Outlook, Scheduler};
+use crate::scheduler::{ConnectedAgent, ConnectedAgents, Order, Outlook, Scheduler};
 use crate::state::base::bytes::{PublicKey, Signature};
 use crate::state::base::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
 use crate::state::catalog::heads::SnapshotFacts;
@@ -27,7 +27,7 @@ use crate::state::cluster::time::PassTime;
 use crate::state::enrolment::tokens::{Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms};
 use crate::state::planning::{TermsCache, source_views};
 use crate::state::registry::agents::NewAgent;
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::registry::depots::{DepotFacts, NewDepot};
 use crate::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use crate::state::registry::sources::{Engine, RegisterSource, SourceFacts};
@@ -75,7 +75,7 @@ pub(super) struct World {
     index: u64,
     now_ms: u64,
     /// The connected agents, with the runs that they have or were told to cancel.
-    attendance: Attendance,
+    attendance: ConnectedAgents,
     /// The active runs by agent, each with its source, end time and result.
     active_runs: BTreeMap<(AgentId, RunId), (SourceId, u64, RunBehaviour)>,
     sequences: BTreeMap<SourceId, u64>,
@@ -90,7 +90,7 @@ pub(super) struct World {
 impl World {
     pub(super) fn new(seed: u64) -> Self {
         let machine = Machine::open(Arc::new(MemoryBase::default())).unwrap();
-        let now = Now { accrued: AccruedMs(0), wall: WallTime(MIDNIGHT_S * 1_000_000) };
+        let now = Now { accrued: ClusterTimeMs(0), wall: WallTime(MIDNIGHT_S * 1_000_000) };
         let mut world = Self {
             machine,
             scheduler: Scheduler::new(ClusterId([1; 16]), now),
@@ -98,7 +98,7 @@ impl World {
             seed,
             index: 0,
             now_ms: 1_000,
-            attendance: Attendance::new(),
+            attendance: ConnectedAgents::new(),
             active_runs: BTreeMap::new(),
             sequences: BTreeMap::new(),
             unfit: BTreeSet::new(),
@@ -152,7 +152,7 @@ impl World {
             signer: PublicKey::new(&[1; 32]).unwrap(),
             tags: ClassTags::TIER_1,
         };
-        let contract = ContractDocument::new(serde_json::from_value(contract.clone()).unwrap()).unwrap();
+        let contract = BackupPolicyDocument::new(serde_json::from_value(contract.clone()).unwrap()).unwrap();
         self.done(RegisterSource { source: source_id(source), facts, contract });
     }
 
@@ -190,10 +190,10 @@ impl World {
 
     pub(super) fn now(&self) -> Now {
         let wall = MIDNIGHT_S * 1_000_000 + i64::try_from(self.now_ms).unwrap() * 1_000;
-        Now { accrued: AccruedMs(self.now_ms), wall: WallTime(wall) }
+        Now { accrued: ClusterTimeMs(self.now_ms), wall: WallTime(wall) }
     }
 
-    pub(super) fn attendance(&self) -> Attendance {
+    pub(super) fn attendance(&self) -> ConnectedAgents {
         self.attendance.clone()
     }
 
@@ -214,7 +214,7 @@ impl World {
     pub(super) fn connect(&mut self, agent: u8) {
         let agent = AgentId([agent; 16]);
         let holds = self.active_runs.keys().filter(|(of, _)| *of == agent).map(|(_, run)| *run).collect();
-        self.attendance.insert(agent, Attending { holds, ..Attending::default() });
+        self.attendance.insert(agent, ConnectedAgent { holds, ..ConnectedAgent::default() });
     }
 
     /// An agent disconnects. Its runs continue, but it can't report their results.

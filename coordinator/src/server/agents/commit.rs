@@ -3,7 +3,7 @@
 //! Validates the head, whichever host submits it: it must be signed with the source's key and name the source's home
 //! domain. [`CommitSnapshot::of_head`] converts a valid head into the command.
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{SourceId, UploadId};
 use strongroom_core::incident::IncidentKind;
 use strongroom_core::manifest::{ManifestHead, SignedHead};
@@ -12,12 +12,12 @@ use strongroom_core::time::WallTime;
 use strongroom_proto::agents::v1::CommitSnapshotRequest;
 use strongroom_proto::common::v1::Failure;
 
-use crate::server::asking::{fixed, look};
 use crate::server::engine::Engine;
 use crate::server::failure::rejected;
 use crate::server::incidents::DetectedIncident;
+use crate::server::requests::{fixed, look};
 use crate::state::base::bytes::PublicKey;
-use crate::state::catalog::snapshots::{Bringing, CommitSnapshot};
+use crate::state::catalog::snapshots::{CommitSnapshot, CommittingUpload};
 use crate::state::registry::sources::SourceRow;
 use crate::state::request::REQUEST_BYTES_MAX;
 use crate::state::retention;
@@ -39,7 +39,7 @@ pub(crate) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, Failure> {
 /// Converts a signed head into a commit command.
 pub(super) fn command(asked: &CommitSnapshotRequest, signed: &SignedHead) -> Result<CommitSnapshot, Failure> {
     let source = signed.head().source;
-    let by = Bringing { source, upload: UploadId(fixed(&asked.upload, "an upload's id")?), epoch: asked.epoch };
+    let by = CommittingUpload { source, upload: UploadId(fixed(&asked.upload, "an upload's id")?), epoch: asked.epoch };
     Ok(CommitSnapshot::of_head(signed.head(), signed.manifest_bytes(), by, asked.cut_age_ms))
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn verify(signed_head: &[u8], source: SourceId, row: &SourceRow) -> R
 }
 
 /// Parses a public key. Its length determines the cipher suite.
-pub(crate) fn key_of(bytes: &PublicKey) -> Option<(Profile, VerifyingKey)> {
+pub(crate) fn key_of(bytes: &PublicKey) -> Option<(CipherSuite, VerifyingKey)> {
     let key = VerifyingKey::read(bytes.as_bytes()).ok()?;
     Some((key.profile(), key))
 }

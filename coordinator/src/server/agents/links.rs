@@ -19,7 +19,7 @@ use strongroom_proto::agents::v1::{Alive, CallOffRun, Cause, HostClock, StartRun
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use crate::scheduler::{Attendance, Attending, Order};
+use crate::scheduler::{ConnectedAgent, ConnectedAgents, Order};
 use crate::server::journals::JournalReports;
 use crate::state::schedule::runs::RunCause;
 
@@ -48,7 +48,7 @@ struct Link {
     /// The clock status that the agent reports for its host.
     clock: Option<HostClock>,
     problems: Vec<Problem>,
-    attending: Attending,
+    attending: ConnectedAgent,
     /// The pending job calls; `None` if the agent does not accept jobs.
     calls: Option<BTreeMap<u64, oneshot::Sender<JobState>>>,
 }
@@ -81,7 +81,7 @@ impl AgentLinks {
         let mut inner = self.inner();
         inner.next += 1;
         let number = inner.next;
-        let attending = Attending { holds, ..Attending::default() };
+        let attending = ConnectedAgent { holds, ..ConnectedAgent::default() };
         inner.links.insert(
             agent,
             Link { number, queue, heard: now, clock: None, problems: Vec::new(), attending, calls: None },
@@ -163,12 +163,12 @@ impl AgentLinks {
     }
 
     /// Returns the connected agents, and the sources touched since the previous call.
-    pub(crate) fn look(&self, now: MonotonicTime) -> (Attendance, BTreeSet<SourceId>) {
+    pub(crate) fn look(&self, now: MonotonicTime) -> (ConnectedAgents, BTreeSet<SourceId>) {
         let mut inner = self.inner();
         let touched = std::mem::take(&mut inner.touched);
         let attending = |link: &Link| {
             let heard_ago_ms = u64::try_from(now.since(link.heard).as_millis()).unwrap_or(u64::MAX);
-            Attending { heard_ago_ms, ..link.attending.clone() }
+            ConnectedAgent { heard_ago_ms, ..link.attending.clone() }
         };
         (inner.links.iter().map(|(agent, link)| (*agent, attending(link))).collect(), touched)
     }

@@ -7,9 +7,9 @@ use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 
 use super::{AgentService, registered};
-use crate::server::asking::{ask, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::features::ensure_for_operator;
+use crate::server::requests::{ask, look, sessionless};
 use crate::state::agent_tasks::{ConfirmTask, compare};
 
 impl AgentService {

@@ -21,7 +21,7 @@ use crate::policy::scope::covers_command;
 use crate::policy::{self, Caller};
 use crate::raft::Role;
 use crate::server::engine::{Engine, EngineError};
-use crate::server::failure::{failure, not_applied, engine_failure, rejected, unreadable};
+use crate::server::failure::{engine_failure, failure, not_applied, rejected, unreadable};
 use crate::state::access::query::{covers, needs_totp};
 use crate::state::audit::refused;
 use crate::state::base::text::Subject;

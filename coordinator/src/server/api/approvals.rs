@@ -10,8 +10,8 @@ use strongroom_proto::operators::v1 as wire;
 
 use super::commands::{Malformed, name, roles, subject};
 use super::{OperatorService, access};
-use crate::server::asking::{ask, look, of_the_group};
 use crate::server::failure::{engine_failure, rejected, unreadable};
+use crate::server::requests::{ask, look, system_request};
 use crate::state::Command;
 use crate::state::access::{ChangeAccess, GrantRoles, query};
 
@@ -46,7 +46,7 @@ impl OperatorService {
             .await
             .map_err(engine_failure)??;
         if action != "session.open" && look(&self.engine, |rows| query::has_requests(rows).map(Ok)).await? {
-            ask(&self.engine, of_the_group(ChangeAccess(Change::Expire).into())).await?;
+            ask(&self.engine, system_request(ChangeAccess(Change::Expire).into())).await?;
         }
         Ok(())
     }

@@ -26,10 +26,10 @@ use tonic::Status;
 use super::access;
 use super::commands::idempotent_request;
 use super::watch::Follow;
-use crate::member::{Member, MemberIdentity, PassingFile};
+use crate::member::{Member, MemberIdentity, TemporaryFile};
 use crate::recovery::backup::{BackupError, write_copy};
 use crate::server::engine::Engine;
-use crate::server::failure::{failure, not_applied, engine_failure, rejected};
+use crate::server::failure::{engine_failure, failure, not_applied, rejected};
 use crate::state::cluster::forced_bootstrap::TakeBackup;
 
 /// Maximum backup bytes per message.
@@ -55,7 +55,7 @@ pub struct Backups {
 
 /// A finished copy of the state, ready to be streamed as a backup.
 struct Copy {
-    state: PassingFile,
+    state: TemporaryFile,
     identity: MemberIdentity,
     clock: Arc<dyn Clock>,
     _permit: OwnedSemaphorePermit,

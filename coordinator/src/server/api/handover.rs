@@ -9,9 +9,9 @@ use strongroom_proto::common::v1::{Class, Failure};
 
 use crate::id::{LogIndex, MemberId};
 use crate::member::Event;
-use crate::raft::{Role, Standing};
+use crate::raft::{RaftStatus, Role};
 use crate::server::engine::Engine;
-use crate::server::failure::{failure, engine_failure, not_leader, rejected};
+use crate::server::failure::{engine_failure, failure, not_leader, rejected};
 
 /// Timeout for a leadership transfer. A leader abandons a transfer after an election timeout, which is one second in a
 /// local cluster and four in a wide-area one. Clients wait for five seconds.
@@ -32,7 +32,7 @@ pub(super) async fn transfer(engine: &Engine, to: MemberId) -> Result<u64, Failu
     }
     let mut standings = engine.watch();
     engine.event(Event::Transfer { to }).map_err(engine_failure)?;
-    let is_settled = |now: &Standing| now.leader.is_some() && (now.term, now.leader) != (before.term, before.leader);
+    let is_settled = |now: &RaftStatus| now.leader.is_some() && (now.term, now.leader) != (before.term, before.leader);
     let settled = tokio::time::timeout(TRANSFER_TIMEOUT, standings.wait_for(is_settled)).await;
     let now = match settled {
         Ok(Ok(now)) => *now,
@@ -43,7 +43,7 @@ pub(super) async fn transfer(engine: &Engine, to: MemberId) -> Result<u64, Failu
 }
 
 /// Determines the outcome of a transfer from this member's status before and after it.
-fn outcome(before: Standing, now: Standing, to: MemberId) -> Result<u64, Failure> {
+fn outcome(before: RaftStatus, now: RaftStatus, to: MemberId) -> Result<u64, Failure> {
     let LogIndex(committed) = now.committed;
     match now.leader {
         Some(leader) if leader == to => Ok(committed),
@@ -73,10 +73,10 @@ mod tests {
         MemberId::from_number(number).unwrap()
     }
 
-    fn standing(term: u64, leader: Option<u64>) -> Standing {
+    fn standing(term: u64, leader: Option<u64>) -> RaftStatus {
         let role = if leader == Some(1) { Role::Leader } else { Role::Follower };
         let committed = LogIndex(7);
-        Standing { role, term: Term(term), leader: leader.map(id), committed, last: committed }
+        RaftStatus { role, term: Term(term), leader: leader.map(id), committed, last: committed }
     }
 
     #[test]

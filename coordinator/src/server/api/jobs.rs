@@ -11,9 +11,9 @@ use strongroom_proto::operators::v1::{AgentUnavailable, ask_agent_reply};
 
 use super::access;
 use crate::server::agents::AgentLinks;
-use crate::server::asking::fixed;
 use crate::server::engine::Engine;
 use crate::server::failure::{rejected, unreadable};
+use crate::server::requests::fixed;
 use crate::state::{agent_tasks, query};
 
 /// Timeout for an agent's response. An agent responds within a second even if the job is still running.

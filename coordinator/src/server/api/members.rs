@@ -10,9 +10,9 @@ use strongroom_proto::operators::v1::{
     ChangeMembersRequest, FailoverSettings, GroupRules, MemberStatus, Standing as StandingMessage, StatusReply,
 };
 
-use super::commands::{Malformed, member, name, idempotent_request};
+use super::commands::{Malformed, idempotent_request, member, name};
 use crate::member::Member;
-use crate::raft::{Change, Role, Standing};
+use crate::raft::{Change, RaftStatus, Role};
 use crate::server::failure::member_row;
 use crate::state::Request;
 use crate::state::base::text::Address;
@@ -104,7 +104,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
 }
 
 /// Converts the role, term and leader into a message.
-pub(super) fn standing(standing: Standing) -> StandingMessage {
+pub(super) fn standing(standing: RaftStatus) -> StandingMessage {
     let role = match standing.role {
         Role::Leader => "leader",
         Role::Follower => "follower",

@@ -9,7 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use strongroom_core::id::SourceId;
-use strongroom_core::schedule::{Because, Now, QueueReason, SourceView, StartReason, explain};
+use strongroom_core::schedule::{Now, QueueReason, ScheduleReason, SourceView, StartReason, explain};
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::operators::v1 as wire;
@@ -25,7 +25,7 @@ use crate::state::placement::DepotConditions;
 
 /// Read access to the latest plan and forecast of a member's scheduler.
 #[derive(Clone)]
-pub struct Foresight {
+pub struct SchedulerView {
     outlook: watch::Receiver<Arc<Outlook>>,
     forecast: watch::Receiver<Arc<Forecast>>,
     heard: Arc<dyn Fn() -> ConnectedAgents + Send + Sync>,
@@ -35,7 +35,7 @@ pub struct Foresight {
 /// The connected agents.
 type ConnectedAgents = Vec<wire::AgentHeard>;
 
-impl Default for Foresight {
+impl Default for SchedulerView {
     /// An empty forecast, for a member without a scheduler.
     fn default() -> Self {
         let (outlook, forecast) = (watch::channel(Arc::default()).1, watch::channel(Arc::default()).1);
@@ -43,7 +43,7 @@ impl Default for Foresight {
     }
 }
 
-impl Foresight {
+impl SchedulerView {
     /// Creates the view from the scheduler's output channels and the agents' streams.
     pub fn new(
         outlook: watch::Receiver<Arc<Outlook>>,
@@ -172,7 +172,12 @@ impl<'a> PlanIndex<'a> {
         let queued = self.queue.get(&view.source);
         let is_unattended = self.outlook.unattended.contains(&view.source);
         let because = match (queued, is_unattended) {
-            (_, true) if !matches!(explained.because, Because::Running | Because::Disabled | Because::Paused) => {
+            (_, true)
+                if !matches!(
+                    explained.because,
+                    ScheduleReason::Running | ScheduleReason::Disabled | ScheduleReason::Paused
+                ) =>
+            {
                 "unattended"
             }
             (Some((_, QueueReason::ClusterFull)), _) => "cluster-full",
@@ -192,20 +197,20 @@ impl<'a> PlanIndex<'a> {
 }
 
 /// The API name of the reason why a source does or does not run.
-const fn because_word(because: Because) -> &'static str {
+const fn because_word(because: ScheduleReason) -> &'static str {
     match because {
-        Because::Ready(StartReason::First) => "ready-first",
-        Because::Ready(StartReason::Slot) => "ready",
-        Because::Ready(StartReason::CatchUp) => "ready-behind",
-        Because::Ready(StartReason::Retry) => "ready-retry",
-        Because::Ready(StartReason::Manual) => "ready-by-hand",
-        Because::Refused(_) => "refused",
-        Because::Running => "running",
-        Because::Disabled => "disabled",
-        Because::Paused => "paused",
-        Because::NotDue => "not-due",
-        Because::BackOff => "back-off",
-        Because::OutsideWindows => "outside-windows",
-        Because::Blackout => "blackout",
+        ScheduleReason::Ready(StartReason::First) => "ready-first",
+        ScheduleReason::Ready(StartReason::Slot) => "ready",
+        ScheduleReason::Ready(StartReason::CatchUp) => "ready-behind",
+        ScheduleReason::Ready(StartReason::Retry) => "ready-retry",
+        ScheduleReason::Ready(StartReason::Manual) => "ready-by-hand",
+        ScheduleReason::Refused(_) => "refused",
+        ScheduleReason::Running => "running",
+        ScheduleReason::Disabled => "disabled",
+        ScheduleReason::Paused => "paused",
+        ScheduleReason::NotDue => "not-due",
+        ScheduleReason::BackOff => "back-off",
+        ScheduleReason::OutsideWindows => "outside-windows",
+        ScheduleReason::Blackout => "blackout",
     }
 }

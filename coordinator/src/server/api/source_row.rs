@@ -11,7 +11,7 @@ use crate::server::journals::Observation;
 use crate::state::placement::damage::{impact, needs_full_backup};
 use crate::state::placement::lost::count_lost;
 use crate::state::placement::{Placement, forbidden_holders, is_protected, is_protected_now};
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
 use crate::state::schedule::source_move::{CurrentMove, MoveRow};
 use crate::state::{Rows, Unreadable, query, retention};
@@ -46,7 +46,7 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
     let placement = Placement::read(rows, id, row, &now.depots)?;
     let (possible, available) = (placement.possible(), placement.available());
     let contract = query::contract(rows, &id)?;
-    let policy = contract.as_ref().map(ContractDocument::contract);
+    let policy = contract.as_ref().map(BackupPolicyDocument::contract);
     let (mut reachable, mut unreachable_depots, mut unprotected_ms) = (Vec::new(), Vec::new(), None);
     if let Some((snapshot, newest)) = query::snapshots(rows, id, None, 1)?.rows.pop() {
         (reachable, unreachable_depots) = places(rows, &snapshot, &newest, &now.depots)?;
@@ -58,7 +58,7 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         Observation { cluster_ms: now.ms, wall: now.wall, depots: &now.depots, view: now.journals.as_ref() };
     let journal = policy.map(|policy| observation.status(rows, id, row, policy)).transpose()?.flatten();
     let debt_ms = journal.as_ref().map_or(debt_ms, |it| it.debt_ms);
-    let is_imported = policy.is_some_and(strongroom_core::contract::Contract::is_imported);
+    let is_imported = policy.is_some_and(strongroom_core::contract::BackupPolicy::is_imported);
     Ok(wire::SourceRow {
         is_imported,
         journal: journal.and_then(|it| serde_json::to_vec(&it).ok()).unwrap_or_default(),

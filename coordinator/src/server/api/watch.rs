@@ -29,7 +29,7 @@ use super::access::{permit, require_scope};
 use super::listings::{PAGE_ROWS_MAX, source_of};
 use super::{audit, members, rows};
 use crate::member::Member;
-use crate::raft::Standing;
+use crate::raft::RaftStatus;
 use crate::server::engine::{Engine, EngineError};
 use crate::server::failure::unreadable;
 use crate::state::query;
@@ -188,7 +188,7 @@ fn status(failure: &Failure) -> Status {
 }
 
 /// Watches the Raft status. Holds the last status sent.
-struct StatusWatcher(Option<Standing>);
+struct StatusWatcher(Option<RaftStatus>);
 
 impl Watcher for StatusWatcher {
     type Seen = StandingMessage;

@@ -8,8 +8,8 @@ use strongroom_proto::depots::v1::{Done, GetConfirmedRequest, Orders, SourceOrde
 use strongroom_retention::integrity::Extent;
 
 use super::{DepotService, done, welcome};
-use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::features;
+use crate::server::requests::{ask, fixed, look, sessionless};
 use crate::server::residency::report_of;
 use crate::state::catalog::damage::ReportDamage;
 use crate::state::placement::damage::{confirmed_page, copy_state};

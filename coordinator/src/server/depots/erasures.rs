@@ -8,9 +8,9 @@ use strongroom_proto::depots::v1::Done;
 use strongroom_retention::erasures::ErasureEntry;
 
 use super::{DepotService, done};
-use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::features::ensure_implicitly;
+use crate::server::requests::{ask, fixed, look, sessionless};
 use crate::state::catalog::retention::erasures::ImportErasure;
 use crate::state::catalog::snapshots::was_recovered;
 use crate::state::registry::depots::DepotState;

@@ -8,7 +8,7 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::{HeartbeatReply, HeartbeatRequest, Verification, heartbeat_reply};
 
 use super::DepotService;
-use crate::server::asking::{ask, fixed, of_the_group};
+use crate::server::requests::{ask, fixed, system_request};
 use crate::state::cluster::session::OpenSession;
 use crate::state::registry::depots::{DepotState, SetDepotState};
 use crate::state::{Request, Sequence, retention};
@@ -51,10 +51,10 @@ impl DepotService {
     /// Starts a new generation of an active depot, which then signs again for each pack that it can read in full. The
     /// session makes the two steps idempotent on a retry. A depot in another state is left to the operator.
     async fn invalidate_receipts(&self, depot: DepotId, session: ClientSession) -> Result<(), Failure> {
-        ask(&self.engine, of_the_group(OpenSession { session }.into())).await?;
+        ask(&self.engine, system_request(OpenSession { session }.into())).await?;
         let steps = [(DepotState::Active, DepotState::Lost), (DepotState::Lost, DepotState::Active)];
         for (sequence, (from, to)) in (1..).zip(steps) {
-            let request = of_the_group(SetDepotState { depot, from, to }.into());
+            let request = system_request(SetDepotState { depot, from, to }.into());
             ask(&self.engine, Request { session: Some((session, Sequence(sequence))), ..request }).await?;
         }
         tracing::warn!(%depot, "a depot returned without data that it had confirmed: its copies are rebuilt");

@@ -7,8 +7,8 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::Done;
 
 use super::{DepotService, done};
-use crate::server::asking::{ask, look, sessionless};
 use crate::server::failure::rejected;
+use crate::server::requests::{ask, look, sessionless};
 use crate::state::keys::{self, KeySets, ReportKeys};
 use crate::state::{Rows, Unreadable};
 

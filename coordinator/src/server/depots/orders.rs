@@ -8,9 +8,9 @@ use strongroom_retention::erasures::LIST_BYTES_MAX;
 use strongroom_retention::order::{Report, Role};
 
 use super::{DepotService, done, welcome};
-use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::liveness::conditions;
+use crate::server::requests::{ask, fixed, look, sessionless};
 use crate::server::retention::now;
 use crate::state::catalog::retention::{RELEASED_MAX, ReleaseCopies, ReportCollection, Tracked};
 use crate::state::placement::is_replaced;

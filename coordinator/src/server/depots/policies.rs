@@ -8,9 +8,9 @@ use strongroom_proto::depots::v1::{Done, Orders, SourceOrder, Welcome};
 
 use super::{DepotService, done, welcome};
 use crate::server::agents::key_of;
-use crate::server::asking::{ask, fixed, look, sessionless};
 use crate::server::failure::rejected;
 use crate::server::liveness::conditions;
+use crate::server::requests::{ask, fixed, look, sessionless};
 use crate::server::residency::{policy_for, report_of};
 use crate::server::retention::now;
 use crate::state::catalog::holdings::ReportInventory;

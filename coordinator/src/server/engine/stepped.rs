@@ -6,7 +6,7 @@ use std::time::Duration;
 use strongroom_platform::clock::Clock;
 use tokio::sync::mpsc;
 
-use super::{EventLoop, Engine, JOBS_MAX, Network, INPUTS_MAX, Input};
+use super::{Engine, EventLoop, INPUTS_MAX, Input, JOBS_MAX, Network};
 use crate::member::{Job, Member, MemberError};
 
 /// Runs the member behind an [`Engine`], and does the work of its threads on the caller's thread.
@@ -22,7 +22,8 @@ impl Stepped {
     pub fn new(member: Member, network: Arc<dyn Network>, clock: Arc<dyn Clock>, tick: Duration) -> (Engine, Self) {
         let (inputs, queue) = mpsc::channel(INPUTS_MAX);
         let (work, jobs) = crossbeam_channel::bounded(2 * JOBS_MAX);
-        let (engine, event_loop) = Engine::with_event_loop(&member, inputs, [work.clone(), work], network, (clock, tick));
+        let (engine, event_loop) =
+            Engine::with_event_loop(&member, inputs, [work.clone(), work], network, (clock, tick));
         (engine, Self { event_loop, member, queue, jobs })
     }
 

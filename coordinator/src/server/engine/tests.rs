@@ -5,7 +5,7 @@ use strongroom_platform::disk::{Disk, SimDisk};
 use strongroom_platform::rng::SimEntropy;
 
 use super::*;
-use crate::member::{Founding, MemberConfig, OpenError};
+use crate::member::{MemberConfig, MemberOrigin, OpenError};
 
 fn open(disk: &Arc<dyn Disk>) -> Result<Member, OpenError> {
     Member::open(disk, MemberConfig::LAN, &SimEntropy::from_seed(2))
@@ -23,7 +23,7 @@ fn links(member: &Member, disk: &Arc<dyn Disk>) -> Arc<Links> {
 #[tokio::test]
 async fn a_panic_stops_the_member_with_an_error_and_releases_its_directory() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-    Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SimEntropy::from_seed(1)).unwrap();
+    Member::create(&disk, MemberOrigin::Group, &MemberConfig::LAN, &SimEntropy::from_seed(1)).unwrap();
     let member = open(&disk).unwrap();
     let links = links(&member, &disk);
     let (engine, thread) = Engine::start(member, links, Arc::new(SystemClock), Duration::from_millis(50));

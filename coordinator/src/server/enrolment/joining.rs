@@ -32,7 +32,11 @@ pub(super) const fn role_word(role: JoinRole) -> &'static str {
 }
 
 /// The identity that the enrolling peer will get.
-pub(super) fn name_of(joins: &Joins, verified: &VerifiedToken, trust_domain: &TrustDomain) -> Result<SpiffeId, Failure> {
+pub(super) fn name_of(
+    joins: &Joins,
+    verified: &VerifiedToken,
+    trust_domain: &TrustDomain,
+) -> Result<SpiffeId, Failure> {
     let fixed = |bytes: &[u8]| bytes.try_into().map_err(|_| refused("malformed", "an id must be 16 bytes"));
     let (role, subject) = match joins {
         Joins::Member(it) => (Role::Coordinator, Some(subject_of(member_id(&it.member)?))),

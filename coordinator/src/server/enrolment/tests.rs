@@ -10,13 +10,13 @@ use strongroom_proto::enrolment::v1::enrol_request::Joins;
 use strongroom_proto::enrolment::v1::{CertificateReply, JoiningAgent, certificate_reply};
 
 use super::super::api::tests::installation::{Installation, nobody};
-use super::super::asking::of_the_group;
 use super::super::certifier::LEFT_FOR_NEWCOMERS_MIN;
 use super::super::engine::subject_of;
 use super::super::forward::Forwarder;
 use super::super::peers::Links;
 use super::*;
 use crate::member::Answer;
+use crate::server::requests::system_request;
 use crate::state::base::text::{JurisdictionName, Name};
 use crate::state::enrolment::tokens::{Enrolment as Enters, MintToken, TOKEN_LIFE_MS_MAX};
 use crate::state::identity::denials::{Denial, Deny};
@@ -66,7 +66,7 @@ impl World {
         self.sequence += 1;
         let session = strongroom_core::id::ClientSession([7; 16]);
         let session = Some((session, Sequence(self.sequence)));
-        let request = StateRequest { session, actor: Actor::System, ..of_the_group(command.into()) };
+        let request = StateRequest { session, actor: Actor::System, ..system_request(command.into()) };
         let answer = self.it.engine.submit(request).await.unwrap();
         assert!(matches!(answer, Answer::Applied { outcome: Outcome::Done(_), .. }), "{answer:?}");
     }

@@ -35,7 +35,8 @@ pub(crate) struct DetectedIncident(pub IncidentKind, pub &'static str);
 
 /// Builds the response to a host, and marks a suspicious refusal as an incident.
 pub(crate) fn answer<T, R>(result: Result<T, Failure>, reply: impl FnOnce(Result<T, Failure>) -> R) -> Response<R> {
-    let word = result.as_ref().err().and_then(|failure| SUSPICIOUS_CODES.into_iter().find(|word| *word == failure.code));
+    let word =
+        result.as_ref().err().and_then(|failure| SUSPICIOUS_CODES.into_iter().find(|word| *word == failure.code));
     let mut response = Response::new(reply(result));
     if let Some(word) = word {
         response.extensions_mut().insert(DetectedIncident(IncidentKind::RefusedCall, word));

@@ -15,7 +15,7 @@ use tokio_stream::StreamExt as _;
 use tonic::Code;
 
 use super::*;
-use crate::daemon::doors::door;
+use crate::daemon::listeners::door;
 
 /// Longer than any step of a test takes.
 const LIMIT: Duration = Duration::from_mins(1);
@@ -46,8 +46,8 @@ impl World {
         Transport::new(Arc::new(HotIdentity::new(own)), bundle, Arc::new(SystemClock))
     }
 
-    fn doors(&self) -> Doors {
-        Doors { main: door(&self.transport(Role::Coordinator)).unwrap(), desk: None }
+    fn doors(&self) -> ListenerConfigs {
+        ListenerConfigs { main: door(&self.transport(Role::Coordinator)).unwrap(), desk: None }
     }
 }
 

@@ -43,6 +43,10 @@ use crate::server::engine::Engine;
 use crate::server::peers::Links;
 use crate::server::run::beat;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::LocalConnector as LocalDoor;
+
 /// The placeholder address of the in-process service.
 pub const LOCAL_ADDRESS: &str = "local:0";
 /// The buffer size of a pipe in each direction: enough for a few messages of a listing.
@@ -56,12 +60,12 @@ const TICK: Duration = Duration::from_millis(50);
 pub struct LocalService {
     engine: Engine,
     thread: JoinHandle<Result<(), MemberError>>,
-    door: LocalDoor,
+    door: LocalConnector,
 }
 
 /// Connects a client to the service.
 #[derive(Clone)]
-pub struct LocalDoor {
+pub struct LocalConnector {
     caller: PeerIdentity,
     pipes: mpsc::Sender<io::Result<Pipe>>,
 }
@@ -122,18 +126,18 @@ impl LocalService {
             .add_service(DepotsServer::new(DepotService::new(engine.clone(), backups, Arc::clone(&clock))))
             .add_service(ClocksServer::new(ClockService::new(Arc::clone(&clock), clock)));
         tokio::spawn(services.serve_with_incoming(ReceiverStream::new(waiting)));
-        let door = LocalDoor { caller: PeerIdentity::of_this_process(caller), pipes };
+        let door = LocalConnector { caller: PeerIdentity::of_this_process(caller), pipes };
         Ok(Self { engine, thread, door })
     }
 
     /// A connector for the service's own caller.
-    pub fn door(&self) -> LocalDoor {
+    pub fn door(&self) -> LocalConnector {
         self.door.clone()
     }
 
     /// A connector for another caller in this process, such as the room's agent.
-    pub fn door_for(&self, caller: SpiffeId) -> LocalDoor {
-        LocalDoor { caller: PeerIdentity::of_this_process(caller), ..self.door() }
+    pub fn door_for(&self, caller: SpiffeId) -> LocalConnector {
+        LocalConnector { caller: PeerIdentity::of_this_process(caller), ..self.door() }
     }
 
     /// Completes when the member has stopped, for example on a full volume. [`Self::finish`] returns the cause.
@@ -155,7 +159,7 @@ impl LocalService {
     }
 }
 
-impl Dial for LocalDoor {
+impl Dial for LocalConnector {
     async fn dial(&self, address: &str) -> Result<Channel, DialFailed> {
         let door = self.clone();
         let connect = move |_: String| {
@@ -171,7 +175,7 @@ impl Dial for LocalDoor {
     }
 }
 
-impl LocalDoor {
+impl LocalConnector {
     /// Opens a new pipe, and returns the client's end.
     async fn pipe(&self) -> io::Result<DuplexStream> {
         let (ours, theirs) = duplex(PIPE_BYTES);

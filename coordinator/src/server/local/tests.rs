@@ -13,7 +13,7 @@ use crate::id::{ClusterEpoch, ClusterId, GroupIdentity, MemberId};
 use crate::state::audit::signing::{audit_keys, newest_checkpoint};
 use crate::state::base::text::{CountryCode, JurisdictionName};
 use crate::state::registry::places::{PutJurisdiction, RemoveJurisdiction};
-use crate::state::{Thing, audit, query};
+use crate::state::{ResourceKind, audit, query};
 
 fn create(disk: &Arc<dyn Disk>) -> Result<(), LocalError> {
     LocalMember::create(disk, &SimEntropy::from_seed(2))
@@ -63,7 +63,7 @@ fn a_rejection_is_returned_and_the_rest_of_the_batch_is_applied() {
     let mut local = open(&created()).unwrap();
     let commands = vec![put(1).into(), RemoveJurisdiction { name: zone(9) }.into(), put(2).into()];
     let refused = local.submit_all(commands);
-    assert!(matches!(refused, Err(LocalError::Rejected(Refusal::Missing(Thing::Jurisdiction)))), "{refused:?}");
+    assert!(matches!(refused, Err(LocalError::Rejected(Refusal::Missing(ResourceKind::Jurisdiction)))), "{refused:?}");
     assert_eq!(names(&local), [zone(1), zone(2)].into());
     // Answers to the previous call are not mistaken for answers to the next.
     let refused = local.submit_all(vec![put(3).into(), put(4).into(), RemoveJurisdiction { name: zone(9) }.into()]);
@@ -99,7 +99,7 @@ fn a_member_that_is_joining_a_cluster_is_refused() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
     let founder = MemberId::from_number(1).unwrap();
     let group = GroupIdentity { cluster: ClusterId([1; 16]), epoch: ClusterEpoch(1), founder };
-    Member::create(&disk, Founding::Joining(group), &MemberConfig::ALONE, &SimEntropy::from_seed(2)).unwrap();
+    Member::create(&disk, MemberOrigin::Joining(group), &MemberConfig::ALONE, &SimEntropy::from_seed(2)).unwrap();
     assert!(matches!(open(&disk), Err(LocalError::NotAlone)));
 }
 

@@ -12,7 +12,8 @@ async fn a_skipped_iteration_keeps_the_state_of_the_leader_term() {
     let it = Installation::start().await;
     let mut scheduler = SchedulerLoop::new(it.engine.clone(), Arc::default(), Arc::new(SystemClock));
     assert!(scheduler.turn().await);
-    let is_whole = |scheduler: &SchedulerLoop| scheduler.leader_term.as_ref().is_some_and(|it| it.scheduler.roll.is_whole());
+    let is_whole =
+        |scheduler: &SchedulerLoop| scheduler.leader_term.as_ref().is_some_and(|it| it.scheduler.roll.is_whole());
     assert!(is_whole(&scheduler));
 
     let (begun, begins) = tokio::sync::oneshot::channel();

@@ -6,7 +6,7 @@ use strongroom_core::features::FeatureLevel;
 use super::people::Staff;
 use crate::state::audit::printable;
 use crate::state::base::context::Context;
-use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind, require};
 use crate::state::base::text::Subject;
 use crate::state::registry::access::{AccessSettings, Approvals, Explanations, RequestParts};
 use crate::state::registry::operators::{OperatorIdentities, Operators, registered};
@@ -112,9 +112,9 @@ pub(super) fn file_combined(cx: &mut Context<'_>, parts: &[Description]) -> Resu
 
 /// Adds a reason or a plan to the caller's request. Neither can change once the request is approved.
 pub(super) fn explain(cx: &mut Context<'_>, id: u64, added: &Explanation) -> Result<(), Fault> {
-    let request = open(cx, id)?.ok_or(Refusal::Missing(Thing::Request))?;
+    let request = open(cx, id)?.ok_or(Refusal::Missing(ResourceKind::Request))?;
     require(is_requester(cx, &request, &caller(cx)?)?, Refusal::Forbidden)?;
-    require(request.approver.is_none(), Refusal::Changed(Thing::Request))?;
+    require(request.approver.is_none(), Refusal::Changed(ResourceKind::Request))?;
     require(added.reason.as_deref().is_none_or(is_reason), Refusal::Malformed)?;
     let (before, added) = (cx.change.get::<Explanations>(&id)?.unwrap_or_default(), added.clone());
     if let Some(reason) = added.reason.as_ref().filter(|_| added.reason != before.reason) {
@@ -134,7 +134,7 @@ pub(crate) fn file_request(cx: &mut Context<'_>, description: Description) -> Re
     }
     let (requester, lifetime_ms, now_ms) = (caller(cx)?, lifetime_ms(cx)?, cx.now_ms);
     let left = remove_where(cx, |it| it.left_ms(lifetime_ms, now_ms) == 0)?;
-    require(left < APPROVALS_MAX, Refusal::TooMany(Thing::Request))?;
+    require(left < APPROVALS_MAX, Refusal::TooMany(ResourceKind::Request))?;
     record(cx, "approval.request", id, &description.summary.replace('\n', "; "));
     cx.put::<Approvals>(&id, &Approval { description, requester, approver: None, since_ms: now_ms, since: cx.wall })
 }
@@ -158,14 +158,14 @@ pub(super) fn remove_all(cx: &mut Context<'_>) -> Result<(), Fault> {
 }
 
 pub(super) fn approve(cx: &mut Context<'_>, id: u64) -> Result<(), Fault> {
-    let (approval, approver) = (open(cx, id)?.ok_or(Refusal::Missing(Thing::Request))?, caller(cx)?);
+    let (approval, approver) = (open(cx, id)?.ok_or(Refusal::Missing(ResourceKind::Request))?, caller(cx)?);
     require(!is_requester(cx, &approval, &approver)?, Refusal::OwnRequest)?;
     require(may_approve(cx, &approver)?, Refusal::Forbidden)?;
     cx.put::<Approvals>(&id, &Approval { approver: Some(approver), since_ms: cx.now_ms, since: cx.wall, ..approval })
 }
 
 pub(super) fn reject(cx: &mut Context<'_>, id: u64) -> Result<(), Fault> {
-    let (approval, caller) = (open(cx, id)?.ok_or(Refusal::Missing(Thing::Request))?, caller(cx)?);
+    let (approval, caller) = (open(cx, id)?.ok_or(Refusal::Missing(ResourceKind::Request))?, caller(cx)?);
     require(is_requester(cx, &approval, &caller)? || may_approve(cx, &caller)?, Refusal::Forbidden)?;
     remove(cx, id);
     Ok(())

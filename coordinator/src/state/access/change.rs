@@ -11,7 +11,7 @@ use super::people;
 use crate::state::audit::printable;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::text::{Name, Subject};
 use crate::state::registry::access::{AccessSettings, Authenticator, Authenticators};
 use crate::state::registry::operators::{OperatorRole, Operators, registered};
@@ -63,7 +63,7 @@ impl Effect for ChangeAccess {
             Change::Link { operator, login, is_linked } => people::link(cx, operator, login, *is_linked)?,
             Change::EnrolTotp { secret, code } => {
                 let subject = caller(cx)?;
-                cx.need_none::<Authenticators>(&subject, Thing::Authenticator)?;
+                cx.need_none::<Authenticators>(&subject, ResourceKind::Authenticator)?;
                 accept(cx, &subject, secret, *code, None)?;
             }
             Change::VerifyTotp(code) => {
@@ -72,9 +72,9 @@ impl Effect for ChangeAccess {
                 accept(cx, &subject, &known.secret, *code, Some(known.step))?;
             }
             Change::ResetTotp(name) => {
-                let name = Name::new(name).map_err(|_| Refusal::Missing(Thing::Operator))?;
-                let subject = cx.need::<Operators>(&name, Thing::Operator)?.subject;
-                cx.need::<Authenticators>(&subject, Thing::Authenticator)?;
+                let name = Name::new(name).map_err(|_| Refusal::Missing(ResourceKind::Operator))?;
+                let subject = cx.need::<Operators>(&name, ResourceKind::Operator)?.subject;
+                cx.need::<Authenticators>(&subject, ResourceKind::Authenticator)?;
                 cx.change.remove::<Authenticators>(&subject);
             }
             Change::Expire => approvals::expire_by_wall_clock(cx)?,

@@ -8,7 +8,7 @@ use strongroom_access::Scope;
 use crate::state::audit::printable;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, ResourceKind, require};
 use crate::state::base::text::{Name, Subject};
 use crate::state::registry::access::Scopes;
 use crate::state::registry::operators::{AddOperator, OperatorRole, Operators, SetOperatorRoles};
@@ -51,7 +51,7 @@ impl Effect for GrantRoles {
             AddOperator { name, subject: subject.clone(), roles }.apply(cx)?;
             subject
         } else {
-            let subject = cx.need::<Operators>(&name, Thing::Operator)?.subject;
+            let subject = cx.need::<Operators>(&name, ResourceKind::Operator)?.subject;
             cx.change.remove::<Scopes>(&subject);
             SetOperatorRoles { name, roles }.apply(cx)?;
             subject
@@ -59,7 +59,7 @@ impl Effect for GrantRoles {
         if let Some(scope) = &self.scope {
             let entries = scope.sources.len() + scope.environments.len();
             require(entries > 0 && !self.roles.contains(&OperatorRole::Operator), Refusal::BadScope)?;
-            require(entries <= SCOPE_ENTRIES_MAX, Refusal::TooMany(Thing::Source))?;
+            require(entries <= SCOPE_ENTRIES_MAX, Refusal::TooMany(ResourceKind::Source))?;
             cx.put::<Scopes>(&subject, scope)?;
         }
         cx.audit(("operator.grant", printable(&format!("{} {}", self.name, self.granted()))));

@@ -6,7 +6,7 @@ use strongroom_access::people::{People, is_login};
 use strongroom_core::features::FeatureLevel;
 
 use crate::state::base::context::Context;
-use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::text::Name;
 use crate::state::registry::access::{AccessSettings, Logins, Scopes};
@@ -71,8 +71,8 @@ pub(crate) fn joins_others(cx: &Context<'_>, name: &Name) -> Result<bool, Fault>
 
 /// Adds a login to an operator, or removes it.
 pub(super) fn link(cx: &mut Context<'_>, operator: &str, login: &str, is_linked: bool) -> Result<(), Fault> {
-    let name = Name::new(operator).map_err(|_| Refusal::Missing(Thing::Operator))?;
-    let subject = cx.need::<Operators>(&name, Thing::Operator)?.subject;
+    let name = Name::new(operator).map_err(|_| Refusal::Missing(ResourceKind::Operator))?;
+    let subject = cx.need::<Operators>(&name, ResourceKind::Operator)?.subject;
     require(is_login(login), Refusal::Malformed)?;
     let mut logins = cx.change.get::<Logins>(&subject)?.unwrap_or_default();
     logins.remove(login);

@@ -22,7 +22,7 @@ use crate::id::MemberId;
 use crate::state::audit::AuditFrontier;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Key, Rows, Unreadable};
 use crate::state::base::tables;
 use crate::state::base::tables::tables;
@@ -88,16 +88,16 @@ impl Effect for RegisterAuditKey {
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let id = self.key.id();
         if let Some(known) = cx.change.get::<AuditKeys>(&id)? {
-            require(known.key == self.key && known.member == self.member, Refusal::Exists(Thing::AuditKey))?;
+            require(known.key == self.key && known.member == self.member, Refusal::Exists(ResourceKind::AuditKey))?;
             return Ok(Answer::Applied);
         }
         let is_retired = cx.change.get::<RetiredAuditKeys>(&id)?.is_some();
-        require(!is_retired, Refusal::Retired(Thing::AuditKey))?;
-        require(cx.configuration.voters.contains(&self.member), Refusal::Missing(Thing::Member))?;
-        require(self.key.kind() == SignatureKind::Note, Refusal::Changed(Thing::AuditKey))?;
+        require(!is_retired, Refusal::Retired(ResourceKind::AuditKey))?;
+        require(cx.configuration.voters.contains(&self.member), Refusal::Missing(ResourceKind::Member))?;
+        require(self.key.kind() == SignatureKind::Note, Refusal::Changed(ResourceKind::AuditKey))?;
         let known = known_keys(cx)?;
         let is_of_this_log = known.first().is_none_or(|other| other.name() == self.key.name());
-        require(is_of_this_log, Refusal::Changed(Thing::AuditKey))?;
+        require(is_of_this_log, Refusal::Changed(ResourceKind::AuditKey))?;
         if known.len() >= AUDIT_KEYS_MAX {
             retire(cx, self.member)?;
         }
@@ -121,10 +121,10 @@ impl Effect for KeepCheckpoint {
         if newest.as_ref() == Some(&self.checkpoint) {
             return Ok(Answer::Applied);
         }
-        let stale = Refusal::Changed(Thing::Checkpoint);
+        let stale = Refusal::Changed(ResourceKind::Checkpoint);
         // Can't fail: two keys with the same name and id can't be registered.
         let trusted = TrustedKeys::new(known_keys(cx)?).map_err(|_| stale)?;
-        let verified = self.checkpoint.verify(&trusted).map_err(|_| Refusal::Missing(Thing::AuditKey))?;
+        let verified = self.checkpoint.verify(&trusted).map_err(|_| Refusal::Missing(ResourceKind::AuditKey))?;
         let head = verified.checkpoint().head();
         let events = match cx.change.get::<AuditFrontier>(&())? {
             Some(bytes) => Frontier::decode(&bytes),
@@ -159,7 +159,7 @@ fn retire(cx: &mut Context<'_>, registrant: MemberId) -> Result<(), Fault> {
     };
     let unused = keys.iter().filter(|(id, row)| !is_in_use(id, row));
     let oldest = unused.min_by_key(|(id, row)| (row.registered_ms, *id)).cloned();
-    let (id, row) = oldest.ok_or(Refusal::TooMany(Thing::AuditKey))?;
+    let (id, row) = oldest.ok_or(Refusal::TooMany(ResourceKind::AuditKey))?;
     cx.change.remove::<AuditKeys>(&id);
     cx.put::<RetiredAuditKeys>(&id, &row)
 }

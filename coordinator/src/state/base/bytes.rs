@@ -4,10 +4,14 @@
 
 use serde::{Deserialize, Serialize};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::InvalidLength as BytesOutOfForm;
+
 /// Error for a byte string of the wrong length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what} can't be {bytes} bytes long")]
-pub struct BytesOutOfForm {
+pub struct InvalidLength {
     what: &'static str,
     bytes: usize,
 }
@@ -21,10 +25,10 @@ macro_rules! bytes {
 
         impl $name {
             /// Wraps the bytes, if their length is valid.
-            pub fn new(bytes: &[u8]) -> Result<Self, BytesOutOfForm> {
+            pub fn new(bytes: &[u8]) -> Result<Self, InvalidLength> {
                 match bytes.len() {
                     $len => Ok(Self(bytes.into())),
-                    bytes => Err(BytesOutOfForm { what: $what, bytes }),
+                    bytes => Err(InvalidLength { what: $what, bytes }),
                 }
             }
 
@@ -35,9 +39,9 @@ macro_rules! bytes {
         }
 
         impl TryFrom<Vec<u8>> for $name {
-            type Error = BytesOutOfForm;
+            type Error = InvalidLength;
 
-            fn try_from(bytes: Vec<u8>) -> Result<Self, BytesOutOfForm> {
+            fn try_from(bytes: Vec<u8>) -> Result<Self, InvalidLength> {
                 Self::new(&bytes)
             }
         }

@@ -9,7 +9,7 @@ use crate::id::Position;
 use crate::state::base::actor::Actor;
 use crate::state::base::configuration::Configuration;
 use crate::state::base::features::Features;
-use crate::state::base::outcome::{Fault, Refusal, Thing};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind};
 use crate::state::base::rows::{Change, Table};
 
 /// The context in which a command is applied.
@@ -42,12 +42,12 @@ impl Context<'_> {
     }
 
     /// Reads a row, and refuses the command if the row is missing.
-    pub(in crate::state) fn need<T: Table>(&self, key: &T::Key, thing: Thing) -> Result<T::Value, Fault> {
+    pub(in crate::state) fn need<T: Table>(&self, key: &T::Key, thing: ResourceKind) -> Result<T::Value, Fault> {
         Ok(self.change.get::<T>(key)?.ok_or(Refusal::Missing(thing))?)
     }
 
     /// Refuses the command if the row exists.
-    pub(in crate::state) fn need_none<T: Table>(&self, key: &T::Key, thing: Thing) -> Result<(), Fault> {
+    pub(in crate::state) fn need_none<T: Table>(&self, key: &T::Key, thing: ResourceKind) -> Result<(), Fault> {
         match self.change.get::<T>(key)? {
             Some(_) => Err(Refusal::Exists(thing).into()),
             None => Ok(()),

@@ -7,6 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::base::rows::Unreadable;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ResourceKind as Thing;
+
 /// The outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
@@ -41,7 +45,8 @@ pub enum Answer {
 
 /// The kinds of resource to which commands refer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Thing {
+#[serde(rename = "Thing")]
+pub enum ResourceKind {
     /// A legal territory.
     Jurisdiction,
     /// A failure domain.
@@ -128,17 +133,17 @@ refusals! {
     /// The client has already acknowledged this outcome.
     AlreadyAcknowledged = "acknowledged", "the outcome was acknowledged and is no longer stored";
     /// A resource that the command refers to does not exist.
-    Missing(Thing) = "missing", "there is no such {0:?}";
+    Missing(ResourceKind) = "missing", "there is no such {0:?}";
     /// The resource that the command would create already exists.
-    Exists(Thing) = "exists", "the {0:?} already exists";
+    Exists(ResourceKind) = "exists", "the {0:?} already exists";
     /// The resource that the command would remove or move is in use.
-    Referenced(Thing) = "referenced", "the {0:?} is in use";
+    Referenced(ResourceKind) = "referenced", "the {0:?} is in use";
     /// The resource was retired, and its id is never reused.
-    Retired(Thing) = "retired", "the {0:?} is retired";
+    Retired(ResourceKind) = "retired", "the {0:?} is retired";
     /// The command is based on an outdated state of the resource.
-    Changed(Thing) = "changed", "the {0:?} was changed by another request";
+    Changed(ResourceKind) = "changed", "the {0:?} was changed by another request";
     /// The command exceeds the limit for resources of this kind.
-    TooMany(Thing) = "too-many", "too many objects of type {0:?}";
+    TooMany(ResourceKind) = "too-many", "too many objects of type {0:?}";
     /// A jurisdiction that is named after a country must cover only that country.
     CountryMismatch = "country", "a jurisdiction named after a country code can cover only that country";
     /// The boot number is not higher than the last one: the data directory was rolled back or copied.

@@ -129,7 +129,11 @@ impl Rows {
     }
 
     /// Sets a row of the state machine's metadata, which is excluded from the digest.
-    pub(in crate::state) fn put_metadata<T: Table>(&mut self, key: &T::Key, value: &T::Value) -> Result<(), Unreadable> {
+    pub(in crate::state) fn put_metadata<T: Table>(
+        &mut self,
+        key: &T::Key,
+        value: &T::Value,
+    ) -> Result<(), Unreadable> {
         debug_assert!(!is_digested::<T>(), "only the machine's own notes stay out of the digest");
         let bytes = postcard::to_stdvec(value).map_err(|_| Unreadable::Malformed { table: T::TAG })?;
         self.overlay.set(row_key::<T>(key), Some(bytes));

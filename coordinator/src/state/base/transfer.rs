@@ -1,6 +1,6 @@
 //! Computes the digests that verify a state when it is backed up or restored.
 //!
-//! The digest that members compare covers each row once, but omits the state machine's metadata (`Notes`), which
+//! The digest that members compare covers each row once, but omits the state machine's metadata (`StateMetadata`), which
 //! changes with every entry. A transferred state includes that metadata, and its log position, time and membership must
 //! be verified too, so the metadata has a digest of its own.
 
@@ -10,11 +10,15 @@ use crate::state::base::digest::StateDigest;
 use crate::state::base::rows::{RawRows, count_rows};
 use crate::state::base::tables;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{MetadataDigest as NotesDigest, TransferDigests as Carried};
+
 /// The digest of the state machine's metadata: log position, state digest, configuration and stamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NotesDigest([u8; 32]);
+pub struct MetadataDigest([u8; 32]);
 
-impl NotesDigest {
+impl MetadataDigest {
     /// Parses a digest from hexadecimal digits.
     pub fn from_text(text: &str) -> Option<Self> {
         let mut bytes = [0; 32];
@@ -23,7 +27,7 @@ impl NotesDigest {
     }
 }
 
-impl fmt::Display for NotesDigest {
+impl fmt::Display for MetadataDigest {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(&hex::encode(self.0))
     }
@@ -31,12 +35,12 @@ impl fmt::Display for NotesDigest {
 
 /// Accumulates the digests of a transferred state.
 #[derive(Clone, Debug, Default)]
-pub struct Carried {
+pub struct TransferDigests {
     digest: StateDigest,
     notes: blake3::Hasher,
 }
 
-impl Carried {
+impl TransferDigests {
     /// Adds rows, which must be in key order.
     pub fn count(&mut self, rows: &RawRows) {
         count_rows(&mut self.digest, rows);
@@ -53,7 +57,7 @@ impl Carried {
     }
 
     /// The digest of the metadata.
-    pub fn notes(&self) -> NotesDigest {
-        NotesDigest(*self.notes.finalize().as_bytes())
+    pub fn notes(&self) -> MetadataDigest {
+        MetadataDigest(*self.notes.finalize().as_bytes())
     }
 }

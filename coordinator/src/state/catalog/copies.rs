@@ -11,11 +11,11 @@ use strongroom_platform::mutant::{Mutant, is_active};
 use strongroom_residency::Residency;
 
 use crate::state::base::context::Context;
-use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::Name;
 use crate::state::catalog::residency::read;
-use crate::state::registry::contracts::ContractTerms;
+use crate::state::registry::contracts::EnforcedTerms;
 use crate::state::registry::depots::{DepotState, Depots};
 use crate::state::registry::places::Sites;
 use crate::state::registry::residency::allows;
@@ -56,14 +56,14 @@ pub(in crate::state) struct CompliantDepot {
 
 impl CopyCheck {
     /// Creates the checker for a backup policy. Reads one row for each jurisdiction that the policy names.
-    pub(in crate::state) fn new(cx: &Context<'_>, source: SourceId, terms: &ContractTerms) -> Result<Self, Fault> {
+    pub(in crate::state) fn new(cx: &Context<'_>, source: SourceId, terms: &EnforcedTerms) -> Result<Self, Fault> {
         let (copies, regions) = (terms.copies.into(), terms.regions.into());
         Ok(Self { copies, regions, residency: read(&cx.change, source)?, depots: BTreeMap::new() })
     }
 
     /// Whether a depot's site is allowed, whatever the depot's state.
     pub(in crate::state) fn allows(&self, cx: &Context<'_>, depot: DepotId) -> Result<bool, Fault> {
-        Ok(allows(&cx.change, &self.residency, depot, &cx.need::<Depots>(&depot, Thing::Depot)?)?)
+        Ok(allows(&cx.change, &self.residency, depot, &cx.need::<Depots>(&depot, ResourceKind::Depot)?)?)
     }
 
     /// Looks up the depot that gives a receipt. Refuses if the depot is lost or not compliant.
@@ -72,7 +72,7 @@ impl CopyCheck {
         cx: &Context<'_>,
         depot: DepotId,
     ) -> Result<CompliantDepot, Fault> {
-        let row = cx.need::<Depots>(&depot, Thing::Depot)?;
+        let row = cx.need::<Depots>(&depot, ResourceKind::Depot)?;
         require(row.state != DepotState::Lost, Refusal::DepotLost)?;
         Ok(self.compliant(cx, depot)?.ok_or(Refusal::Unlawful)?)
     }
@@ -89,7 +89,8 @@ impl CopyCheck {
         let mut counted = 0_usize;
         let mut regions = BTreeSet::new();
         for (depot, generation) in copies {
-            if let Some(compliant) = self.compliant(cx, *depot)?.filter(|compliant| compliant.generation == *generation) {
+            if let Some(compliant) = self.compliant(cx, *depot)?.filter(|compliant| compliant.generation == *generation)
+            {
                 counted += 1;
                 regions.insert(compliant.region);
             }
@@ -114,7 +115,7 @@ impl CopyCheck {
         if row.state == DepotState::Lost {
             return Ok(None);
         }
-        let region = cx.need::<Sites>(&row.site, Thing::Site)?.region;
+        let region = cx.need::<Sites>(&row.site, ResourceKind::Site)?.region;
         let is_allowed = allows(&cx.change, &self.residency, depot, &row)?;
         Ok(is_allowed.then_some(CompliantDepot { region, generation: row.generation }))
     }

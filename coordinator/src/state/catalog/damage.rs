@@ -22,7 +22,7 @@ use super::retention::{Forgotten, newest, snapshot_at};
 use super::snapshots::SnapshotPacks;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Thing};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, ResourceKind};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::registry::depots::Depots;
@@ -68,8 +68,8 @@ impl Effect for ReportDamage {
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let Self { depot, source, ref report } = *self;
-        cx.need::<Sources>(&source, Thing::Source)?;
-        cx.need::<Depots>(&depot, Thing::Depot)?;
+        cx.need::<Sources>(&source, ResourceKind::Source)?;
+        cx.need::<Depots>(&depot, ResourceKind::Depot)?;
         let mut copies = cx.change.get::<DamagedCopies>(&source)?.unwrap_or_default();
         let before = copies.remove(&depot).unwrap_or_default().state;
         // The depot may have collected or released a snapshot while it was checking.
@@ -109,7 +109,7 @@ impl Effect for RequestCheck {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Sources>(&self.source, Thing::Source)?;
+        cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         announce(cx, cx.change.get::<RetentionSettings>(&())?.unwrap_or_default())?;
         let request = cx.change.get::<RetentionSettings>(&())?.map(|it| it.orders_version);
         let mut copies = cx.change.get::<DamagedCopies>(&self.source)?.unwrap_or_default();

@@ -13,6 +13,10 @@ use crate::state::base::outcome::Fault;
 use crate::state::base::tables::tables;
 use crate::state::registry::sources::SourceRow;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::RuleVersions as JudgedUnder;
+
 tables! {
     /// The newest head of each source.
     Heads = HEADS: SourceId => HeadRow;
@@ -42,7 +46,7 @@ pub struct HeadRow {
     /// The sequence number of the newest head that dropped a pack; 0 if none has.
     pub last_drop: u64,
     /// The versions of the rules under which the packs were checked.
-    pub judged: JudgedUnder,
+    pub judged: RuleVersions,
 }
 
 impl HeadRow {
@@ -51,7 +55,7 @@ impl HeadRow {
         before: Option<Self>,
         snapshot: SnapshotId,
         facts: &SnapshotFacts,
-        judged: JudgedUnder,
+        judged: RuleVersions,
     ) -> Self {
         let (sequence, hash) = (facts.sequence, facts.head);
         let first = Self {
@@ -127,12 +131,13 @@ pub struct SnapshotFacts {
 
 /// The versions of the placement rules and the backup policy under which packs were checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JudgedUnder {
+#[serde(rename = "JudgedUnder")]
+pub struct RuleVersions {
     placement: u64,
     terms: u32,
 }
 
-impl JudgedUnder {
+impl RuleVersions {
     /// The current versions for a source.
     pub(in crate::state) fn now(cx: &Context<'_>, source: &SourceRow) -> Result<Self, Fault> {
         Ok(Self { placement: cx.count(Counter::PlacementVersion)?, terms: source.terms_version })

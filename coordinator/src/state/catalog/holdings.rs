@@ -10,8 +10,10 @@ use strongroom_residency::inventory::{Holding, SignedInventory, Stated};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
+use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
+use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::registry::depots::Depots;
 use crate::state::registry::residency::{is_active, location};
 use crate::state::registry::sources::{RetiredSources, Sources};
@@ -44,13 +46,13 @@ impl Effect for ReportInventory {
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let key @ (source, depot) = (self.source, self.depot);
         if cx.change.get::<Sources>(&source)?.is_none() {
-            cx.need::<RetiredSources>(&source, Thing::Source)?;
+            cx.need::<RetiredSources>(&source, ResourceKind::Source)?;
         }
         let before = cx.change.get::<Holdings>(&key)?;
         let (mut holding, event) = if self.signed.inventory.is_empty() {
             let Some(holding) = before.filter(|it| it.removed.is_none()) else { return Ok(Answer::Applied) };
             // A pack may have arrived since the depot took the inventory.
-            require(holding.revision == self.signed.revision, Refusal::Changed(Thing::Depot))?;
+            require(holding.revision == self.signed.revision, Refusal::Changed(ResourceKind::Depot))?;
             (Holding { removed: Some(cx.wall), ..holding }, Event::End(depot, self.signed.clone()))
         } else {
             (open(cx, source, depot, before)?, Event::Confirm(depot, self.signed.inventory))
@@ -68,8 +70,8 @@ fn open(cx: &mut Context<'_>, source: SourceId, depot: DepotId, before: Option<H
     if let Some(holding) = before.filter(|it| it.removed.is_none()) {
         return Ok(holding);
     }
-    let row = cx.need::<Depots>(&depot, Thing::Depot)?;
-    let jurisdiction = location(&cx.change, &row.site)?.ok_or(Refusal::Missing(Thing::Site))?.jurisdiction;
+    let row = cx.need::<Depots>(&depot, ResourceKind::Depot)?;
+    let jurisdiction = location(&cx.change, &row.site)?.ok_or(Refusal::Missing(ResourceKind::Site))?.jurisdiction;
     cx.audit(Event::Begin { depot, name: row.name.to_string(), jurisdiction }.encode(source));
     Ok(Holding { revision, since: cx.wall, removed: None, stated: None })
 }
@@ -88,4 +90,10 @@ pub(crate) fn receipted(cx: &mut Context<'_>, source: SourceId, depot: DepotId) 
 pub(crate) fn reduced(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
     let Some(holding) = cx.change.get::<Holdings>(&(source, depot))? else { return Ok(()) };
     cx.put::<Holdings>(&(source, depot), &Holding { revision: holding.revision.saturating_add(1), ..holding })
+}
+
+/// A source's copies, present and removed.
+pub fn holdings(rows: &Rows, source: SourceId) -> Result<Vec<(DepotId, Holding)>, Unreadable> {
+    let found = rows.list::<Holdings>(source.as_bytes(), None, PAGE_ROWS_MAX)?;
+    Ok(found.into_iter().map(|((_, depot), holding)| (depot, holding)).collect())
 }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::id::{MerkleRoot, PackId, SourceId};
 
 use crate::state::base::context::Context;
-use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::CopyCheck;
 use crate::state::catalog::heads::HeadRow;
@@ -76,7 +76,7 @@ impl PackDifference {
     /// Refuses a difference that is too large or unsorted, or that drops packs although it restarts the list.
     pub(in crate::state) fn require_valid(&self) -> Result<(), Refusal> {
         let most = self.added.len().max(self.dropped.len());
-        require(most <= PACKS_PER_COMMIT_MAX, Refusal::TooMany(Thing::Pack))?;
+        require(most <= PACKS_PER_COMMIT_MAX, Refusal::TooMany(ResourceKind::Pack))?;
         let is_ordered = self.added.is_sorted_by(|a, b| a.pack < b.pack) && self.dropped.is_sorted_by(|a, b| a < b);
         let has_drops_of_its_own = self.restarts && !self.dropped.is_empty();
         require(is_ordered && !has_drops_of_its_own, Refusal::PackListBroken)
@@ -105,7 +105,7 @@ pub(crate) fn list(
         add_pack(cx, checker, source, sequence, added, head)?;
     }
     let live = usize::try_from(head.live_packs).unwrap_or(usize::MAX);
-    Ok(require(live <= PACKS_LIVE_MAX, Refusal::TooMany(Thing::Pack))?)
+    Ok(require(live <= PACKS_LIVE_MAX, Refusal::TooMany(ResourceKind::Pack))?)
 }
 
 fn drop_pack(

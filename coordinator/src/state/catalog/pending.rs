@@ -9,7 +9,7 @@ use strongroom_core::id::{SnapshotId, SourceId};
 
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
-use crate::state::base::outcome::{Fault, Thing};
+use crate::state::base::outcome::{Fault, ResourceKind};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::CopyCheck;
 use crate::state::catalog::heads::{HeadRow, SnapshotRow, Snapshots};
@@ -111,7 +111,7 @@ pub(crate) fn recheck_packs(
 ) -> Result<(), Fault> {
     let mut unplaced_since = Vec::new();
     for ((_, pack), ()) in cx.change.list_before::<LivePacks>(source.as_bytes(), None, PACKS_LIVE_MAX)? {
-        let row = cx.need::<Packs>(&pack, Thing::Pack)?;
+        let row = cx.need::<Packs>(&pack, ResourceKind::Pack)?;
         let is_placed = checker.is_placed(cx, pack)?;
         if !is_placed {
             unplaced_since.push(row.since);
@@ -139,7 +139,7 @@ fn set(cx: &mut Context<'_>, key: (SourceId, u64), row: PendingRow, head: &mut H
     if row.missing > 0 {
         return cx.put::<PendingSnapshots>(&key, &row);
     }
-    let snapshot = cx.need::<Snapshots>(&row.snapshot, Thing::Snapshot)?;
+    let snapshot = cx.need::<Snapshots>(&row.snapshot, ResourceKind::Snapshot)?;
     let protected_ms = Some(cx.now_ms);
     cx.put::<Snapshots>(&row.snapshot, &SnapshotRow { protected_ms, ..snapshot })?;
     cx.count_up(Counter::SnapshotsProtected)?;

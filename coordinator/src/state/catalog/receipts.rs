@@ -12,10 +12,10 @@ use strongroom_core::id::{DepotId, MerkleRoot, PackId, SourceId};
 use crate::state::base::bytes::Signature;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::{CopyCheck, CopyRow, PACK_COPIES_MAX, PackCopies};
-use crate::state::catalog::heads::{HeadRow, Heads, JudgedUnder};
+use crate::state::catalog::heads::{HeadRow, Heads, RuleVersions};
 use crate::state::catalog::holdings;
 use crate::state::catalog::packs::{PackRow, Packs};
 use crate::state::catalog::pending;
@@ -80,24 +80,24 @@ impl Effect for RegisterReceipt {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        require((1..=PACKS_PER_RECEIPT_MAX).contains(&self.packs.len()), Refusal::TooMany(Thing::Pack))?;
+        require((1..=PACKS_PER_RECEIPT_MAX).contains(&self.packs.len()), Refusal::TooMany(ResourceKind::Pack))?;
         require(self.packs.is_sorted_by(|a, b| a < b), Refusal::PackListBroken)?;
-        let source = cx.need::<Sources>(&self.source, Thing::Source)?;
+        let source = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let epochs = cx.change.get::<Epochs>(&self.source)?.unwrap_or_default();
         // Receipts for snapshots recovered from depots may arrive before the agent opens an upload.
-        require(self.epoch <= epochs.epoch, Refusal::Missing(Thing::Upload))?;
+        require(self.epoch <= epochs.epoch, Refusal::Missing(ResourceKind::Upload))?;
         let mut checker = CopyCheck::new(cx, self.source, &source.terms)?;
         let generation = checker.require_compliant(cx, self.depot)?.generation;
         if let Some(row) = cx.change.get::<Receipts>(&(self.depot, self.root))? {
             // An agent that missed the first receipt may get the same packs signed again under a later epoch.
-            require(row.source == self.source, Refusal::Exists(Thing::Receipt))?;
+            require(row.source == self.source, Refusal::Exists(ResourceKind::Receipt))?;
             if row.generation == generation && self.is_counted(cx)? {
                 return Ok(Answer::Protected(is_protected(cx.change.get::<Heads>(&self.source)?.as_ref())));
             }
         }
         let mut head = cx.change.get::<Heads>(&self.source)?;
         if let Some(head) = &mut head {
-            let judged = JudgedUnder::now(cx, &source)?;
+            let judged = RuleVersions::now(cx, &source)?;
             if head.judged != judged {
                 head.judged = judged;
                 pending::recheck_packs(cx, &mut checker, self.source, head)?;
@@ -138,7 +138,7 @@ impl RegisterReceipt {
             let copies = cx.change.list_before::<PackCopies>(pack.as_bytes(), None, PACK_COPIES_MAX)?;
             let others = copies.iter().filter(|((_, depot), _)| *depot != self.depot);
             let mut copies: Vec<_> = others.map(|((_, depot), copy)| (*depot, copy.generation)).collect();
-            require(copies.len() < PACK_COPIES_MAX, Refusal::TooMany(Thing::Pack))?;
+            require(copies.len() < PACK_COPIES_MAX, Refusal::TooMany(ResourceKind::Pack))?;
             copies.push((self.depot, generation));
             remove_copy(cx, *pack, self.depot)?;
             cx.put::<PackCopies>(&(*pack, self.depot), &CopyRow { generation, receipt: self.root })?;

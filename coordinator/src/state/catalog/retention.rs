@@ -26,16 +26,18 @@ use strongroom_retention::deletions::{Chains, Deletions};
 use strongroom_retention::guard::Guard;
 use strongroom_retention::holds::Hold;
 use strongroom_retention::order::Report;
+use strongroom_retention::order::Tombstones;
 use strongroom_retention::rules::Entry;
 use strongroom_retention::suspects::Suspects;
 
+use crate::state::base::rows::Rows;
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::catalog::damage::damaged_in;
 use crate::state::catalog::heads::{Heads, SnapshotRow, Snapshots, SourceSnapshots};
 use crate::state::catalog::packs::{PackRow, Packs};
 use crate::state::catalog::snapshots::SnapshotPacks;
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 pub(in crate::state) use crate::state::registry::settings::RetentionSettings;
 pub use crate::state::registry::settings::Settings;
 use crate::state::registry::sources::Sources;
@@ -80,7 +82,7 @@ pub struct Tracking {
     /// The size of the packs of the snapshots up to `chains.known` that are not collected.
     pub stored_bytes: u64,
     /// The source's backup policy at the time of its removal.
-    pub final_policy: Option<ContractDocument>,
+    pub final_policy: Option<BackupPolicyDocument>,
 }
 
 /// Formats sequence numbers for an audit event.
@@ -173,4 +175,9 @@ pub(crate) fn holds(rows: &impl Lookup, source: SourceId) -> Result<Vec<Hold>, U
 /// Whether depots may have deleted a pack.
 pub(crate) fn is_collected(rows: &impl Lookup, pack: &PackRow) -> Result<bool, Unreadable> {
     Ok(rows.row::<Forgotten>(&pack.source)?.is_some_and(|it| it.collected.contains(pack.first)))
+}
+
+/// A source's forgotten snapshots.
+pub fn tombstones(rows: &Rows, source: SourceId) -> Result<Tombstones, Unreadable> {
+    Ok(rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones())
 }

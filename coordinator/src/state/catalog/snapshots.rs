@@ -11,14 +11,14 @@
 //! Only `retention/pruning.rs` removes a snapshot.
 
 mod of_head;
-mod regained;
+mod recovered;
 
 use std::cmp::Reverse;
 
-pub use of_head::Bringing;
-pub(in crate::state) use regained::require_recoverable;
-pub(crate) use regained::was_recovered;
-pub use regained::{RegainSnapshot, may_be_regained};
+pub use of_head::CommittingUpload;
+pub(in crate::state) use recovered::require_recoverable;
+pub(crate) use recovered::was_recovered;
+pub use recovered::{RegainSnapshot, may_be_regained};
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId, UploadId};
 use strongroom_core::time::WallTime;
@@ -26,17 +26,21 @@ use strongroom_core::time::WallTime;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::CopyCheck;
 use crate::state::catalog::heads::{
-    HeadRow, Heads, JudgedUnder, SnapshotFacts, SnapshotRow, Snapshots, SourceSnapshots,
+    HeadRow, Heads, RuleVersions, SnapshotFacts, SnapshotRow, Snapshots, SourceSnapshots,
 };
 use crate::state::catalog::packs::{PACKS_LIVE_MAX, PackDifference};
 use crate::state::catalog::retention::tracking;
 use crate::state::catalog::uploads::require_live;
 use crate::state::catalog::{damage, packs, pending};
 use crate::state::registry::sources::{SourceRow, Sources};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::CommittingUpload as Bringing;
 
 tables! {
     /// The difference between each snapshot's pack list and the previous one.
@@ -72,7 +76,7 @@ impl Effect for CommitSnapshot {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let source = cx.need::<Sources>(&self.source, Thing::Source)?;
+        let source = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         require_live(cx, self.source, self.upload, self.epoch)?;
         let Self { source: id, epoch, snapshot, facts, ref packs, cut_age_ms, .. } = *self;
         NewSnapshot { source: id, epoch, snapshot, facts, packs, cut_age_ms, wall: cx.wall }.append(cx, &source)
@@ -100,10 +104,10 @@ struct NewSnapshot<'a> {
 impl NewSnapshot<'_> {
     /// Makes the snapshot its source's newest, if it follows the current head.
     fn append(&self, cx: &mut Context<'_>, source: &SourceRow) -> ApplyResult {
-        cx.need_none::<Snapshots>(&self.snapshot, Thing::Snapshot)?;
+        cx.need_none::<Snapshots>(&self.snapshot, ResourceKind::Snapshot)?;
         self.packs.require_valid()?;
         let mut checker = CopyCheck::new(cx, self.source, &source.terms)?;
-        let judged = JudgedUnder::now(cx, source)?;
+        let judged = RuleVersions::now(cx, source)?;
         let newest = cx.change.get::<Heads>(&self.source)?;
         self.require_next(newest.as_ref())?;
         let mut head = HeadRow::after(newest, self.snapshot, &self.facts, judged);

@@ -16,7 +16,7 @@ use strongroom_platform::mutant::{Mutant, is_active};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::registry::sources::Sources;
 
@@ -111,7 +111,7 @@ impl Effect for FenceUpload {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Sources>(&self.source, Thing::Source)?;
+        cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let newest = cx.change.get::<Epochs>(&self.source)?.unwrap_or_default();
         require(newest.epoch == self.epoch, Refusal::Fenced(newest.epoch))?;
         Ok(Answer::Epoch(fence(cx, self.source)?))
@@ -137,11 +137,11 @@ pub(crate) fn require_live(cx: &Context<'_>, source: SourceId, upload: UploadId,
     if is_active(Mutant::FenceIgnored) {
         return Ok(());
     }
-    let newest = cx.need::<Epochs>(&source, Thing::Upload)?;
-    require(epoch <= newest.epoch && epoch > 0, Refusal::Missing(Thing::Upload))?;
+    let newest = cx.need::<Epochs>(&source, ResourceKind::Upload)?;
+    require(epoch <= newest.epoch && epoch > 0, Refusal::Missing(ResourceKind::Upload))?;
     require(epoch == newest.epoch, Refusal::Fenced(newest.epoch))?;
-    let row = cx.need::<Uploads>(&(source, epoch), Thing::Upload)?;
-    require(row.upload == upload, Refusal::Missing(Thing::Upload))?;
+    let row = cx.need::<Uploads>(&(source, epoch), ResourceKind::Upload)?;
+    require(row.upload == upload, Refusal::Missing(ResourceKind::Upload))?;
     Ok(match row.state {
         UploadState::Live => Ok(()),
         UploadState::Closed => Err(Refusal::UploadClosed),

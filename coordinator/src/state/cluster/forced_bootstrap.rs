@@ -17,21 +17,26 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterEpoch, MemberId, Position};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, ResourceKind, require};
 use crate::state::base::tables;
 use crate::state::base::tables::tables;
 use crate::state::registry::members;
 use crate::state::registry::members::{MEMBERS_MAX, MemberDetails, PutMember};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{ForcedBootstrapOrigin as RefoundedFrom, ForcedBootstrapRow as RefoundingRow};
+
 tables! {
     /// Forced bootstraps, by the cluster epoch that each started.
-    Refoundings = REFOUNDINGS: ClusterEpoch => RefoundingRow;
+    Refoundings = REFOUNDINGS: ClusterEpoch => ForcedBootstrapRow;
 }
 
 /// The origin of the state in a forced bootstrap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename = "RefoundedFrom")]
 #[serde(rename_all = "lowercase")]
-pub enum RefoundedFrom {
+pub enum ForcedBootstrapOrigin {
     /// The directory of a surviving member.
     Survivor(MemberId),
     /// A backup that this member wrote.
@@ -40,11 +45,12 @@ pub enum RefoundedFrom {
 
 /// The record of a forced bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RefoundingRow {
+#[serde(rename = "RefoundingRow")]
+pub struct ForcedBootstrapRow {
     /// The member that started the epoch.
     pub member: MemberId,
     /// The origin of the state.
-    pub from: RefoundedFrom,
+    pub from: ForcedBootstrapOrigin,
     /// The last entry of the old epoch that is part of the state.
     pub last: Position,
     /// The last entry that was known to be committed. The entries from there to `last` were kept, although their
@@ -66,7 +72,7 @@ pub struct Refound {
     /// The member's region and addresses, if its region is known.
     pub details: Option<MemberDetails>,
     /// The origin of the state.
-    pub from: RefoundedFrom,
+    pub from: ForcedBootstrapOrigin,
     /// The last entry of the old epoch.
     pub last: Position,
     /// The last entry that was known to be committed.
@@ -121,14 +127,14 @@ impl Effect for Refound {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need_none::<Refoundings>(&self.epoch, Thing::Member)?;
+        cx.need_none::<Refoundings>(&self.epoch, ResourceKind::Member)?;
         require(self.committed.index <= self.last.index, Refusal::Malformed)?;
         require(self.forsaken.len() as u64 <= MEMBERS_MAX, Refusal::Malformed)?;
         members::retire_unjoined(cx)?;
         if let Some(details) = self.details.clone() {
             PutMember { member: self.member, details }.register(cx)?;
         }
-        let row = RefoundingRow {
+        let row = ForcedBootstrapRow {
             member: self.member,
             from: self.from,
             last: self.last,

@@ -19,7 +19,7 @@ use crate::state::base::actor::{Decision, Stamp};
 use crate::state::base::configuration::Configuration;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Outcome, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Outcome, Refusal, ResourceKind, require};
 
 /// One membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +80,7 @@ impl Effect for HandOver {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        require(cx.configuration.voters.contains(&self.to), Refusal::Missing(Thing::Member))?;
+        require(cx.configuration.voters.contains(&self.to), Refusal::Missing(ResourceKind::Member))?;
         Ok(Answer::Applied)
     }
 }

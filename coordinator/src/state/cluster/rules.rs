@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::Name;
@@ -115,7 +115,7 @@ impl Effect for SetCommitRule {
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = rules_before(cx)?;
-        let commit = row.commit.after(*self).ok_or(Refusal::Changed(Thing::Rules))?;
+        let commit = row.commit.after(*self).ok_or(Refusal::Changed(ResourceKind::Rules))?;
         if commit != row.commit {
             cx.put::<GroupRules>(&(), &RulesRow { commit, ..row })?;
         }
@@ -135,15 +135,15 @@ impl Effect for PreferRegions {
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let distinct: BTreeSet<&Name> = self.regions.iter().collect();
         let is_order = distinct.len() == self.regions.len() && distinct.len() <= PREFERRED_MAX;
-        require(is_order, Refusal::TooMany(Thing::Region))?;
+        require(is_order, Refusal::TooMany(ResourceKind::Region))?;
         for region in &self.regions {
-            cx.need::<Regions>(region, Thing::Region)?;
+            cx.need::<Regions>(region, ResourceKind::Region)?;
         }
         let row = rules_before(cx)?;
         if row.preferred == self.regions {
             return Ok(Answer::Applied);
         }
-        require(row.preferred_version == self.seen, Refusal::Changed(Thing::Rules))?;
+        require(row.preferred_version == self.seen, Refusal::Changed(ResourceKind::Rules))?;
         let preferred_version = self.seen.saturating_add(1);
         cx.put::<GroupRules>(&(), &RulesRow { preferred_version, preferred: self.regions.clone(), ..row })?;
         Ok(Answer::Applied)

@@ -11,7 +11,7 @@ use crate::state::base::actor::{Actor, Stamp};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::text::Subject;
 use crate::state::enrolment::tokens::{KeyDigest, count_token_certificate};
@@ -20,6 +20,10 @@ use crate::state::identity::denials::{Denial, refuse_denied};
 use crate::state::identity::holders::Holders;
 use crate::state::identity::{absence, holders};
 use crate::state::registry::{members, subjects};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::IssuanceBasis as Ground;
 
 /// Records a new or renewed certificate before it is handed out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,12 +35,13 @@ pub struct IssueCertificate {
     /// Its expiry time, by the wall clock.
     pub not_after: WallTime,
     /// The basis on which it is issued.
-    pub ground: Ground,
+    pub ground: IssuanceBasis,
 }
 
 /// The basis on which a certificate is issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ground {
+#[serde(rename = "Ground")]
+pub enum IssuanceBasis {
     /// Renewal of this certificate, which must have the same identity and must not be denied.
     Certificate(CertificateSerial),
     /// A token that was spent for this identity and key.
@@ -50,7 +55,7 @@ pub enum Ground {
     Founding,
 }
 
-impl Ground {
+impl IssuanceBasis {
     /// The certificate that is renewed, if any.
     pub const fn renews(&self) -> Option<CertificateSerial> {
         match self {
@@ -69,7 +74,7 @@ impl Effect for IssueCertificate {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need_none::<Certificates>(&self.serial, Thing::Certificate)?;
+        cx.need_none::<Certificates>(&self.serial, ResourceKind::Certificate)?;
         refuse_denied(cx, &Denial::Identity(self.subject.clone()))?;
         refuse_denied(cx, &Denial::Serial(self.serial))?;
         subjects::require_registered(cx, &self.subject)?;
@@ -77,18 +82,18 @@ impl Effect for IssueCertificate {
         let mut renewed_index = None;
         match self.ground {
             // The record of an absent host's certificate has been pruned, but its holder's row still names it.
-            Ground::Certificate(old) if cx.change.get::<Certificates>(&old)?.is_none() => {
+            IssuanceBasis::Certificate(old) if cx.change.get::<Certificates>(&old)?.is_none() => {
                 let is_latest = absence::latest(&cx.change, &self.subject, cx.now_ms)? == Some(old);
-                require(is_latest && absence::is_enabled(&cx.change)?, Refusal::Missing(Thing::Certificate))?;
+                require(is_latest && absence::is_enabled(&cx.change)?, Refusal::Missing(ResourceKind::Certificate))?;
             }
-            Ground::Certificate(old) => {
-                let row = cx.need::<Certificates>(&old, Thing::Certificate)?;
-                require(row.subject == self.subject, Refusal::Changed(Thing::Certificate))?;
+            IssuanceBasis::Certificate(old) => {
+                let row = cx.need::<Certificates>(&old, ResourceKind::Certificate)?;
+                require(row.subject == self.subject, Refusal::Changed(ResourceKind::Certificate))?;
                 refuse_denied(cx, &Denial::Serial(old))?;
                 renewed_index = Some(row.log_index);
             }
-            Ground::Token { token, key } => count_token_certificate(cx, token, &key, &self.subject)?,
-            Ground::Founding => require(*cx.actor == Actor::System, Refusal::Forbidden)?,
+            IssuanceBasis::Token { token, key } => count_token_certificate(cx, token, &key, &self.subject)?,
+            IssuanceBasis::Founding => require(*cx.actor == Actor::System, Refusal::Forbidden)?,
         }
         holders::record_issued(cx, &self.subject, self.serial, renewed_index)?;
         holders::prune_records(cx)?;
@@ -111,5 +116,5 @@ pub fn refused_at(rows: &Rows, subject: &Subject, now: Stamp) -> Result<Option<R
         return Ok(Some(refusal));
     }
     let has_room = rows.get::<Holders>(subject)?.unwrap_or_default().make_room(rows, now)?;
-    Ok((!has_room).then_some(Refusal::TooMany(Thing::Certificate)))
+    Ok((!has_room).then_some(Refusal::TooMany(ResourceKind::Certificate)))
 }

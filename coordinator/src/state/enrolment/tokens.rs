@@ -34,7 +34,7 @@ use crate::id::MemberId;
 use crate::state::base::actor::Actor;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, Subject};
@@ -215,7 +215,7 @@ impl Enrolment {
 
     /// Registers a new identity, or readmits a known one.
     fn admit(&self, cx: &mut Context<'_>, terms: &TokenTerms) -> Result<(), Fault> {
-        let site = || terms.site.clone().ok_or(Refusal::Missing(Thing::Site));
+        let site = || terms.site.clone().ok_or(Refusal::Missing(ResourceKind::Site));
         match (self, &terms.renews) {
             (Self::Agent(agent), None) => agent.register(cx, site()?),
             (Self::Depot(depot), None) => depot.register(cx, site()?),
@@ -225,7 +225,7 @@ impl Enrolment {
                 readmit(cx, known)
             }
             (Self::Depot(depot), Some(known)) => {
-                let row = cx.need::<crate::state::registry::depots::Depots>(&depot.depot, Thing::Depot)?;
+                let row = cx.need::<crate::state::registry::depots::Depots>(&depot.depot, ResourceKind::Depot)?;
                 require(depot.subject == *known && row.subject == *known, Refusal::TokenMismatch)?;
                 readmit(cx, known)
             }
@@ -234,7 +234,7 @@ impl Enrolment {
                 join(cx, *member, details)
             }
             (Self::Operator { name, subject }, _) => {
-                let row = cx.need::<Operators>(name, Thing::Operator)?;
+                let row = cx.need::<Operators>(name, ResourceKind::Operator)?;
                 require(row.subject == *subject, Refusal::TokenMismatch)?;
                 readmit(cx, subject)
             }
@@ -283,18 +283,18 @@ impl TokenRow {
 
 /// Checks that a token with these terms could be spent.
 fn check_terms(cx: &Context<'_>, terms: &TokenTerms) -> Result<(), Fault> {
-    cx.need::<Regions>(&terms.region, Thing::Region)?;
+    cx.need::<Regions>(&terms.region, ResourceKind::Region)?;
     match (&terms.site, terms.role) {
         (Some(site), _) => {
-            let site = cx.need::<Sites>(site, Thing::Site)?;
+            let site = cx.need::<Sites>(site, ResourceKind::Site)?;
             require(site.region == terms.region, Refusal::TokenMismatch)?;
         }
-        (None, JoinRole::Agent | JoinRole::Depot) => return Err(Refusal::Missing(Thing::Site).into()),
+        (None, JoinRole::Agent | JoinRole::Depot) => return Err(Refusal::Missing(ResourceKind::Site).into()),
         (None, JoinRole::Member | JoinRole::Operator) => {}
     }
     if terms.role == JoinRole::Operator {
-        let name = terms.name_hint.as_ref().ok_or(Refusal::Missing(Thing::Operator))?;
-        cx.need::<Operators>(name, Thing::Operator)?;
+        let name = terms.name_hint.as_ref().ok_or(Refusal::Missing(ResourceKind::Operator))?;
+        cx.need::<Operators>(name, ResourceKind::Operator)?;
     }
     if let Some(known) = &terms.renews {
         let is_host = matches!(terms.role, JoinRole::Agent | JoinRole::Depot);
@@ -310,7 +310,7 @@ impl Effect for MintToken {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need_none::<Tokens>(&self.token, Thing::Token)?;
+        cx.need_none::<Tokens>(&self.token, ResourceKind::Token)?;
         check_terms(cx, &self.terms)?;
         require(self.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
         require(self.terms.expires_ms - cx.now_ms <= TOKEN_LIFE_MS_MAX, Refusal::TooLong)?;
@@ -328,7 +328,7 @@ impl Effect for RevokeToken {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Tokens>(&self.token, Thing::Token)?;
+        let row = cx.need::<Tokens>(&self.token, ResourceKind::Token)?;
         require(row.state == TokenState::Open, Refusal::TokenClosed)?;
         require(row.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
         open::closed(cx, row.terms.expires_ms, self.token)?;
@@ -352,7 +352,7 @@ impl Effect for SpendToken {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Tokens>(&self.token, Thing::Token)?;
+        let row = cx.need::<Tokens>(&self.token, ResourceKind::Token)?;
         require(row.secret_hash == self.secret_hash, Refusal::TokenMismatch)?;
         let spent = match row.state {
             TokenState::Open => self.spend(cx, &row)?,

@@ -8,10 +8,10 @@ use strongroom_model::evidence::{POLICY_ARCHIVE_ACTION, POLICY_VALUE_ACTION};
 use crate::state::audit::{attachments, printable};
 use crate::state::base::context::Context;
 use crate::state::base::outcome::Fault;
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::registry::sources::SetContract;
 
-pub(super) fn record(cx: &mut Context<'_>, before: &ContractDocument, change: &SetContract) -> Result<(), Fault> {
+pub(super) fn record(cx: &mut Context<'_>, before: &BackupPolicyDocument, change: &SetContract) -> Result<(), Fault> {
     let (source, old, new) = (change.source, settings(before), settings(&change.contract));
     if old == new {
         return Ok(());
@@ -27,7 +27,7 @@ pub(super) fn record(cx: &mut Context<'_>, before: &ContractDocument, change: &S
 }
 
 /// The JSON values of a policy by path. They are parsed from the stored bytes, so every release gets the same result.
-fn settings(document: &ContractDocument) -> BTreeMap<String, String> {
+fn settings(document: &BackupPolicyDocument) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     let mut pending = vec![(String::new(), serde_json::from_slice::<Value>(document.as_bytes()).unwrap_or_default())];
     while let Some((path, value)) = pending.pop() {

@@ -15,12 +15,16 @@ use strongroom_core::id::CertificateSerial;
 
 use crate::state::base::actor::Stamp;
 use crate::state::base::context::Context;
-use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::Subject;
 use crate::state::identity::certificates::Certificates;
 use crate::state::identity::denials::{Denial, DenialHorizon, Denied, deny, refuse_denied};
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::RecentCertificate as Held;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -52,12 +56,13 @@ pub struct HolderRow {
     /// Only certificates that were issued after this log index may be renewed.
     pub since: u64,
     /// The certificates issued in the last day, oldest first.
-    pub newest: Vec<Held>,
+    pub newest: Vec<RecentCertificate>,
 }
 
 /// A certificate issued in the last day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
+#[serde(rename = "Held")]
+pub struct RecentCertificate {
     /// Its serial number.
     pub serial: CertificateSerial,
     /// Cluster time at which it was issued.
@@ -99,9 +104,9 @@ pub(crate) fn record_issued(
     require(renewed_index.is_none_or(|index| index > row.since), Refusal::Denied)?;
     require(
         row.make_room(&cx.change, Stamp { accrued_ms: cx.now_ms, wall: cx.wall })?,
-        Refusal::TooMany(Thing::Certificate),
+        Refusal::TooMany(ResourceKind::Certificate),
     )?;
-    row.newest.push(Held { serial, issued_ms: cx.now_ms });
+    row.newest.push(RecentCertificate { serial, issued_ms: cx.now_ms });
     cx.put::<Holders>(subject, &row)?;
     let place = cx.at.index.0;
     cx.put::<CertificateOrder>(&place, &serial)

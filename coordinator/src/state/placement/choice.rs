@@ -12,11 +12,13 @@ use strongroom_residency::Location;
 use super::DepotConditions;
 use super::protection::{confirmed, confirming};
 use crate::state::base::text::Name;
+use crate::state::catalog::residency;
 use crate::state::cluster::failover::settings;
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::registry::depots::{DepotRow, DepotState};
+use crate::state::registry::residency::location;
 use crate::state::registry::sources::SourceRow;
-use crate::state::{Rows, Unreadable, query, residency};
+use crate::state::{Rows, Unreadable, query};
 
 /// Number of packs sampled to find the depots that hold a source. A source's packs are stored together.
 pub(super) const LIVE_PACKS_SAMPLED: usize = 64;
@@ -33,7 +35,7 @@ impl ActiveDepots {
     pub fn read(rows: &Rows) -> Result<Self, Unreadable> {
         let mut all = Vec::new();
         for candidate in candidates(rows)? {
-            all.extend(residency::site_location(rows, &candidate.depot.1.site)?.map(|location| (candidate, location)));
+            all.extend(location(rows, &candidate.depot.1.site)?.map(|location| (candidate, location)));
         }
         Ok(Self(all))
     }
@@ -77,7 +79,7 @@ impl Placement {
         for sequence in newest.saturating_sub(SNAPSHOTS_SEARCHED).saturating_add(1)..=newest {
             newest_held.extend(confirmed(rows, source, sequence)?.into_iter().map(|depot| (depot, sequence)));
         }
-        let residency = residency::of(rows, source)?;
+        let residency = residency::read(rows, source)?;
         let allowed = depots.0.iter().filter(|(it, location)| residency.depot(it.depot.0, Some(location)).is_allowed());
         let mut candidates: Vec<Candidate> = allowed.map(|(it, _)| it.clone()).collect();
         for it in &mut candidates {

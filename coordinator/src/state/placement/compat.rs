@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::query;
-use crate::state::registry::contracts::ContractTerms;
+use crate::state::registry::contracts::EnforcedTerms;
 use crate::state::registry::depots::DepotRow;
 use crate::state::registry::residency::location;
 
 /// Whether a depot is within the jurisdictions that a policy allows. It does not know forbidden jurisdictions and policy
 /// locks; `residency::is_compliant` does.
-pub fn is_lawful(rows: &Rows, terms: &ContractTerms, depot: &DepotRow) -> Result<bool, Unreadable> {
+pub fn is_lawful(rows: &Rows, terms: &EnforcedTerms, depot: &DepotRow) -> Result<bool, Unreadable> {
     let mut allowed = BTreeSet::new();
     for name in &terms.jurisdictions {
         let codes = query::jurisdiction(rows, name)?.into_iter().flat_map(|jurisdiction| jurisdiction.codes);

@@ -10,9 +10,10 @@ use strongroom_retention::integrity::{Confirmed, ConfirmedPage, CopyState, Exten
 use super::{is_protected, snapshot_holders};
 use crate::state::catalog::damage::{DamagedCopies, damaged_in, has_confirmed, uncollected};
 use crate::state::catalog::packs::PACKS_PER_COMMIT_MAX;
+use crate::state::catalog::retention::tombstones;
 use crate::state::catalog::retention::{newest, snapshot_at};
 use crate::state::query::PAGE_ROWS_MAX;
-use crate::state::{Rows, Unreadable, query, retention};
+use crate::state::{Rows, Unreadable, query};
 
 /// Maximum number of snapshots examined for one page.
 const PAGE_SNAPSHOTS: usize = 512;
@@ -35,7 +36,7 @@ pub fn impact(rows: &Rows, source: SourceId) -> Result<Option<Impact>, Unreadabl
     let Some(copies) = rows.get::<DamagedCopies>(&source)? else { return Ok(None) };
     let checking = copies.iter().filter(|(_, copy)| copy.state.request.is_some()).map(|(depot, _)| *depot).collect();
     let affected = copies.values().fold(Sequences::default(), |all, copy| all.union(&copy.affected));
-    let retained = uncollected(rows, source)?.without(&retention::tombstones(rows, source)?.forgotten);
+    let retained = uncollected(rows, source)?.without(&tombstones(rows, source)?.forgotten);
     let mut impact = Impact { checking, ..Impact::default() };
     for sequence in retained.within(&affected).numbers() {
         let depots = damaged_in(rows, source, sequence)?;

@@ -7,7 +7,8 @@ use super::protection::{confirmed, confirming};
 use super::snapshot_holders;
 use crate::state::catalog::damage::{damaged_in, uncollected};
 use crate::state::catalog::retention::snapshot_at;
-use crate::state::{Rows, Unreadable, query, retention};
+use crate::state::catalog::retention::tombstones;
+use crate::state::{Rows, Unreadable, query};
 
 /// Number of retained snapshots sampled before all are counted. Losing a depot loses a consecutive range, so an evenly
 /// spaced sample finds most losses, and keeps the cost of `status` independent of the history's length.
@@ -30,7 +31,7 @@ pub(crate) fn count_lost(rows: &Rows, source: SourceId) -> Result<u64, Unreadabl
     if !has_lost_a_depot(rows, source)? {
         return Ok(0);
     }
-    let retained = uncollected(rows, source)?.without(&retention::tombstones(rows, source)?.forgotten);
+    let retained = uncollected(rows, source)?.without(&tombstones(rows, source)?.forgotten);
     let count = |step: usize| -> Result<u64, Unreadable> {
         let mut sequences = retained.numbers().step_by(step);
         sequences.try_fold(0, |lost, sequence| Ok(lost + u64::from(is_lost(rows, source, sequence)?)))

@@ -14,12 +14,16 @@ use strongroom_residency::Residency;
 use super::{DepotConditions, holders_of, signers_of};
 use crate::state::catalog::damage::{damaged_in, has_confirmed};
 use crate::state::catalog::heads::SnapshotRow;
+use crate::state::catalog::holdings::holdings;
 use crate::state::catalog::pending::PendingSnapshots;
+use crate::state::catalog::residency;
+use crate::state::catalog::retention::tombstones;
 use crate::state::cluster::failover::settings;
-use crate::state::registry::contracts::ContractTerms;
+use crate::state::registry::contracts::EnforcedTerms;
 use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::registry::residency::allows;
-use crate::state::{Rows, Unreadable, query, residency, retention};
+use crate::state::registry::residency::is_active;
+use crate::state::{Rows, Unreadable, query};
 
 /// Number of a snapshot's packs that are sampled for a depot that confirms no manifests.
 const PACKS_SAMPLED: usize = 16;
@@ -58,7 +62,7 @@ pub fn is_protected_now(
         return Ok(false);
     }
     let Some(source) = query::source(rows, &row.source)? else { return Ok(false) };
-    let residency = residency::of(rows, row.source)?;
+    let residency = residency::read(rows, row.source)?;
     let suffice = |mut holders: BTreeSet<DepotId>| {
         holders.retain(|depot| conditions.of(depot).is_reachable());
         satisfies(rows, &source.terms, &residency, &holders)
@@ -108,7 +112,7 @@ pub fn confirming(rows: &Rows, source: SourceId) -> Result<BTreeSet<DepotId>, Un
 /// too, because a depot that the source stopped using long ago has only older ones.
 pub fn confirmed_by(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -> Result<Vec<u64>, Unreadable> {
     let recent = newest.saturating_sub(CONFIRMATIONS_CHECKED).max(1).saturating_add(1)..=newest;
-    let (mut found, prunable) = (Vec::new(), retention::tombstones(rows, source)?.prunable());
+    let (mut found, prunable) = (Vec::new(), tombstones(rows, source)?.prunable());
     for sequence in std::iter::once(1).chain(recent).filter(|it| !prunable.contains(*it)) {
         found.extend(confirmed(rows, source, sequence)?.contains(&depot).then_some(sequence));
     }
@@ -118,7 +122,7 @@ pub fn confirmed_by(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) 
 /// The sequence numbers, up to `newest`, of recent manifests that a depot has not confirmed.
 pub fn unconfirmed(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -> Result<Vec<u64>, Unreadable> {
     let recent = newest.saturating_sub(CONFIRMATIONS_CHECKED).saturating_add(1)..=newest;
-    let (mut missing, prunable) = (Vec::new(), retention::tombstones(rows, source)?.prunable());
+    let (mut missing, prunable) = (Vec::new(), tombstones(rows, source)?.prunable());
     for sequence in std::iter::once(CONFIRMS_MANIFESTS).chain(recent).filter(|it| !prunable.contains(*it)) {
         if !confirmed(rows, source, sequence)?.contains(&depot) {
             missing.push(sequence);
@@ -134,9 +138,9 @@ pub fn forbidden_holders(rows: &Rows, source: SourceId) -> Result<Vec<DepotRow>,
     for (first, _) in query::snapshots(rows, source, Some(2), 1)?.rows {
         holders.extend(pack_holders(rows, &first, source)?);
     }
-    let stored = residency::holdings(rows, source)?.into_iter().filter(|(_, it)| it.removed.is_none());
+    let stored = holdings(rows, source)?.into_iter().filter(|(_, it)| it.removed.is_none());
     holders.extend(stored.map(|(depot, _)| depot));
-    let (residency, mut forbidden) = (residency::of(rows, source)?, Vec::new());
+    let (residency, mut forbidden) = (residency::read(rows, source)?, Vec::new());
     for depot in holders {
         if let Some(row) = query::depot(rows, &depot)?
             && row.state != DepotState::Lost
@@ -150,7 +154,7 @@ pub fn forbidden_holders(rows: &Rows, source: SourceId) -> Result<Vec<DepotRow>,
 
 /// Whether a higher feature level would activate residency, which deletes forbidden copies. An operator has to decide that.
 pub fn would_delete_copies(rows: &Rows) -> Result<bool, Unreadable> {
-    let (mut after, mut has_more) = (None, !residency::is_enabled(rows)?);
+    let (mut after, mut has_more) = (None, !is_active(rows)?);
     while has_more {
         let page = query::sources(rows, after.as_ref(), query::PAGE_ROWS_MAX)?;
         for (source, _) in &page.rows {
@@ -166,7 +170,7 @@ pub fn would_delete_copies(rows: &Rows) -> Result<bool, Unreadable> {
 /// Whether compliant depots have confirmed all required copies of the snapshots from `first` to `last`.
 pub fn is_replaced(rows: &Rows, source: SourceId, first: u64, last: u64) -> Result<bool, Unreadable> {
     let Some(row) = query::source(rows, &source)? else { return Ok(false) };
-    let (residency, collected) = (residency::of(rows, source)?, retention::tombstones(rows, source)?.collected);
+    let (residency, collected) = (residency::read(rows, source)?, tombstones(rows, source)?.collected);
     for sequence in (first..=last).filter(|sequence| !collected.contains(*sequence)) {
         if !satisfies(rows, &row.terms, &residency, &intact(rows, source, sequence)?)? {
             return Ok(false);
@@ -203,7 +207,7 @@ fn pack_holders(rows: &Rows, id: &SnapshotId, source: SourceId) -> Result<BTreeS
 
 fn satisfies(
     rows: &Rows,
-    terms: &ContractTerms,
+    terms: &EnforcedTerms,
     residency: &Residency,
     holders: &BTreeSet<DepotId>,
 ) -> Result<bool, Unreadable> {

@@ -9,8 +9,9 @@ use strongroom_core::id::{DepotId, PackId, SourceId};
 
 use super::choice::{LIVE_PACKS_SAMPLED, held};
 use crate::state::catalog::pending::PendingSnapshots;
+use crate::state::catalog::retention::tombstones;
 use crate::state::registry::depots::{DepotRow, DepotState};
-use crate::state::{Rows, Unreadable, query, retention};
+use crate::state::{Rows, Unreadable, query};
 
 /// Number of pending snapshots checked per call. Later ones are checked once these have receipts.
 const PENDING_SAMPLED: usize = 16;
@@ -41,7 +42,7 @@ pub fn lacks_receipts(rows: &Rows, source: SourceId, depot: DepotId, row: &Depot
 /// can supply. The live packs do not show this once a full snapshot has replaced them.
 fn has_stale_receipts(rows: &Rows, source: SourceId, depot: DepotId) -> Result<bool, Unreadable> {
     let last_drop = query::head(rows, &source)?.map_or(0, |head| head.last_drop);
-    let collected = retention::tombstones(rows, source)?.collected;
+    let collected = tombstones(rows, source)?.collected;
     for (id, row) in query::snapshots(rows, source, Some(last_drop), SNAPSHOTS_SAMPLED)?.rows {
         let added = query::snapshot_packs(rows, &id)?.unwrap_or_default().added;
         let Some(first) = added.first().filter(|_| !collected.contains(row.facts.sequence)) else { continue };

@@ -9,7 +9,7 @@ use strongroom_core::id::AgentId;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, ProgramVersion, Subject};
 use crate::state::identity::denials::{Denial, refuse_denied};
@@ -91,8 +91,8 @@ pub struct RetireAgent {
 impl NewAgent {
     /// Registers the agent at the site of its token.
     pub(in crate::state) fn register(&self, cx: &mut Context<'_>, site: Name) -> Result<(), Fault> {
-        cx.need_none::<Agents>(&self.agent, Thing::Agent)?;
-        cx.need_none::<AgentNames>(&self.name, Thing::Agent)?;
+        cx.need_none::<Agents>(&self.agent, ResourceKind::Agent)?;
+        cx.need_none::<AgentNames>(&self.name, ResourceKind::Agent)?;
         refuse_denied(cx, &Denial::Identity(self.subject.clone()))?;
         cx.refer_to_site(&site)?;
         cx.put::<AgentNames>(&self.name, &self.agent)?;
@@ -139,7 +139,7 @@ impl Effect for RetireAgent {
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let row = cx.active_agent(self.agent)?;
-        require(row.sources == 0, Refusal::Referenced(Thing::Agent))?;
+        require(row.sources == 0, Refusal::Referenced(ResourceKind::Agent))?;
         cx.release_site(&row.site)?;
         cx.count_down(Counter::Agents)?;
         cx.change.remove::<AgentNames>(&row.name);
@@ -152,8 +152,8 @@ impl Effect for RetireAgent {
 impl Context<'_> {
     /// Reads an agent's row, and refuses if the agent is missing or retired.
     pub(in crate::state) fn active_agent(&self, agent: AgentId) -> Result<AgentRow, Fault> {
-        let row = self.need::<Agents>(&agent, Thing::Agent)?;
-        require(row.state == AgentState::Active, Refusal::Retired(Thing::Agent))?;
+        let row = self.need::<Agents>(&agent, ResourceKind::Agent)?;
+        require(row.state == AgentState::Active, Refusal::Retired(ResourceKind::Agent))?;
         Ok(row)
     }
 
@@ -166,7 +166,7 @@ impl Context<'_> {
 
     /// Decrements an agent's source count.
     pub(in crate::state) fn release_agent(&mut self, agent: AgentId) -> Result<(), Fault> {
-        let row = self.need::<Agents>(&agent, Thing::Agent)?;
+        let row = self.need::<Agents>(&agent, ResourceKind::Agent)?;
         let sources = row.sources.saturating_sub(1);
         self.put::<Agents>(&agent, &AgentRow { sources, ..row })
     }

@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::contract::{Contract, JURISDICTIONS_MAX};
+use strongroom_core::contract::{BackupPolicy, JURISDICTIONS_MAX};
 use strongroom_core::id::SourceId;
 use strongroom_retention::journal::History;
 
@@ -22,6 +22,12 @@ use crate::state::base::context::Context;
 use crate::state::base::outcome::{Fault, Refusal};
 use crate::state::base::tables::tables;
 use crate::state::base::text::JurisdictionName;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{
+    BackupPolicyDocument as ContractDocument, EnforcedTerms as ContractTerms, InvalidPolicyDocument as ContractUnfit,
+};
 
 /// Maximum size of a document: several times that of a policy with the most windows, blackouts and jurisdictions.
 pub const CONTRACT_BYTES_MAX: usize = 16 * 1024;
@@ -31,15 +37,15 @@ pub(crate) const JURISDICTION_ROWS_MAX: usize = 2 * JURISDICTIONS_MAX;
 
 tables! {
     /// The backup policy of each source.
-    Contracts = CONTRACTS: SourceId => ContractDocument;
+    Contracts = CONTRACTS: SourceId => BackupPolicyDocument;
     /// The journal of each source whose policy was ever continuous.
     Journals = JOURNALS: SourceId => History;
 }
 
 /// Stores a source's policy, and restarts its journal if the policy becomes continuous.
-pub(super) fn store(cx: &mut Context<'_>, source: SourceId, document: &ContractDocument) -> Result<(), Fault> {
+pub(crate) fn store(cx: &mut Context<'_>, source: SourceId, document: &BackupPolicyDocument) -> Result<(), Fault> {
     let before = cx.change.get::<Contracts>(&source)?.map(|it| it.contract);
-    if document.contract.is_continuous() && !before.as_ref().is_some_and(Contract::is_continuous) {
+    if document.contract.is_continuous() && !before.as_ref().is_some_and(BackupPolicy::is_continuous) {
         let history = History {
             enabled: Some((cx.now_ms, cx.wall)),
             former_rpo_s: before.as_ref().unwrap_or(&document.contract).snapshot_rpo_s(),
@@ -58,7 +64,7 @@ pub(in crate::state) fn is_imported(cx: &Context<'_>, source: SourceId) -> Resul
 
 /// Error for a backup policy document that is malformed or too large.
 #[derive(Debug, thiserror::Error)]
-pub enum ContractUnfit {
+pub enum InvalidPolicyDocument {
     /// The document is too large.
     #[error("the backup policy is {bytes} bytes; the limit is {CONTRACT_BYTES_MAX}")]
     TooLong {
@@ -75,29 +81,30 @@ pub enum ContractUnfit {
 
 /// A backup policy with its stored bytes. Decoding does not check that its values are in range.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename = "ContractDocument")]
 #[serde(try_from = "Vec<u8>", into = "Vec<u8>")]
-pub struct ContractDocument {
+pub struct BackupPolicyDocument {
     bytes: Box<[u8]>,
-    contract: Contract,
+    contract: BackupPolicy,
 }
 
-impl ContractDocument {
+impl BackupPolicyDocument {
     /// Encodes a backup policy.
-    pub fn new(contract: Contract) -> Result<Self, ContractUnfit> {
-        let bytes = serde_json::to_vec(&contract).map_err(|source| ContractUnfit::Json { source })?;
+    pub fn new(contract: BackupPolicy) -> Result<Self, InvalidPolicyDocument> {
+        let bytes = serde_json::to_vec(&contract).map_err(|source| InvalidPolicyDocument::Json { source })?;
         require_short(&bytes)?;
         Ok(Self { bytes: bytes.into(), contract })
     }
 
     /// Decodes a document.
-    pub fn decode(bytes: &[u8]) -> Result<Self, ContractUnfit> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, InvalidPolicyDocument> {
         require_short(bytes)?;
-        let contract = serde_json::from_slice(bytes).map_err(|source| ContractUnfit::Json { source })?;
+        let contract = serde_json::from_slice(bytes).map_err(|source| InvalidPolicyDocument::Json { source })?;
         Ok(Self { bytes: bytes.into(), contract })
     }
 
     /// The backup policy.
-    pub const fn contract(&self) -> &Contract {
+    pub const fn contract(&self) -> &BackupPolicy {
         &self.contract
     }
 
@@ -107,27 +114,28 @@ impl ContractDocument {
     }
 }
 
-const fn require_short(bytes: &[u8]) -> Result<(), ContractUnfit> {
-    if bytes.len() > CONTRACT_BYTES_MAX { Err(ContractUnfit::TooLong { bytes: bytes.len() }) } else { Ok(()) }
+const fn require_short(bytes: &[u8]) -> Result<(), InvalidPolicyDocument> {
+    if bytes.len() > CONTRACT_BYTES_MAX { Err(InvalidPolicyDocument::TooLong { bytes: bytes.len() }) } else { Ok(()) }
 }
 
-impl TryFrom<Vec<u8>> for ContractDocument {
-    type Error = ContractUnfit;
+impl TryFrom<Vec<u8>> for BackupPolicyDocument {
+    type Error = InvalidPolicyDocument;
 
-    fn try_from(bytes: Vec<u8>) -> Result<Self, ContractUnfit> {
+    fn try_from(bytes: Vec<u8>) -> Result<Self, InvalidPolicyDocument> {
         Self::decode(&bytes)
     }
 }
 
-impl From<ContractDocument> for Vec<u8> {
-    fn from(document: ContractDocument) -> Self {
+impl From<BackupPolicyDocument> for Vec<u8> {
+    fn from(document: BackupPolicyDocument) -> Self {
         document.bytes.into()
     }
 }
 
 /// The parts of a source's backup policy that the state machine enforces.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ContractTerms {
+#[serde(rename = "ContractTerms")]
+pub struct EnforcedTerms {
     /// The RPO: the maximum time in seconds by which the newest snapshot may lag behind the source.
     pub rpo_s: u64,
     /// Number of copies that a snapshot needs to be protected.
@@ -138,10 +146,10 @@ pub struct ContractTerms {
     pub jurisdictions: BTreeSet<JurisdictionName>,
 }
 
-impl ContractTerms {
+impl EnforcedTerms {
     /// Extracts the terms of a backup policy. Refuses a policy that is out of bounds.
-    pub(in crate::state) fn of(document: &ContractDocument) -> Result<Self, Refusal> {
-        let Contract { rpo_s, copies, regions, jurisdictions, .. } = &document.contract;
+    pub(in crate::state) fn of(document: &BackupPolicyDocument) -> Result<Self, Refusal> {
+        let BackupPolicy { rpo_s, copies, regions, jurisdictions, .. } = &document.contract;
         document.contract.check_bounds().map_err(|_| Refusal::BadContract)?;
         let jurisdictions = jurisdictions.iter().map(JurisdictionName::try_from).collect::<Result<_, _>>();
         let jurisdictions = jurisdictions.map_err(|_| Refusal::BadContract)?;
@@ -168,11 +176,11 @@ mod tests {
 
     #[test]
     fn a_document_round_trips() {
-        let document = ContractDocument::decode(PLAIN.as_bytes()).unwrap();
+        let document = BackupPolicyDocument::decode(PLAIN.as_bytes()).unwrap();
         let bytes = postcard::to_stdvec(&document).unwrap();
-        assert_eq!(postcard::from_bytes::<ContractDocument>(&bytes).unwrap(), document);
-        let written = ContractDocument::new(document.contract().clone()).unwrap();
-        assert_eq!(ContractDocument::decode(written.as_bytes()).unwrap(), written);
+        assert_eq!(postcard::from_bytes::<BackupPolicyDocument>(&bytes).unwrap(), document);
+        let written = BackupPolicyDocument::new(document.contract().clone()).unwrap();
+        assert_eq!(BackupPolicyDocument::decode(written.as_bytes()).unwrap(), written);
         assert_eq!(written.contract(), document.contract());
     }
 
@@ -185,14 +193,14 @@ mod tests {
         let twice = PLAIN.replacen('{', "{\"rpo_s\": 60,", 1);
         for text in ["", "{}", "null", &unknown, &country, &long, &behind, &twice] {
             let bytes = postcard::to_stdvec(text.as_bytes()).unwrap();
-            assert!(postcard::from_bytes::<ContractDocument>(&bytes).is_err(), "{text}");
+            assert!(postcard::from_bytes::<BackupPolicyDocument>(&bytes).is_err(), "{text}");
         }
     }
 
     #[test]
     fn terms_do_not_depend_on_time_zone_data() {
-        let document = ContractDocument::decode(PLAIN.as_bytes()).unwrap();
-        let terms = ContractTerms::of(&document).unwrap();
+        let document = BackupPolicyDocument::decode(PLAIN.as_bytes()).unwrap();
+        let terms = EnforcedTerms::of(&document).unwrap();
         assert_eq!((terms.rpo_s, terms.copies, terms.regions, terms.jurisdictions.len()), (14_400, 2, 2, 2));
     }
 
@@ -204,13 +212,16 @@ mod tests {
             );
             PLAIN.replacen("\"copies\": 2", &blackout, 1)
         };
-        let plain = ContractDocument::decode(once("2027-12-31T12:00:00+01:00").as_bytes()).unwrap();
+        let plain = BackupPolicyDocument::decode(once("2027-12-31T12:00:00+01:00").as_bytes()).unwrap();
         assert!(
-            ContractTerms::of(&plain).is_ok(),
+            EnforcedTerms::of(&plain).is_ok(),
             "an absolute time needs no zone data, and the zone's name is not asked"
         );
         let named = once("2027-12-31T12:00:00+01:00[Europe/Berlin]");
-        assert!(ContractDocument::decode(named.as_bytes()).is_err(), "whether the two agree is a matter of zone data");
+        assert!(
+            BackupPolicyDocument::decode(named.as_bytes()).is_err(),
+            "whether the two agree is a matter of zone data"
+        );
     }
 
     #[test]
@@ -226,8 +237,8 @@ mod tests {
         for (from, to) in changes {
             let text = PLAIN.replacen(from, to, 1);
             assert_ne!(text, PLAIN);
-            let document = ContractDocument::decode(text.as_bytes()).unwrap();
-            assert_eq!(ContractTerms::of(&document), Err(Refusal::BadContract), "{to}");
+            let document = BackupPolicyDocument::decode(text.as_bytes()).unwrap();
+            assert_eq!(EnforcedTerms::of(&document), Err(Refusal::BadContract), "{to}");
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::state::base::bytes::PublicKey;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Address, Name, Subject};
 use crate::state::identity::denials::{Denial, refuse_denied};
@@ -119,8 +119,8 @@ impl Effect for RemoveDepot {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Depots>(&self.depot, Thing::Depot)?;
-        require(row.state == DepotState::Lost, Refusal::Referenced(Thing::Depot))?;
+        let row = cx.need::<Depots>(&self.depot, ResourceKind::Depot)?;
+        require(row.state == DepotState::Lost, Refusal::Referenced(ResourceKind::Depot))?;
         cx.release_site(&row.site)?;
         cx.count_down(Counter::DepotsLost)?;
         cx.change.remove::<DepotNames>(&row.name);
@@ -133,8 +133,8 @@ impl Effect for RemoveDepot {
 impl NewDepot {
     /// Registers the depot at the site of its token.
     pub(in crate::state) fn register(&self, cx: &mut Context<'_>, site: Name) -> Result<(), Fault> {
-        cx.need_none::<Depots>(&self.depot, Thing::Depot)?;
-        cx.need_none::<DepotNames>(&self.name, Thing::Depot)?;
+        cx.need_none::<Depots>(&self.depot, ResourceKind::Depot)?;
+        cx.need_none::<DepotNames>(&self.name, ResourceKind::Depot)?;
         refuse_denied(cx, &Denial::Identity(self.subject.clone()))?;
         cx.refer_to_site(&site)?;
         cx.put::<DepotNames>(&self.name, &self.depot)?;
@@ -162,8 +162,8 @@ impl Effect for SetDepotState {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Depots>(&self.depot, Thing::Depot)?;
-        require(row.state == self.from, Refusal::Changed(Thing::Depot))?;
+        let row = cx.need::<Depots>(&self.depot, ResourceKind::Depot)?;
+        require(row.state == self.from, Refusal::Changed(ResourceKind::Depot))?;
         let is_back_to_drain = self.from == DepotState::Lost && self.to == DepotState::Draining;
         require(!is_back_to_drain, Refusal::DepotLost)?;
         if self.from == self.to {
@@ -187,7 +187,7 @@ impl Effect for ChangeDepot {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Depots>(&self.depot, Thing::Depot)?;
+        let row = cx.need::<Depots>(&self.depot, ResourceKind::Depot)?;
         cx.put::<Depots>(&self.depot, &DepotRow { facts: self.facts.clone(), ..row })?;
         Ok(Answer::Applied)
     }

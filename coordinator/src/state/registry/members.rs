@@ -19,7 +19,7 @@ use crate::state::base::configuration::Configuration;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Address, Name, Subject};
@@ -129,7 +129,7 @@ pub fn is_shut_out(rows: &Rows, subject: &Subject) -> Result<bool, Unreadable> {
 /// Records a member's subject when it gets its first certificate. Does nothing for other identities.
 pub(crate) fn name(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let Some(member) = spiffe::member(subject) else { return Ok(()) };
-    let row = cx.need::<Members>(&member, Thing::Member)?;
+    let row = cx.need::<Members>(&member, ResourceKind::Member)?;
     if row.subject.is_some() {
         return Ok(());
     }
@@ -141,11 +141,11 @@ impl PutMember {
     pub(in crate::state) fn register(&self, cx: &mut Context<'_>) -> Result<(), Fault> {
         let old = cx.change.get::<Members>(&self.member)?;
         if let Some(MemberRow { state: MemberState::Removed, .. }) = old {
-            return Err(Refusal::Retired(Thing::Member).into());
+            return Err(Refusal::Retired(ResourceKind::Member).into());
         }
         require(old.as_ref().is_none_or(|row| row.allows_region(&self.details.region)), Refusal::RegionFixed)?;
         if old.is_none() {
-            require(cx.count(Counter::Members)? < MEMBERS_MAX, Refusal::TooMany(Thing::Member))?;
+            require(cx.count(Counter::Members)? < MEMBERS_MAX, Refusal::TooMany(ResourceKind::Member))?;
             cx.count_up(Counter::Members)?;
         }
         cx.refer_to_region(&self.details.region)?;
@@ -162,11 +162,11 @@ impl PutMember {
 /// that it can't replace a live member.
 pub(crate) fn join(cx: &mut Context<'_>, member: MemberId, details: &MemberDetails) -> Result<(), Fault> {
     let is_known = cx.configuration.has(member) || cx.change.get::<Members>(&member)?.is_some();
-    require(!is_known, Refusal::Exists(Thing::Member))?;
+    require(!is_known, Refusal::Exists(ResourceKind::Member))?;
     for other in cx.configuration.members() {
         let row = cx.change.get::<Members>(&other)?;
         let is_named_so = row.and_then(|row| row.details).is_some_and(|other| other.name == details.name);
-        require(!is_named_so, Refusal::Exists(Thing::Member))?;
+        require(!is_named_so, Refusal::Exists(ResourceKind::Member))?;
     }
     PutMember { member, details: details.clone() }.register(cx)
 }
@@ -193,9 +193,9 @@ impl Effect for RetireMember {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Members>(&self.member, Thing::Member)?;
-        require(row.state != MemberState::Removed, Refusal::Retired(Thing::Member))?;
-        require(!cx.configuration.has(self.member), Refusal::Referenced(Thing::Member))?;
+        let row = cx.need::<Members>(&self.member, ResourceKind::Member)?;
+        require(row.state != MemberState::Removed, Refusal::Retired(ResourceKind::Member))?;
+        require(!cx.configuration.has(self.member), Refusal::Referenced(ResourceKind::Member))?;
         remove(cx, self.member, row)
     }
 }
@@ -210,8 +210,8 @@ impl Effect for MemberBooted {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Members>(&self.member, Thing::Member)?;
-        require(row.state != MemberState::Removed, Refusal::Retired(Thing::Member))?;
+        let row = cx.need::<Members>(&self.member, ResourceKind::Member)?;
+        require(row.state != MemberState::Removed, Refusal::Retired(ResourceKind::Member))?;
         require(self.boot > row.boot, Refusal::StaleBoot(row.boot))?;
         cx.put::<Members>(&self.member, &MemberRow { boot: self.boot, ..row })?;
         Ok(Answer::Applied)

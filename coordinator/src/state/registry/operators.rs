@@ -15,7 +15,7 @@ use crate::state::base::actor::Actor;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, Subject};
 use crate::state::identity::holders::{REVOCATION_ROWS_MAX, revoke_all};
@@ -78,10 +78,10 @@ impl Effect for AddOperator {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need_none::<Operators>(&self.name, Thing::Operator)?;
+        cx.need_none::<Operators>(&self.name, ResourceKind::Operator)?;
         require(cx.change.get::<OperatorIdentities>(&self.subject)?.is_none(), Refusal::IdentityTaken)?;
         require(!self.roles.is_empty(), Refusal::NoRole)?;
-        require(cx.count(Counter::Operators)? < OPERATORS_MAX, Refusal::TooMany(Thing::Operator))?;
+        require(cx.count(Counter::Operators)? < OPERATORS_MAX, Refusal::TooMany(ResourceKind::Operator))?;
         cx.count_up(Counter::Operators)?;
         update_operator_count(cx, false, self.roles.contains(&OperatorRole::Operator))?;
         cx.put::<OperatorIdentities>(&self.subject, &self.name)?;
@@ -98,7 +98,7 @@ impl Effect for SetOperatorRoles {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Operators>(&self.name, Thing::Operator)?;
+        let row = cx.need::<Operators>(&self.name, ResourceKind::Operator)?;
         require(!self.roles.is_empty(), Refusal::NoRole)?;
         let was_in_charge = row.roles.contains(&OperatorRole::Operator);
         update_operator_count(cx, was_in_charge, self.roles.contains(&OperatorRole::Operator))?;
@@ -121,7 +121,7 @@ impl Effect for RemoveOperator {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Operators>(&self.name, Thing::Operator)?;
+        let row = cx.need::<Operators>(&self.name, ResourceKind::Operator)?;
         update_operator_count(cx, row.roles.contains(&OperatorRole::Operator), false)?;
         cx.count_down(Counter::Operators)?;
         cx.change.remove::<OperatorIdentities>(&row.subject);

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{CountryCode, JurisdictionName, Name};
 
@@ -107,7 +107,7 @@ impl Effect for PutJurisdiction {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        require((1..=CODES_MAX).contains(&self.codes.len()), Refusal::TooMany(Thing::Jurisdiction))?;
+        require((1..=CODES_MAX).contains(&self.codes.len()), Refusal::TooMany(ResourceKind::Jurisdiction))?;
         let is_itself = self.name.country().is_none_or(|country| self.codes.iter().eq([&country]));
         require(is_itself, Refusal::CountryMismatch)?;
         let old = cx.change.get::<Jurisdictions>(&self.name)?;
@@ -126,8 +126,8 @@ impl Effect for RemoveJurisdiction {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Jurisdictions>(&self.name, Thing::Jurisdiction)?;
-        require(row.references == 0, Refusal::Referenced(Thing::Jurisdiction))?;
+        let row = cx.need::<Jurisdictions>(&self.name, ResourceKind::Jurisdiction)?;
+        require(row.references == 0, Refusal::Referenced(ResourceKind::Jurisdiction))?;
         cx.change.remove::<Jurisdictions>(&self.name);
         Ok(Answer::Applied)
     }
@@ -144,7 +144,7 @@ impl Effect for PutRegion {
             if old.jurisdiction == self.jurisdiction {
                 return Ok(Answer::Applied);
             }
-            require(old.references == 0, Refusal::Referenced(Thing::Region))?;
+            require(old.references == 0, Refusal::Referenced(ResourceKind::Region))?;
             cx.release_jurisdiction(&old.jurisdiction)?;
         }
         cx.refer_to_jurisdiction(&self.jurisdiction)?;
@@ -159,8 +159,8 @@ impl Effect for RemoveRegion {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Regions>(&self.name, Thing::Region)?;
-        require(row.references == 0, Refusal::Referenced(Thing::Region))?;
+        let row = cx.need::<Regions>(&self.name, ResourceKind::Region)?;
+        require(row.references == 0, Refusal::Referenced(ResourceKind::Region))?;
         cx.release_jurisdiction(&row.jurisdiction)?;
         cx.change.remove::<Regions>(&self.name);
         Ok(Answer::Applied)
@@ -178,7 +178,7 @@ impl Effect for PutSite {
             if old.region == self.region {
                 return Ok(Answer::Applied);
             }
-            require(old.references == 0, Refusal::Referenced(Thing::Site))?;
+            require(old.references == 0, Refusal::Referenced(ResourceKind::Site))?;
             cx.release_region(&old.region)?;
         }
         cx.refer_to_region(&self.region)?;
@@ -193,8 +193,8 @@ impl Effect for RemoveSite {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Sites>(&self.name, Thing::Site)?;
-        require(row.references == 0, Refusal::Referenced(Thing::Site))?;
+        let row = cx.need::<Sites>(&self.name, ResourceKind::Site)?;
+        require(row.references == 0, Refusal::Referenced(ResourceKind::Site))?;
         cx.release_region(&row.region)?;
         cx.change.remove::<Sites>(&self.name);
         Ok(Answer::Applied)
@@ -207,14 +207,14 @@ macro_rules! references {
             $(
                 /// Increments the reference count of a place, which must exist.
                 pub(in crate::state) fn $refer(&mut self, name: &$name) -> Result<(), Fault> {
-                    let mut row = self.need::<$table>(name, Thing::$thing)?;
+                    let mut row = self.need::<$table>(name, ResourceKind::$thing)?;
                     row.references = row.references.saturating_add(1);
                     self.put::<$table>(name, &row)
                 }
 
                 /// Decrements the reference count of a place.
                 pub(in crate::state) fn $release(&mut self, name: &$name) -> Result<(), Fault> {
-                    let mut row = self.need::<$table>(name, Thing::$thing)?;
+                    let mut row = self.need::<$table>(name, ResourceKind::$thing)?;
                     row.references = row.references.saturating_sub(1);
                     self.put::<$table>(name, &row)
                 }

@@ -1,7 +1,7 @@
 //! The tables of residency defaults, policy locks and the hosts' reports, with the commands that change them.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::contract::{Contract, ResidencyDefault};
+use strongroom_core::contract::{BackupPolicy, ResidencyDefault};
 use strongroom_core::id::SourceId;
 use strongroom_core::incident::Suspect;
 use strongroom_residency::events::{Event, bounded, widening};
@@ -10,7 +10,7 @@ use strongroom_residency::messages::{Change, HostReport};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::registry::residency::{is_active, lock_of, rules};
 use crate::state::registry::settings::wake_depots;
@@ -57,7 +57,7 @@ impl Effect for ChangeResidency {
             Change::SetDefault(default) => {
                 default.check_bounds().map_err(|_| Refusal::BadContract)?;
                 defaults.retain(|other| other.scope != default.scope);
-                require(defaults.len() < DEFAULTS_MAX, Refusal::TooMany(Thing::Rules))?;
+                require(defaults.len() < DEFAULTS_MAX, Refusal::TooMany(ResourceKind::Rules))?;
                 defaults.insert(defaults.partition_point(|other| other.scope < default.scope), default.clone());
                 cx.put::<Defaults>(&(), &defaults)?;
             }
@@ -66,7 +66,7 @@ impl Effect for ChangeResidency {
                 cx.put::<Defaults>(&(), &defaults)?;
             }
             Change::Lock { source, lock, replaces_key } => {
-                let row = cx.need::<Sources>(source, Thing::Source)?;
+                let row = cx.need::<Sources>(source, ResourceKind::Source)?;
                 let stored = cx.change.get::<Locks>(source)?.filter(|stored| !replaces_key || stored.key == lock.key);
                 lock.verify_after(*source, stored.as_ref()).map_err(|_| Refusal::BadLock)?;
                 cx.put::<Locks>(source, lock)?;
@@ -108,7 +108,7 @@ impl Effect for ReportPolicy {
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let Self { source, host, report } = *self;
-        cx.need::<Sources>(&source, Thing::Source)?;
+        cx.need::<Sources>(&source, ResourceKind::Source)?;
         let mut reports = cx.change.get::<PolicyReports>(&source)?.unwrap_or_default();
         let before = reports.extract_if(.., |(by, _)| *by == host).last().map(|(_, it)| it).unwrap_or_default();
         if let Some(fault) = report.rejected.filter(|_| report.rejected != before.rejected) {
@@ -128,8 +128,8 @@ pub(crate) fn policy_changes(
     cx: &mut Context<'_>,
     source: SourceId,
     name: &str,
-    before: Option<&Contract>,
-    after: &Contract,
+    before: Option<&BackupPolicy>,
+    after: &BackupPolicy,
 ) -> Result<(), Fault> {
     if !is_active(&cx.change)? {
         return Ok(());

@@ -1,6 +1,6 @@
 //! Resolves residency rules, locks and the locations of sites, for commands and queries alike.
 
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_residency::lock::Lock;
@@ -29,7 +29,7 @@ pub(crate) fn location(rows: &impl Lookup, site: &Name) -> Result<Option<Locatio
     Ok(countries(rows, &region.jurisdiction)?.map(|countries| Location { jurisdiction, countries }))
 }
 
-pub(crate) fn rules(rows: &impl Lookup, contract: &Contract) -> Result<Policy, Unreadable> {
+pub(crate) fn rules(rows: &impl Lookup, contract: &BackupPolicy) -> Result<Policy, Unreadable> {
     Policy::of(contract, |group| JurisdictionName::new(group).map_or(Ok(None), |name| countries(rows, &name)))
 }
 

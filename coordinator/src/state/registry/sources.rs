@@ -9,13 +9,13 @@ use strongroom_core::id::{AgentId, DepotId, DomainId, HostGroup, SourceId};
 use strongroom_core::manifest::ClassTags;
 pub use strongroom_model::registry::Engine;
 
-use super::contracts::{ContractDocument, ContractTerms, Contracts, JURISDICTION_ROWS_MAX};
+use super::contracts::{BackupPolicyDocument, EnforcedTerms, JURISDICTION_ROWS_MAX};
 use super::policies::policy_changes;
 use crate::state::base::bytes::PublicKey;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::SourceName;
 
@@ -56,7 +56,7 @@ pub struct SourceRow {
     /// The source's metadata.
     pub facts: SourceFacts,
     /// The terms of its backup policy.
-    pub terms: ContractTerms,
+    pub terms: EnforcedTerms,
     /// Incremented whenever the terms change. Packs that were checked under an older version are checked again.
     pub terms_version: u32,
     /// Whether scheduled runs are suspended.
@@ -86,7 +86,7 @@ pub struct RegisterSource {
     /// The source's metadata.
     pub facts: SourceFacts,
     /// The source's backup policy.
-    pub contract: ContractDocument,
+    pub contract: BackupPolicyDocument,
 }
 
 /// Changes a source's backup policy. Snapshots marked as protected keep that mark; later ones must meet the new terms.
@@ -95,7 +95,7 @@ pub struct SetContract {
     /// The source.
     pub source: SourceId,
     /// The new backup policy.
-    pub contract: ContractDocument,
+    pub contract: BackupPolicyDocument,
 }
 
 /// Pauses or resumes a source's scheduled runs.
@@ -135,11 +135,11 @@ impl Effect for RegisterSource {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need_none::<Sources>(&self.source, Thing::Source)?;
-        require(cx.change.get::<RetiredSources>(&self.source)?.is_none(), Refusal::Retired(Thing::Source))?;
-        cx.need_none::<SourceNames>(&self.facts.name, Thing::Source)?;
-        require(cx.count(Counter::Sources)? < SOURCES_MAX, Refusal::TooMany(Thing::Source))?;
-        let terms = ContractTerms::of(&self.contract)?;
+        cx.need_none::<Sources>(&self.source, ResourceKind::Source)?;
+        require(cx.change.get::<RetiredSources>(&self.source)?.is_none(), Refusal::Retired(ResourceKind::Source))?;
+        cx.need_none::<SourceNames>(&self.facts.name, ResourceKind::Source)?;
+        require(cx.count(Counter::Sources)? < SOURCES_MAX, Refusal::TooMany(ResourceKind::Source))?;
+        let terms = EnforcedTerms::of(&self.contract)?;
         terms.refer(cx)?;
         cx.refer_to_agent(self.facts.agent)?;
         policy_changes(cx, self.source, self.facts.name.as_str(), None, self.contract.contract())?;
@@ -157,43 +157,13 @@ impl Effect for RegisterSource {
     }
 }
 
-impl Effect for SetContract {
-    fn audited(&self) -> Option<Audited> {
-        Some(Audited::new("contract.set", &self.source))
-    }
-
-    fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX + JURISDICTION_ROWS_MAX
-    }
-
-    fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
-        let terms = ContractTerms::of(&self.contract)?;
-        terms.refer(cx)?;
-        row.terms.release(cx)?;
-        // Marking a live source as imported would silence its RPO.
-        let is_imported = super::contracts::is_imported(cx, self.source)?;
-        require(is_imported == self.contract.contract().is_imported(), Refusal::BadContract)?;
-        let before = cx.change.get::<Contracts>(&self.source)?;
-        let before = before.as_ref().map(ContractDocument::contract);
-        policy_changes(cx, self.source, row.facts.name.as_str(), before, self.contract.contract())?;
-        if let Some(before) = before {
-            crate::state::catalog::retention::shortening::note(cx, self.source, before, self.contract.contract())?;
-        }
-        super::contracts::store(cx, self.source, &self.contract)?;
-        let terms_version = row.terms_version.saturating_add(1);
-        cx.put::<Sources>(&self.source, &SourceRow { terms, terms_version, ..row })?;
-        Ok(Answer::Applied)
-    }
-}
-
 impl Effect for PauseSource {
     fn audited(&self) -> Option<Audited> {
         Some(Audited::new(if self.is_paused { "source.pause" } else { "source.resume" }, &self.source))
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        let row = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         require(self.is_paused || !super::contracts::is_imported(cx, self.source)?, Refusal::Paused)?;
         match (row.is_paused, self.is_paused) {
             (false, true) => drop(cx.count_up(Counter::SourcesPaused)?),
@@ -215,7 +185,7 @@ impl Effect for ReadSource {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Sources>(&self.source, Thing::Source)?;
+        cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         Ok(Answer::Applied)
     }
 }
@@ -226,7 +196,7 @@ impl Effect for DisableSource {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        let row = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         cx.put::<Sources>(&self.source, &SourceRow { is_disabled: self.is_disabled, ..row })?;
         Ok(Answer::Applied)
     }

@@ -4,7 +4,7 @@
 //! place or role is not accepted. Operators are looked up by the full id.
 
 use crate::state::base::context::Context;
-use crate::state::base::outcome::{Fault, Refusal, Thing};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind};
 use crate::state::base::rows::{Lookup, Rows, Unreadable};
 use crate::state::base::text::{Name, Subject};
 use crate::state::identity::subject::{Named, member, named};
@@ -19,24 +19,24 @@ pub(crate) fn registration_refusal(rows: &impl Lookup, subject: &Subject) -> Res
     let found = match named(subject) {
         None => Some(Refusal::Malformed),
         Some(Named::Agent(agent)) => match rows.row::<Agents>(&agent)? {
-            Some(row) if row.subject != *subject => missing(Thing::Agent),
-            Some(row) if row.state == AgentState::Retired => Some(Refusal::Retired(Thing::Agent)),
+            Some(row) if row.subject != *subject => missing(ResourceKind::Agent),
+            Some(row) if row.state == AgentState::Retired => Some(Refusal::Retired(ResourceKind::Agent)),
             Some(_) => None,
-            None => missing(Thing::Agent),
+            None => missing(ResourceKind::Agent),
         },
         Some(Named::Depot(depot)) => match rows.row::<Depots>(&depot)? {
             Some(row) if row.subject == *subject => None,
-            _ => missing(Thing::Depot),
+            _ => missing(ResourceKind::Depot),
         },
         Some(Named::Member(member)) => match rows.row::<Members>(&member)? {
-            Some(row) if row.state == MemberState::Removed => Some(Refusal::Retired(Thing::Member)),
-            Some(row) if !row.is_named(subject) => missing(Thing::Member),
+            Some(row) if row.state == MemberState::Removed => Some(Refusal::Retired(ResourceKind::Member)),
+            Some(row) if !row.is_named(subject) => missing(ResourceKind::Member),
             Some(_) => None,
-            None => missing(Thing::Member),
+            None => missing(ResourceKind::Member),
         },
         Some(Named::Operator) => match rows.row::<OperatorIdentities>(subject)? {
             Some(_) => None,
-            None => missing(Thing::Operator),
+            None => missing(ResourceKind::Operator),
         },
     };
     Ok(found)

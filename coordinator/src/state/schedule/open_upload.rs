@@ -6,7 +6,7 @@ use strongroom_core::id::{AgentId, RunId, SourceId, UploadId};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, ApplyResult, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Refusal, ResourceKind, require};
 use crate::state::catalog::uploads::{EpochRow, Epochs, UploadRow, UploadState, Uploads, fence};
 use crate::state::registry::sources::Sources;
 use crate::state::schedule::runs::Runs;
@@ -31,13 +31,13 @@ impl Effect for OpenUpload {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let source = cx.need::<Sources>(&self.source, Thing::Source)?;
-        require(source.facts.agent == self.agent, Refusal::Changed(Thing::Source))?;
+        let source = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
+        require(source.facts.agent == self.agent, Refusal::Changed(ResourceKind::Source))?;
         cx.active_agent(self.agent)?;
         refuse_moving(cx, self.source)?;
         if let Some(run) = &self.run {
-            let row = cx.need::<Runs>(run, Thing::Run)?;
-            require(row.source == self.source && row.is_running(), Refusal::Changed(Thing::Run))?;
+            let row = cx.need::<Runs>(run, ResourceKind::Run)?;
+            require(row.source == self.source && row.is_running(), Refusal::Changed(ResourceKind::Run))?;
         }
         let epoch = fence(cx, self.source)?;
         cx.count_up(Counter::UploadsLive)?;

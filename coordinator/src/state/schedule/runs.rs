@@ -24,7 +24,7 @@ pub use strongroom_model::runs::{self as result, RunOutcome};
 
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
-use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::catalog::heads::{SnapshotRow, Snapshots};
@@ -221,7 +221,7 @@ impl Default for HostGroupRow {
 
 /// Refuses unless a run with this plan may be queued or started now. Returns the source's host group.
 fn require_due(cx: &Context<'_>, plan: &RunPlan, schedule: &ScheduleRow) -> Result<HostGroup, Fault> {
-    let source = cx.need::<Sources>(&plan.source, Thing::Source)?;
+    let source = cx.need::<Sources>(&plan.source, ResourceKind::Source)?;
     require(!source.is_disabled, Refusal::Disabled)?;
     if !plan.cause.is_by_hand() {
         require(!source.is_paused, Refusal::Paused)?;
@@ -246,7 +246,7 @@ fn admit(
     if let Some(place) = ordinal.checked_sub(RUNS_KEPT).map(|place| (plan.source, Reverse(place))) {
         if let Some(forgotten) = cx.change.get::<SourceRuns>(&place)? {
             let is_open = [schedule.queued, schedule.seen.running].contains(&Some(forgotten));
-            require(!is_open, Refusal::TooMany(Thing::Run))?;
+            require(!is_open, Refusal::TooMany(ResourceKind::Run))?;
             cx.change.remove::<Runs>(&forgotten);
         }
         cx.change.remove::<SourceRuns>(&place);

@@ -16,7 +16,7 @@ use strongroom_core::id::SourceId;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::catalog::retention::tracking;
 use crate::state::catalog::uploads;
 use crate::state::drills::Drills;
@@ -41,8 +41,8 @@ impl Effect for RetireSource {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        require(cx.change.get::<RetiredSources>(&self.source)?.is_none(), Refusal::Retired(Thing::Source))?;
-        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        require(cx.change.get::<RetiredSources>(&self.source)?.is_none(), Refusal::Retired(ResourceKind::Source))?;
+        let row = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         cancel_queued_run(cx, self.source)?;
         uploads::fence(cx, self.source)?;
         tracking::removing(cx, self.source)?;
@@ -92,10 +92,10 @@ impl Effect for ChangeSource {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        let row = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         require(row.facts.domain == self.facts.domain, Refusal::DomainFixed)?;
         if row.facts.name != self.facts.name {
-            cx.need_none::<SourceNames>(&self.facts.name, Thing::Source)?;
+            cx.need_none::<SourceNames>(&self.facts.name, ResourceKind::Source)?;
             cx.change.remove::<SourceNames>(&row.facts.name);
             cx.put::<SourceNames>(&self.facts.name, &self.source)?;
         }

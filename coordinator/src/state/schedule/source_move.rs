@@ -15,7 +15,7 @@ use strongroom_core::time::WallTime;
 use crate::state::base::bytes::PublicKey;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::SourceName;
 use crate::state::catalog::uploads;
@@ -137,16 +137,16 @@ impl Effect for MoveSource {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let mut source = cx.need::<Sources>(&self.source, Thing::Source)?;
+        let mut source = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let mut row = cx.change.get::<Moves>(&self.source)?.unwrap_or_default();
         let current = row.current.filter(|_| source.facts.agent == self.to);
-        let changed = Refusal::Changed(Thing::Source);
+        let changed = Refusal::Changed(ResourceKind::Source);
         let waiting = current.filter(|it| !it.is_adopted).ok_or(changed);
         row.current = match &self.step {
             MoveStep::Fence { from, is_failover } => {
                 require(row.current.is_none_or(|it| it.is_adopted), Refusal::Moving)?;
                 require(source.facts.agent == *from && *from != self.to, changed)?;
-                require(row.former_signers.len() < MOVES_MAX, Refusal::TooMany(Thing::Agent))?;
+                require(row.former_signers.len() < MOVES_MAX, Refusal::TooMany(ResourceKind::Agent))?;
                 self.assign(cx, &mut source, self.to)?;
                 Some(CurrentMove {
                     from: *from,

@@ -1,7 +1,7 @@
 //! Describes the changes that reduce protection. They need an approval only while guards are on.
 
 use strongroom_access::protection::reductions;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::id::SourceId;
 use strongroom_residency::Residency;
 use strongroom_residency::lock::Lock;
@@ -66,8 +66,8 @@ fn hold_note(cx: &Context<'_>, source: SourceId) -> Result<&'static str, Fault> 
 pub(super) fn of_policy(
     cx: &Context<'_>,
     source: SourceId,
-    before: &Contract,
-    after: &Contract,
+    before: &BackupPolicy,
+    after: &BackupPolicy,
 ) -> Result<Vec<String>, Fault> {
     let mut effects =
         of_rules(cx, source, &Residency { policy: rules(&cx.change, after)?, ..read(&cx.change, source)? })?;

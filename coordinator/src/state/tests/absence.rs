@@ -12,11 +12,11 @@ use crate::state::enrolment::issuance::IssueCertificate;
 use crate::state::identity::absence::{latest_certificate, member_certificates};
 use crate::state::identity::denials::{Denial, Deny};
 use crate::state::identity::holders::CERTIFICATES_PER_DAY_MAX;
-use crate::state::{Refusal, Stamp, Thing};
+use crate::state::{Refusal, ResourceKind, Stamp};
 
 const AGENT: (&str, u8) = ("agent", 1);
 const ENABLE: EnableFeatures = EnableFeatures { level: FeatureLevel::LONG_ABSENCE };
-const MISSING: Refusal = Refusal::Missing(Thing::Certificate);
+const MISSING: Refusal = Refusal::Missing(ResourceKind::Certificate);
 
 fn serial(number: u8) -> CertificateSerial {
     CertificateSerial([number; 16])
@@ -84,5 +84,5 @@ fn expired_certificates_do_not_count_against_the_daily_limit() {
     for number in 1..=most {
         world.done(valid(100 + number));
     }
-    assert_eq!(world.refused(valid(200)), Refusal::TooMany(Thing::Certificate));
+    assert_eq!(world.refused(valid(200)), Refusal::TooMany(ResourceKind::Certificate));
 }

@@ -16,7 +16,7 @@ use crate::state::cluster::session::OpenSession;
 use crate::state::command::Command;
 use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator};
 use crate::state::registry::sources::SetContract;
-use crate::state::{Outcome, Refusal, Thing};
+use crate::state::{Outcome, Refusal, ResourceKind};
 
 const ADA: u8 = 1;
 const BOB: u8 = 2;
@@ -96,7 +96,7 @@ fn requests_and_approvals_expire_in_cluster_time() {
     let mut world = with_operators(settings(true));
     let id = requested(&mut world, ADA, allow(&["de", "fr"]));
     world.pass(LIFETIME_MS);
-    assert_eq!(approve(&mut world, BOB, id), Err(Refusal::Missing(Thing::Request)));
+    assert_eq!(approve(&mut world, BOB, id), Err(Refusal::Missing(ResourceKind::Request)));
     requested(&mut world, ADA, allow(&["de", "fr"]));
     approve(&mut world, BOB, id).unwrap();
     world.pass(LIFETIME_MS);

@@ -15,7 +15,7 @@ use crate::state::cluster::time::PassTime;
 use crate::state::enrolment::issuance::IssueCertificate;
 use crate::state::identity::denials::{DENIALS_MAX, Denial, Deny};
 use crate::state::registry::places::RemoveSite;
-use crate::state::{Answer, Configuration, Machine, MemoryBase, Outcome, Refusal, Rows, Thing, query};
+use crate::state::{Answer, Configuration, Machine, MemoryBase, Outcome, Refusal, ResourceKind, Rows, query};
 
 fn identity(role: &str, number: u8) -> Deny {
     Deny { denial: Denial::Identity(subject(role, number)) }
@@ -244,9 +244,10 @@ fn leadership_is_transferred_only_to_a_voter() {
     world.index += 1;
     world.machine.apply_configuration(at(world.index), Configuration::single(member(1)), &[]).unwrap();
     let before = events(world.machine.rows()).len();
-    assert_eq!(world.refused(HandOver { from: member(1), to: member(2) }), Refusal::Missing(Thing::Member));
+    assert_eq!(world.refused(HandOver { from: member(1), to: member(2) }), Refusal::Missing(ResourceKind::Member));
     world.done(HandOver { from: member(1), to: member(1) });
-    let objects: Vec<String> = audited(world.machine.rows(), before).into_iter().map(|(_, _, object, _)| object).collect();
+    let objects: Vec<String> =
+        audited(world.machine.rows(), before).into_iter().map(|(_, _, object, _)| object).collect();
     let (one, two) = (member(1), member(2));
     assert_eq!(objects, [format!("from {one} to {two}"), format!("from {one} to {one}")]);
 }

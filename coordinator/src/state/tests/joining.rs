@@ -20,7 +20,7 @@ use crate::state::registry::agents::RetireAgent;
 use crate::state::registry::members::{MemberBooted, RetireMember};
 use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
 use crate::state::schedule::source_lifecycle::ChangeSource;
-use crate::state::{Configuration, Outcome, Refusal, Thing, query};
+use crate::state::{Configuration, Outcome, Refusal, ResourceKind, query};
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
@@ -63,7 +63,7 @@ fn token_cannot_replace_a_known_member() {
     for known in [1, 2, 3] {
         world.done(mint(10 + u8::try_from(known).unwrap(), JoinRole::Member, "berlin", world.now_ms));
         let refused = world.refused(spend(10 + u8::try_from(known).unwrap(), member_enrolment(known)));
-        assert_eq!(refused, Refusal::Exists(Thing::Member), "{known}");
+        assert_eq!(refused, Refusal::Exists(ResourceKind::Member), "{known}");
     }
     assert_eq!(query::member(world.machine.rows(), &member(1)).unwrap(), before);
     world.done(mint(20, JoinRole::Member, "berlin", world.now_ms));
@@ -79,7 +79,7 @@ fn member_cannot_join_under_the_name_of_a_current_member() {
     world.machine.apply_configuration(at(500), voters, &[]).unwrap();
     world.done(mint(2, JoinRole::Member, "berlin", world.now_ms));
     let twin = Enrolment::Member { member: member(2), details: put_member(1).details };
-    assert_eq!(world.refused(spend(2, twin)), Refusal::Exists(Thing::Member));
+    assert_eq!(world.refused(spend(2, twin)), Refusal::Exists(ResourceKind::Member));
 }
 
 #[test]
@@ -113,11 +113,11 @@ fn a_name_is_not_given_to_another_host_or_depot() {
     world.done(mint(2, JoinRole::Agent, "berlin", world.now_ms));
     let mut twin = new_agent(2);
     twin.name = name("agent-1");
-    assert_eq!(world.refused(spend(2, Enrolment::Agent(twin.clone()))), Refusal::Exists(Thing::Agent));
+    assert_eq!(world.refused(spend(2, Enrolment::Agent(twin.clone()))), Refusal::Exists(ResourceKind::Agent));
     world.done(mint(3, JoinRole::Depot, "berlin", world.now_ms));
     let mut depot = new_depot(9);
     depot.name = name("depot-1");
-    assert_eq!(world.refused(spend(3, Enrolment::Depot(depot))), Refusal::Exists(Thing::Depot));
+    assert_eq!(world.refused(spend(3, Enrolment::Depot(depot))), Refusal::Exists(ResourceKind::Depot));
     // A name is free once its agent is retired.
     world.join_agent(4, "berlin");
     let mut facts = register(1).facts;
@@ -136,7 +136,7 @@ fn re_enrolled_host_keeps_its_registration_and_its_old_certificates_are_denied()
     let row = query::agent(world.machine.rows(), &AgentId([1; 16])).unwrap();
     let token = token_of(&world, 50, JoinRole::Agent, Some(("agent", 1)));
     world.done(token);
-    assert_eq!(world.refused(spend(50, Enrolment::Agent(new_agent(2)))), Refusal::Missing(Thing::Agent));
+    assert_eq!(world.refused(spend(50, Enrolment::Agent(new_agent(2)))), Refusal::Missing(ResourceKind::Agent));
     world.done(spend(50, Enrolment::Agent(new_agent(1))));
     assert!(is_denied(&world, 1) && is_denied(&world, 2));
     assert_eq!(query::agent(world.machine.rows(), &AgentId([1; 16])).unwrap(), row, "the sources stay its own");
@@ -166,10 +166,10 @@ fn renewal_token_requires_a_registered_identity() {
     let mut world = World::installed();
     let token = |world: &World, role, renews| token_of(world, 50, role, Some(renews));
     let refused = [
-        (token(&world, JoinRole::Agent, ("agent", 9)), Refusal::Missing(Thing::Agent)),
+        (token(&world, JoinRole::Agent, ("agent", 9)), Refusal::Missing(ResourceKind::Agent)),
         (token(&world, JoinRole::Agent, ("depot", 1)), Refusal::TokenMismatch),
         (token(&world, JoinRole::Member, ("coordinator", 1)), Refusal::TokenMismatch),
-        (token(&world, JoinRole::Operator, ("operator", 1)), Refusal::Missing(Thing::Operator)),
+        (token(&world, JoinRole::Operator, ("operator", 1)), Refusal::Missing(ResourceKind::Operator)),
     ];
     for (token, refusal) in refused {
         assert_eq!(world.refused(token), refusal);
@@ -195,8 +195,11 @@ fn operators_token(world: &World, token: u8, operator: u8) -> MintToken {
 fn an_operators_token_is_for_one_name_and_gives_no_role() {
     let mut world = World::installed();
     let unregistered = operators_token(&world, 50, 2);
-    assert_eq!(world.refused(unregistered), Refusal::Missing(Thing::Operator));
-    assert_eq!(world.refused(mint(50, JoinRole::Operator, "berlin", world.now_ms)), Refusal::Missing(Thing::Operator));
+    assert_eq!(world.refused(unregistered), Refusal::Missing(ResourceKind::Operator));
+    assert_eq!(
+        world.refused(mint(50, JoinRole::Operator, "berlin", world.now_ms)),
+        Refusal::Missing(ResourceKind::Operator)
+    );
     world.done(add(1, OperatorRole::Operator));
     world.done(add(2, OperatorRole::Auditor));
     world.done(operators_token(&world, 51, 2));
@@ -237,10 +240,10 @@ fn removed_or_unknown_identity_gets_no_certificate() {
     world.done(add(2, OperatorRole::Operator));
     world.done(RemoveOperator { name: name("operator-2") });
     let refused = [
-        (issue(1, ("agent", 2), None), Refusal::Retired(Thing::Agent)),
-        (issue(1, ("agent", 7), None), Refusal::Missing(Thing::Agent)),
-        (issue(1, ("depot", 7), None), Refusal::Missing(Thing::Depot)),
-        (issue(1, ("operator", 2), None), Refusal::Missing(Thing::Operator)),
+        (issue(1, ("agent", 2), None), Refusal::Retired(ResourceKind::Agent)),
+        (issue(1, ("agent", 7), None), Refusal::Missing(ResourceKind::Agent)),
+        (issue(1, ("depot", 7), None), Refusal::Missing(ResourceKind::Depot)),
+        (issue(1, ("operator", 2), None), Refusal::Missing(ResourceKind::Operator)),
         (issue(1, ("issuer", 1), None), Refusal::Malformed),
     ];
     for (issue, refusal) in refused {
@@ -262,14 +265,14 @@ fn certificates_per_identity_are_limited_per_day() {
         world.pass(HOUR_MS);
     }
     let agent = subject("agent", 1);
-    assert_eq!(world.refused(issue(90, ("agent", 1), Some(1))), Refusal::TooMany(Thing::Certificate));
+    assert_eq!(world.refused(issue(90, ("agent", 1), Some(1))), Refusal::TooMany(ResourceKind::Certificate));
     let refused = crate::state::enrolment::issuance::refused(world.machine.rows(), &agent, world.now_ms).unwrap();
-    assert_eq!(refused, Some(Refusal::TooMany(Thing::Certificate)));
+    assert_eq!(refused, Some(Refusal::TooMany(ResourceKind::Certificate)));
     world.done(issue(91, ("depot", 1), None));
     // The previous day's certificates leave the limit one by one.
     world.pass((24 - u64::from(most)) * HOUR_MS);
     world.done(issue(92, ("agent", 1), Some(1)));
-    assert_eq!(world.refused(issue(93, ("agent", 1), None)), Refusal::TooMany(Thing::Certificate));
+    assert_eq!(world.refused(issue(93, ("agent", 1), None)), Refusal::TooMany(ResourceKind::Certificate));
 }
 
 #[test]
@@ -289,7 +292,7 @@ fn certificate_records_are_pruned_long_after_expiry() {
         world.done(issue(serial, ("agent", 1), None));
         assert_eq!(known(&world), left, "after {serial}");
     }
-    assert_eq!(world.refused(issue(12, ("agent", 1), Some(1))), Refusal::Missing(Thing::Certificate));
+    assert_eq!(world.refused(issue(12, ("agent", 1), Some(1))), Refusal::Missing(ResourceKind::Certificate));
     assert_eq!(world.count(Counter::Certificates), 11, "what was issued stays counted");
     assert!(query::certificate(world.machine.rows(), &CertificateSerial([7; 16])).unwrap().is_some());
 }

@@ -9,11 +9,11 @@ use crate::state::schedule::open_upload::OpenUpload;
 use crate::state::schedule::runs::commands::{QueueRun, StartRun};
 use crate::state::schedule::runs::{RunOutcome, RunState, ScheduleSeen};
 use crate::state::schedule::source_move::{MoveSource, MoveStep, Recovery};
-use crate::state::{Answer, Refusal, Thing, query};
+use crate::state::{Answer, Refusal, ResourceKind, query};
 
 const OLD: AgentId = AgentId([1; 16]);
 const NEW: AgentId = AgentId([9; 16]);
-const CHANGED: Refusal = Refusal::Changed(Thing::Source);
+const CHANGED: Refusal = Refusal::Changed(ResourceKind::Source);
 
 fn step(step: MoveStep) -> MoveSource {
     MoveSource { source: source_id(1), to: NEW, step }
@@ -77,9 +77,9 @@ fn a_cancelled_move_leaves_the_source_as_it_was() {
 #[test]
 fn only_a_lost_depot_is_removed() {
     let (mut world, depot) = (World::installed(), DepotId([1; 16]));
-    assert_eq!(world.refused(RemoveDepot { depot }), Refusal::Referenced(Thing::Depot));
+    assert_eq!(world.refused(RemoveDepot { depot }), Refusal::Referenced(ResourceKind::Depot));
     world.done(SetDepotState { depot, from: DepotState::Active, to: DepotState::Lost });
     world.done(RemoveDepot { depot });
     assert_eq!(query::depot(world.machine.rows(), &depot).unwrap(), None);
-    assert_eq!(world.refused(RemoveDepot { depot }), Refusal::Missing(Thing::Depot));
+    assert_eq!(world.refused(RemoveDepot { depot }), Refusal::Missing(ResourceKind::Depot));
 }

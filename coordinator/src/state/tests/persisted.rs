@@ -15,7 +15,7 @@ use crate::state::base::actor::{Actor, Decision, Sequence, Stamp, Verdict};
 use crate::state::command::Command;
 use crate::state::registry::sources::RegisterSource;
 use crate::state::request::{REQUEST_BYTES_MAX, Request};
-use crate::state::{Answer, Outcome, Refusal, Thing};
+use crate::state::{Answer, Outcome, Refusal, ResourceKind};
 
 fn request(command: Command) -> Request {
     Request {
@@ -56,7 +56,7 @@ fn outcome_encoding_is_stable() {
         Outcome::Done(Answer::DenyVersion(1)),
         Outcome::Done(Answer::Protected(true)),
         Outcome::Rejected(Refusal::UnknownVersion),
-        Outcome::Rejected(Refusal::Missing(Thing::Denial)),
+        Outcome::Rejected(Refusal::Missing(ResourceKind::Denial)),
         Outcome::Rejected(Refusal::IdentityTaken),
         Outcome::Rejected(Refusal::Incomplete),
     ];
@@ -106,9 +106,9 @@ fn oversized_request_is_not_encoded() {
     assert!(request(commit.clone().into()).encode().is_err());
     commit.packs.added.truncate(9_000);
     let mut world = World::installed();
-    assert_eq!(world.refused(commit.clone()), Refusal::Missing(Thing::Upload));
+    assert_eq!(world.refused(commit.clone()), Refusal::Missing(ResourceKind::Upload));
     let epoch = world.upload(1, 1);
-    assert_eq!(world.refused(commit), Refusal::TooMany(Thing::Pack));
+    assert_eq!(world.refused(commit), Refusal::TooMany(ResourceKind::Pack));
     assert_eq!(epoch, 1);
 }
 

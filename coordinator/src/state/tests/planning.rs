@@ -7,10 +7,10 @@ use jiff::tz::TimeZoneDatabase;
 use strongroom_core::contract::Period;
 use strongroom_core::id::{AgentId, HostGroup, UploadId};
 use strongroom_core::schedule::{
-    Caps, LastRun, LastSuccess, Now, RunRequest, RunState as Ended, SourceView, Standing, StartReason,
+    Caps, LastRun, LastSuccess, Now, RunRequest, RunState as Ended, SourceStatus, SourceView, StartReason,
     plan as plan_runs,
 };
-use strongroom_core::time::{AccruedMs, WallTime};
+use strongroom_core::time::{ClusterTimeMs, WallTime};
 
 use super::world::{World, commit, packs, plan, policy_document, receipt, register, run_id, snapshot_id, source_id};
 use crate::state::catalog::snapshots::CommitSnapshot;
@@ -58,9 +58,9 @@ fn upload(world: &mut World, upload: u8, run: u8) {
 fn source_that_never_ran_is_due_from_its_registration() {
     let world = World::installed();
     let view = view(&world, 1);
-    assert_eq!((view.registered, view.host_group), (AccruedMs(1_000), HostGroup([1; 16])));
+    assert_eq!((view.registered, view.host_group), (ClusterTimeMs(1_000), HostGroup([1; 16])));
     assert_eq!((view.last_success, view.last_run, view.failures, view.request), (None, None, 0, None));
-    assert_eq!((view.standing, view.terms.contract().rpo_s), (Standing::Active, 14_400));
+    assert_eq!((view.standing, view.terms.contract().rpo_s), (SourceStatus::Active, 14_400));
 }
 
 #[test]
@@ -103,13 +103,13 @@ fn view_reports_the_state_of_the_newest_run() {
     let mut world = World::installed();
     world.pass(60_000);
     start(&mut world, 1, plan(1, 5, 1));
-    let run = LastRun { period: Period(5), attempt: 1, started: AccruedMs(61_000), state: Ended::Running };
+    let run = LastRun { period: Period(5), attempt: 1, started: ClusterTimeMs(61_000), state: Ended::Running };
     assert_eq!(view(&world, 1).last_run, Some(run));
     world.pass(60_000);
     world.done(failed(1));
     world.done(QueueRun { run: run_id(2), plan: plan(1, 5, 2) });
     let told = view(&world, 1);
-    assert_eq!(told.last_run, Some(LastRun { state: Ended::Failed { ended: AccruedMs(121_000) }, ..run }));
+    assert_eq!(told.last_run, Some(LastRun { state: Ended::Failed { ended: ClusterTimeMs(121_000) }, ..run }));
     assert_eq!((told.failures, told.request), (1, None), "a run that waits was not started, and nobody asked for it");
 }
 
@@ -119,7 +119,7 @@ fn queued_manual_run_appears_as_a_request() {
     world.done(PauseSource { source: source_id(1), is_paused: true });
     world.done(QueueRun { run: run_id(1), plan: RunPlan { cause: RunCause::Manual, ..plan(1, 0, 1) } });
     let view = view(&world, 1);
-    assert_eq!((view.standing, view.request), (Standing::Paused, Some(RunRequest { is_forced: false })));
+    assert_eq!((view.standing, view.request), (SourceStatus::Paused, Some(RunRequest { is_forced: false })));
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn last_success_is_the_newest_protected_and_complete_snapshot() {
     world.done(receipt(1, 1, 1, &[1, 2]));
     world.done(receipt(1, 1, 2, &[1, 2]));
     world.done(CommitSnapshot { cut_age_ms: 90_000, ..commit(1, 1, 1, 1, packs(&[1], &[])) });
-    let success = Some(LastSuccess { cut: AccruedMs(91_000), cut_wall: WallTime(1) });
+    let success = Some(LastSuccess { cut: ClusterTimeMs(91_000), cut_wall: WallTime(1) });
     assert_eq!(view(&world, 1).last_success, success, "its cut is as old as its agent said");
     world.done(FinishRun { run: run_id(1), outcome: RunOutcome::Succeeded { snapshot: snapshot_id(1, 1) } });
     assert_eq!(view(&world, 1).last_run.unwrap().state, Ended::Succeeded);
@@ -155,7 +155,7 @@ fn planner_starts_the_runs_that_are_due() {
     let caps = Caps { runs_max: 4, host_group_runs_max: 1, host_groups: BTreeMap::new() };
     let wall = WallTime(1_700_000_000_000_000);
     let planned = |world: &World| {
-        let now = Now { accrued: AccruedMs(world.now_ms), wall };
+        let now = Now { accrued: ClusterTimeMs(world.now_ms), wall };
         plan_runs(now, [view(world, 1)].iter(), &caps).start
     };
     let first = planned(&world);
@@ -178,7 +178,7 @@ fn captured_run_counts_as_failed_until_its_snapshot_is_protected() {
     upload(&mut world, 1, 1);
     world.done(commit(1, 1, 1, 1, packs(&[1], &[])));
     world.done(FinishRun { run: run_id(1), outcome: RunOutcome::Succeeded { snapshot: snapshot_id(1, 1) } });
-    let ended = AccruedMs(world.now_ms);
+    let ended = ClusterTimeMs(world.now_ms);
     assert_eq!(view(&world, 1).last_run.unwrap().state, Ended::Failed { ended });
     world.done(receipt(1, 1, 1, &[1]));
     world.done(receipt(1, 1, 2, &[1]));
@@ -191,5 +191,5 @@ fn view_reports_a_disabled_source_and_a_forced_run() {
     world.done(QueueRun { run: run_id(1), plan: RunPlan { cause: RunCause::Forced, ..plan(1, 0, 1) } });
     assert_eq!(view(&world, 1).request, Some(RunRequest { is_forced: true }));
     world.done(DisableSource { source: source_id(1), is_disabled: true });
-    assert_eq!(view(&world, 1).standing, Standing::Disabled);
+    assert_eq!(view(&world, 1).standing, SourceStatus::Disabled);
 }

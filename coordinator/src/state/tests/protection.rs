@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 use strongroom_core::id::DepotId;
 use strongroom_core::receipt::manifest_entry;
 
-use super::world::{World, codes, commit, jurisdiction_name, pack_id, packs, policy_document, receipt, register, snapshot_id, source_id};
+use super::world::{
+    World, codes, commit, jurisdiction_name, pack_id, packs, policy_document, receipt, register, snapshot_id, source_id,
+};
 use crate::state::base::counters::Counter;
 use crate::state::catalog::pending::PENDING_MAX;
 use crate::state::catalog::receipts::RegisterReceipt;
 use crate::state::registry::depots::{DepotState, SetDepotState};
 use crate::state::registry::places::PutJurisdiction;
 use crate::state::registry::sources::SetContract;
-use crate::state::{Answer, Refusal, Thing, placement, query};
+use crate::state::{Answer, Refusal, ResourceKind, placement, query};
 
 const DURABLE: Answer = Answer::Protected(false);
 const PROTECTED: Answer = Answer::Protected(true);
@@ -37,7 +39,7 @@ fn committed_head_must_follow_the_newest_one() {
     let epoch = world.upload(1, 1);
     assert_eq!(world.refused(commit(1, 1, epoch, 2, packs(&[1], &[]))), Refusal::ChainBroken);
     world.done(commit(1, 1, epoch, 1, packs(&[1], &[])));
-    assert_eq!(world.refused(commit(1, 1, epoch, 1, packs(&[2], &[]))), Refusal::Exists(Thing::Snapshot));
+    assert_eq!(world.refused(commit(1, 1, epoch, 1, packs(&[2], &[]))), Refusal::Exists(ResourceKind::Snapshot));
     let mut forked = commit(1, 1, epoch, 2, packs(&[2], &[]));
     forked.facts.previous = Some(super::world::head_hash(9, 1));
     assert_eq!(world.refused(forked), Refusal::ChainBroken);
@@ -180,8 +182,8 @@ fn duplicate_receipt_changes_nothing() {
     again.signature = crate::state::base::bytes::Signature::new(&[0; 64]).unwrap();
     world.done_without_session(again);
     let epoch = epoch + 1;
-    assert_eq!(world.refused(receipt(1, epoch + 1, 1, &[2])), Refusal::Missing(Thing::Upload));
-    assert_eq!(world.refused(receipt(1, epoch, 1, &[])), Refusal::TooMany(Thing::Pack));
+    assert_eq!(world.refused(receipt(1, epoch + 1, 1, &[2])), Refusal::Missing(ResourceKind::Upload));
+    assert_eq!(world.refused(receipt(1, epoch, 1, &[])), Refusal::TooMany(ResourceKind::Pack));
 }
 
 #[test]

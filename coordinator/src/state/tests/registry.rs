@@ -6,8 +6,8 @@ use strongroom_core::id::{AgentId, CertificateSerial, DepotId, DomainId, TokenId
 use strongroom_core::time::WallTime;
 
 use super::world::{
-    World, at, codes, ground, jurisdiction_name, member, mint, name, new_agent, new_depot, policy_document, put_member, register, source_id,
-    source_name, spend, subject,
+    World, at, codes, ground, jurisdiction_name, member, mint, name, new_agent, new_depot, policy_document, put_member,
+    register, source_id, source_name, spend, subject,
 };
 use crate::state::base::counters::Counter;
 use crate::state::base::text::ProgramVersion;
@@ -23,15 +23,15 @@ use crate::state::registry::places::{
 };
 use crate::state::registry::sources::{PauseSource, SetContract};
 use crate::state::schedule::source_lifecycle::ChangeSource;
-use crate::state::{Answer, Configuration, Refusal, Thing, query};
+use crate::state::{Answer, Configuration, Refusal, ResourceKind, query};
 
 #[test]
 fn referenced_location_cannot_be_removed() {
     let mut world = World::installed();
     let referenced = [
-        (world.refused(RemoveJurisdiction { name: jurisdiction_name("de") }), Thing::Jurisdiction),
-        (world.refused(RemoveRegion { name: name("berlin") }), Thing::Region),
-        (world.refused(RemoveSite { name: name("berlin-1") }), Thing::Site),
+        (world.refused(RemoveJurisdiction { name: jurisdiction_name("de") }), ResourceKind::Jurisdiction),
+        (world.refused(RemoveRegion { name: name("berlin") }), ResourceKind::Region),
+        (world.refused(RemoveSite { name: name("berlin-1") }), ResourceKind::Site),
     ];
     for (refusal, thing) in referenced {
         assert_eq!(refusal, Refusal::Referenced(thing));
@@ -42,9 +42,9 @@ fn referenced_location_cannot_be_removed() {
 fn location_in_use_cannot_be_moved() {
     let mut world = World::installed();
     let moved = PutRegion { name: name("berlin"), jurisdiction: jurisdiction_name("fr") };
-    assert_eq!(world.refused(moved), Refusal::Referenced(Thing::Region));
+    assert_eq!(world.refused(moved), Refusal::Referenced(ResourceKind::Region));
     let moved = PutSite { name: name("berlin-1"), region: name("paris") };
-    assert_eq!(world.refused(moved), Refusal::Referenced(Thing::Site));
+    assert_eq!(world.refused(moved), Refusal::Referenced(ResourceKind::Site));
     world.done(PutSite { name: name("berlin-1"), region: name("berlin") });
 }
 
@@ -57,16 +57,16 @@ fn unreferenced_locations_can_be_removed() {
     world.done(RemoveSite { name: name("wien-1") });
     world.done(RemoveRegion { name: name("wien") });
     world.done(RemoveJurisdiction { name: jurisdiction_name("at") });
-    assert_eq!(world.refused(RemoveRegion { name: name("wien") }), Refusal::Missing(Thing::Region));
+    assert_eq!(world.refused(RemoveRegion { name: name("wien") }), Refusal::Missing(ResourceKind::Region));
 }
 
 #[test]
 fn location_requires_its_parent() {
     let mut world = World::new();
     let region = PutRegion { name: name("berlin"), jurisdiction: jurisdiction_name("de") };
-    assert_eq!(world.refused(region), Refusal::Missing(Thing::Jurisdiction));
+    assert_eq!(world.refused(region), Refusal::Missing(ResourceKind::Jurisdiction));
     let empty = PutJurisdiction { name: jurisdiction_name("de"), codes: BTreeSet::new() };
-    assert_eq!(world.refused(empty), Refusal::TooMany(Thing::Jurisdiction));
+    assert_eq!(world.refused(empty), Refusal::TooMany(ResourceKind::Jurisdiction));
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_boot_number_must_grow() {
         assert_eq!(world.refused(MemberBooted { member: member(1), boot }), Refusal::StaleBoot(4));
     }
     world.done(MemberBooted { member: member(1), boot: 5 });
-    assert_eq!(world.refused(MemberBooted { member: member(2), boot: 1 }), Refusal::Missing(Thing::Member));
+    assert_eq!(world.refused(MemberBooted { member: member(2), boot: 1 }), Refusal::Missing(ResourceKind::Member));
 }
 
 #[test]
@@ -96,8 +96,8 @@ fn a_removed_members_id_is_never_used_again() {
     let mut world = World::installed();
     world.done(put_member(1));
     world.done(RetireMember { member: member(1) });
-    assert_eq!(world.refused(put_member(1)), Refusal::Retired(Thing::Member));
-    assert_eq!(world.refused(MemberBooted { member: member(1), boot: 9 }), Refusal::Retired(Thing::Member));
+    assert_eq!(world.refused(put_member(1)), Refusal::Retired(ResourceKind::Member));
+    assert_eq!(world.refused(MemberBooted { member: member(1), boot: 9 }), Refusal::Retired(ResourceKind::Member));
     assert_eq!(world.count(Counter::Members), 0);
 }
 
@@ -108,7 +108,7 @@ fn current_member_is_removed_only_by_a_configuration_change() {
     let voters = Configuration { voters: BTreeSet::from([member(1)]), ..Configuration::default() };
     world.index = 500;
     world.machine.apply_configuration(at(500), voters, &[]).unwrap();
-    assert_eq!(world.refused(RetireMember { member: member(1) }), Refusal::Referenced(Thing::Member));
+    assert_eq!(world.refused(RetireMember { member: member(1) }), Refusal::Referenced(ResourceKind::Member));
 }
 
 #[test]
@@ -224,9 +224,9 @@ fn a_certificate_renews_one_of_the_same_identity() {
     world.join_agent(4, "berlin");
     world.done(issue(1, 2, None));
     world.done(issue(2, 2, Some(1)));
-    assert_eq!(world.refused(issue(2, 2, Some(1))), Refusal::Exists(Thing::Certificate));
-    assert_eq!(world.refused(issue(3, 4, Some(1))), Refusal::Changed(Thing::Certificate));
-    assert_eq!(world.refused(issue(3, 2, Some(9))), Refusal::Missing(Thing::Certificate));
+    assert_eq!(world.refused(issue(2, 2, Some(1))), Refusal::Exists(ResourceKind::Certificate));
+    assert_eq!(world.refused(issue(3, 4, Some(1))), Refusal::Changed(ResourceKind::Certificate));
+    assert_eq!(world.refused(issue(3, 2, Some(9))), Refusal::Missing(ResourceKind::Certificate));
     world.done(Deny { denial: Denial::Serial(CertificateSerial([2; 16])) });
     assert_eq!(world.refused(issue(3, 2, Some(2))), Refusal::Denied);
 }
@@ -237,7 +237,7 @@ fn depot_state_changes_only_from_the_expected_state() {
     let set = |from, to| SetDepotState { depot: DepotId([1; 16]), from, to };
     world.done(set(DepotState::Active, DepotState::Draining));
     let stale = set(DepotState::Active, DepotState::Lost);
-    assert_eq!(world.refused(stale), Refusal::Changed(Thing::Depot));
+    assert_eq!(world.refused(stale), Refusal::Changed(ResourceKind::Depot));
     world.done(set(DepotState::Draining, DepotState::Lost));
     assert_eq!(world.refused(set(DepotState::Lost, DepotState::Draining)), Refusal::DepotLost);
     world.done(set(DepotState::Lost, DepotState::Active));
@@ -252,13 +252,13 @@ fn an_agent_that_protects_a_source_is_not_retired() {
     let mut world = World::installed();
     world.join_agent(2, "hamburg");
     let retire = |number: u8| RetireAgent { agent: AgentId([number; 16]) };
-    assert_eq!(world.refused(retire(1)), Refusal::Referenced(Thing::Agent));
+    assert_eq!(world.refused(retire(1)), Refusal::Referenced(ResourceKind::Agent));
     let mut facts = register(1).facts;
     facts.agent = AgentId([2; 16]);
     world.done(ChangeSource { source: source_id(1), facts });
     world.done(retire(1));
-    assert_eq!(world.refused(retire(1)), Refusal::Retired(Thing::Agent));
-    assert_eq!(world.refused(register(2)), Refusal::Retired(Thing::Agent));
+    assert_eq!(world.refused(retire(1)), Refusal::Retired(ResourceKind::Agent));
+    assert_eq!(world.refused(register(2)), Refusal::Retired(ResourceKind::Agent));
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn source_name_is_unique_and_its_domain_is_fixed() {
     let mut world = World::installed();
     let mut twin = register(2);
     twin.facts.name = source_name("source-1");
-    assert_eq!(world.refused(twin), Refusal::Exists(Thing::Source));
+    assert_eq!(world.refused(twin), Refusal::Exists(ResourceKind::Source));
     let mut facts = register(1).facts;
     facts.domain = DomainId([9; 16]);
     assert_eq!(world.refused(ChangeSource { source: source_id(1), facts }), Refusal::DomainFixed);
@@ -293,10 +293,15 @@ fn source_name_is_unique_and_its_domain_is_fixed() {
 fn unsatisfiable_backup_policy_is_refused() {
     let mut world = World::installed();
     let set = |contract| SetContract { source: source_id(1), contract };
-    for bad in [policy_document(0, 1, &["de"]), policy_document(1, 2, &["de"]), policy_document(9, 1, &["de"]), policy_document(1, 1, &[])] {
+    for bad in [
+        policy_document(0, 1, &["de"]),
+        policy_document(1, 2, &["de"]),
+        policy_document(9, 1, &["de"]),
+        policy_document(1, 1, &[]),
+    ] {
         assert_eq!(world.refused(set(bad)), Refusal::BadContract);
     }
-    assert_eq!(world.refused(set(policy_document(1, 1, &["it"]))), Refusal::Missing(Thing::Jurisdiction));
+    assert_eq!(world.refused(set(policy_document(1, 1, &["it"]))), Refusal::Missing(ResourceKind::Jurisdiction));
     world.done(set(policy_document(1, 1, &["fr"])));
     assert_eq!(query::contract(world.machine.rows(), &source_id(1)).unwrap(), Some(policy_document(1, 1, &["fr"])));
     let terms = query::source(world.machine.rows(), &source_id(1)).unwrap().unwrap().terms;

@@ -1,6 +1,6 @@
 //! Tests of the state machine's guarantees about deletion, which hold for any proposer.
 
-use strongroom_core::contract::{Cadence, Contract, Retention};
+use strongroom_core::contract::{BackupPolicy, Cadence, Retention};
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::DepotId;
 use strongroom_core::receipt::manifest_entry;
@@ -10,7 +10,9 @@ use strongroom_retention::change::Change;
 use strongroom_retention::holds::{HoldReason, REASON_BYTES_MAX, Scope};
 use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport};
 
-use super::world::{World, commit, pack_id, packs, plan, policy_document, receipt, regain, run_id, snapshot_id, source_id};
+use super::world::{
+    World, commit, pack_id, packs, plan, policy_document, receipt, regain, run_id, snapshot_id, source_id,
+};
 use crate::state::catalog::packs::PackDifference;
 use crate::state::catalog::receipts::{Receipts, RegisterReceipt};
 use crate::state::catalog::retention::pruning::SkipCollected;
@@ -18,11 +20,11 @@ use crate::state::catalog::retention::suspects::{AcceptSnapshot, ReportCompariso
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, SetTrashPeriod};
 use crate::state::cluster::features::EnableFeatures;
 use crate::state::placement::{DepotConditions, signers_of};
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::registry::sources::SetContract;
 use crate::state::schedule::runs::RunOutcome;
 use crate::state::schedule::runs::commands::{FinishRun, StartRun};
-use crate::state::{Refusal, Thing, query, retention};
+use crate::state::{Refusal, ResourceKind, query, retention};
 
 const fn change(change: Change) -> ChangeRetention {
     ChangeRetention { source: source_id(1), change, is_stopped_room: false }
@@ -36,8 +38,8 @@ fn forget(first: u64, last: u64) -> ChangeRetention {
 fn active() -> World {
     let mut world = World::installed();
     let retention = Retention { last: 1, ..Retention::default() };
-    let contract = Contract { retention, ..policy_document(2, 2, &["de"]).contract().clone() };
-    world.done(SetContract { source: source_id(1), contract: ContractDocument::new(contract).unwrap() });
+    let contract = BackupPolicy { retention, ..policy_document(2, 2, &["de"]).contract().clone() };
+    world.done(SetContract { source: source_id(1), contract: BackupPolicyDocument::new(contract).unwrap() });
     world.done(change(Change::Activate { is_new: true }));
     world.done(SetTrashPeriod { trash_ms: 60_000 });
     world.upload(1, 1);
@@ -120,7 +122,7 @@ fn packs_are_collected_after_the_trash_period_and_are_never_listed_again() {
     let mut world = active();
     (1..=3).for_each(|number| run(&mut world, number));
     let stale = Change::Forget { sequences: Sequences::range(1, 2), policy_version: Some(0) };
-    assert_eq!(world.refused(change(stale)), Refusal::Changed(Thing::Source));
+    assert_eq!(world.refused(change(stale)), Refusal::Changed(ResourceKind::Source));
     world.done(forget(1, 2));
     let collected = |world: &mut World| {
         world.done(change(Change::Collect));
@@ -222,7 +224,7 @@ fn absorbed_segments_are_deleted_after_the_trash_period_and_never_under_a_hold()
     let (mut world, source) = (active(), source_id(1));
     let mut policy = policy_document(2, 2, &["de"]).contract().clone();
     policy.cadence = Cadence::new(policy.cadence.snapshots(), true);
-    world.done(SetContract { source, contract: ContractDocument::new(policy).unwrap() });
+    world.done(SetContract { source, contract: BackupPolicyDocument::new(policy).unwrap() });
     for (number, is_absorbed) in [(1_u8, false), (2, true), (3, false), (4, true)] {
         let report = serde_json::json!({
             "snapshot": snapshot_id(1, number.into()), "sequence": number, "is_compared": true, "open": [], "repaired": [],
@@ -251,7 +253,7 @@ fn a_held_period_keeps_the_snapshots_of_its_journal_even_after_the_option_is_tur
         let mut policy = query::contract(world.machine.rows(), &source).unwrap().unwrap().contract().clone();
         for is_continuous in [was_continuous, false] {
             policy.cadence = Cadence::new(policy.cadence.snapshots(), is_continuous);
-            world.done(SetContract { source, contract: ContractDocument::new(policy.clone()).unwrap() });
+            world.done(SetContract { source, contract: BackupPolicyDocument::new(policy.clone()).unwrap() });
         }
         (1..=5).for_each(|number| run(&mut world, number));
         world.done(change(Change::CorrectTimes((1..=5).zip([10, 20, 30, 40, 50].map(WallTime)).collect())));

@@ -3,7 +3,8 @@
 use strongroom_core::id::{AgentId, DomainId};
 
 use super::world::{
-    World, commit, open_upload, packs, plan, policy_document, receipt, register, run_id, snapshot_id, source_id, source_name,
+    World, commit, open_upload, packs, plan, policy_document, receipt, register, run_id, snapshot_id, source_id,
+    source_name,
 };
 use crate::state::base::counters::Counter;
 use crate::state::registry::agents::RetireAgent;
@@ -11,7 +12,7 @@ use crate::state::registry::sources::{PauseSource, SetContract};
 use crate::state::schedule::runs::commands::{FinishRun, QueueRun, StartRun};
 use crate::state::schedule::runs::{RunOutcome, RunState, ScheduleSeen};
 use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
-use crate::state::{Answer, Refusal, Thing, query};
+use crate::state::{Answer, Refusal, ResourceKind, query};
 
 const RETIRE: RetireSource = RetireSource { source: source_id(1) };
 
@@ -40,9 +41,9 @@ fn retired_source_refuses_all_commands_and_frees_its_name() {
     let epoch = world.upload(1, 1);
     world.done(PauseSource { source: source_id(1), is_paused: true });
     world.done(RETIRE);
-    assert_eq!(world.refused(RETIRE), Refusal::Retired(Thing::Source));
-    assert_eq!(world.refused(register(1)), Refusal::Retired(Thing::Source));
-    let missing = Refusal::Missing(Thing::Source);
+    assert_eq!(world.refused(RETIRE), Refusal::Retired(ResourceKind::Source));
+    assert_eq!(world.refused(register(1)), Refusal::Retired(ResourceKind::Source));
+    let missing = Refusal::Missing(ResourceKind::Source);
     assert_eq!(world.refused(commit(1, 1, epoch, 1, packs(&[1], &[]))), missing);
     assert_eq!(world.refused(receipt(1, epoch, 1, &[1])), missing);
     assert_eq!(world.refused(open_upload(1, 2)), missing);

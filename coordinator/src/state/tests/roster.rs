@@ -9,11 +9,11 @@ use super::world::{World, at, member, name, put_member, subject};
 use crate::policy::{Caller, CallerKind};
 use crate::state::base::counters::{Counter, Counters};
 use crate::state::base::text::Subject;
-use crate::state::enrolment::issuance::{Ground, IssueCertificate};
+use crate::state::enrolment::issuance::{IssuanceBasis, IssueCertificate};
 use crate::state::identity::denials::{DENIALS_MAX, Denial, Deny, LISTED_MAX};
 use crate::state::registry::members::{PutMember, RetireMember, is_shut_out};
 use crate::state::registry::subjects::is_member;
-use crate::state::{Configuration, Layer, Machine, MemoryBase, Outcome, Refusal, Thing, query};
+use crate::state::{Configuration, Layer, Machine, MemoryBase, Outcome, Refusal, ResourceKind, query};
 
 fn member_subject(region: &str, number: u64) -> Subject {
     Subject::new(&format!("spiffe://example.org/{region}/coordinator/{number:032x}")).unwrap()
@@ -24,7 +24,7 @@ fn certify(serial: u8, subject: Subject) -> IssueCertificate {
         serial: CertificateSerial([serial; 16]),
         subject,
         not_after: WallTime(1),
-        ground: Ground::Founding,
+        ground: IssuanceBasis::Founding,
     }
 }
 
@@ -113,7 +113,7 @@ fn only_a_registered_identity_counts_as_a_member() {
     assert_eq!(rows(&world, &member_subject("berlin", 2)), (false, true), "it was removed");
     for impostor in [member_subject("paris", 1), elsewhere, member_subject("berlin", 7)] {
         assert_eq!(kind(&world, &impostor), CallerKind::Nobody);
-        assert_eq!(world.refused(certify(9, impostor)), Refusal::Missing(Thing::Member));
+        assert_eq!(world.refused(certify(9, impostor)), Refusal::Missing(ResourceKind::Member));
     }
 }
 

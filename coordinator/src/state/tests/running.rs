@@ -12,7 +12,7 @@ use crate::state::schedule::runs::{
     RUNS_KEPT, RunCause, RunOutcome, RunPlan, RunState, ScheduleRow, ScheduleSeen, Schedules, schedule_now,
 };
 use crate::state::schedule::source_lifecycle::ChangeSource;
-use crate::state::{Answer, Refusal, Thing, query};
+use crate::state::{Answer, Refusal, ResourceKind, query};
 
 fn seen(world: &World, source: u8) -> ScheduleSeen {
     world.machine.rows().get::<Schedules>(&source_id(source)).unwrap().unwrap_or_default().seen
@@ -81,11 +81,11 @@ fn a_period_with_a_success_is_never_started_again() {
 fn a_success_needs_a_snapshot_of_the_source() {
     let mut world = with_snapshot();
     world.done(start(&world, 1, plan(1, 5, 1)));
-    assert_eq!(world.refused(finish(1, succeeded(1, 2))), Refusal::Missing(Thing::Snapshot));
+    assert_eq!(world.refused(finish(1, succeeded(1, 2))), Refusal::Missing(ResourceKind::Snapshot));
     world.done(register(2));
     world.done(SetHostGroupCap { host_group: HostGroup([1; 16]), cap: 2 });
     world.done(start(&world, 2, plan(2, 1, 1)));
-    assert_eq!(world.refused(finish(2, succeeded(1, 1))), Refusal::Missing(Thing::Snapshot));
+    assert_eq!(world.refused(finish(2, succeeded(1, 1))), Refusal::Missing(ResourceKind::Snapshot));
 }
 
 #[test]
@@ -135,12 +135,12 @@ fn queued_run_is_started_or_cancelled() {
     let mut world = World::installed();
     world.done(QueueRun { run: run_id(1), plan: plan(1, 1, 1) });
     assert_eq!(world.refused(QueueRun { run: run_id(2), plan: plan(1, 1, 1) }), Refusal::Busy);
-    assert_eq!(world.refused(start(&world, 1, plan(1, 2, 1))), Refusal::Exists(Thing::Run));
+    assert_eq!(world.refused(start(&world, 1, plan(1, 2, 1))), Refusal::Exists(ResourceKind::Run));
     world.done(start(&world, 1, plan(1, 1, 1)));
     assert_eq!((world.count(Counter::RunsQueued), world.count(Counter::RunsRunning)), (0, 1));
     world.done(finish(1, FAILED));
     world.done(QueueRun { run: run_id(2), plan: plan(1, 1, 2) });
-    assert_eq!(world.refused(finish(2, succeeded(1, 1))), Refusal::Changed(Thing::Run));
+    assert_eq!(world.refused(finish(2, succeeded(1, 1))), Refusal::Changed(ResourceKind::Run));
     world.done(finish(2, RunOutcome::Abandoned));
     assert_eq!(world.count(Counter::RunsQueued), 0);
     assert_eq!(world.count(Counter::RunsFailed), 1, "what was never started has not failed");
@@ -157,8 +157,8 @@ fn run_progress_only_grows_and_is_refused_after_the_run_ends() {
     world.done(finish(1, FAILED));
     world.done(finish(1, FAILED));
     let late = ReportRun { run: run_id(1), bytes: 99, records: 99 };
-    assert_eq!(world.refused(late), Refusal::Changed(Thing::Run));
-    assert_eq!(world.refused(finish(1, RunOutcome::Abandoned)), Refusal::Changed(Thing::Run));
+    assert_eq!(world.refused(late), Refusal::Changed(ResourceKind::Run));
+    assert_eq!(world.refused(finish(1, RunOutcome::Abandoned)), Refusal::Changed(ResourceKind::Run));
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn queued_runs_never_evict_the_run_in_progress() {
         world.done(finish(run, RunOutcome::Abandoned));
     }
     let beyond = QueueRun { run: run_id(200), plan: by_hand };
-    assert_eq!(world.refused(beyond), Refusal::TooMany(Thing::Run));
+    assert_eq!(world.refused(beyond), Refusal::TooMany(ResourceKind::Run));
     assert!(query::run(world.machine.rows(), &run_id(1)).unwrap().unwrap().is_running());
     world.done(finish(1, FAILED));
     world.done(beyond);
@@ -204,7 +204,7 @@ fn a_newer_upload_fences_the_older_one() {
     assert_eq!(world.refused(late), Refusal::Fenced(second));
     assert_eq!(
         world.refused(commit(1, 1, second, 1, packs(&[1], &[]))),
-        Refusal::Missing(Thing::Upload),
+        Refusal::Missing(ResourceKind::Upload),
         "the epoch is another upload's"
     );
     world.done(commit(1, 2, second, 1, packs(&[1], &[])));
@@ -235,18 +235,18 @@ fn changing_the_agent_fences_the_previous_agents_uploads() {
     facts.agent = AgentId([2; 16]);
     world.done(ChangeSource { source: source_id(1), facts });
     assert_eq!(world.refused(commit(1, 1, epoch, 1, packs(&[], &[]))), Refusal::Fenced(epoch + 1));
-    assert_eq!(world.refused(open_upload(1, 2)), Refusal::Changed(Thing::Source));
+    assert_eq!(world.refused(open_upload(1, 2)), Refusal::Changed(ResourceKind::Source));
 }
 
 #[test]
 fn upload_can_only_name_a_run_in_progress() {
     let mut world = World::installed();
     let with_run = |run| OpenUpload { run: Some(run_id(run)), ..open_upload(1, 1) };
-    assert_eq!(world.refused(with_run(1)), Refusal::Missing(Thing::Run));
+    assert_eq!(world.refused(with_run(1)), Refusal::Missing(ResourceKind::Run));
     world.done(start(&world, 1, plan(1, 1, 1)));
     world.done(with_run(1));
     world.done(finish(1, FAILED));
-    assert_eq!(world.refused(with_run(1)), Refusal::Changed(Thing::Run));
+    assert_eq!(world.refused(with_run(1)), Refusal::Changed(ResourceKind::Run));
 }
 
 #[test]

@@ -9,8 +9,8 @@ use strongroom_core::time::WallTime;
 use strongroom_failover::placement::Settings;
 
 use super::world::{
-    codes, commit, depot_facts, jurisdiction_name, member, mint, name, new_agent, open_upload, packs, plan, put_member, receipt,
-    regain, register, run_id, snapshot_id, source_id, spend, subject,
+    codes, commit, depot_facts, jurisdiction_name, member, mint, name, new_agent, open_upload, packs, plan, put_member,
+    receipt, regain, register, run_id, snapshot_id, source_id, spend, subject,
 };
 use crate::id::{ClusterEpoch, LogIndex, Position, Term};
 use crate::state::audit::incidents::ReportIncident;
@@ -20,13 +20,13 @@ use crate::state::catalog::holdings::ReportInventory;
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, ReportCollection, SetTrashPeriod};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
 use crate::state::cluster::failover::SetFailover;
-use crate::state::cluster::forced_bootstrap::{Refound, RefoundedFrom, TakeBackup};
+use crate::state::cluster::forced_bootstrap::{ForcedBootstrapOrigin, Refound, TakeBackup};
 use crate::state::cluster::membership::{AskChange, HandOver, MemberStep};
 use crate::state::cluster::rules::{CommitRule, PreferRegions, SetCommitRule};
 use crate::state::cluster::session::OpenSession;
 use crate::state::cluster::time::PassTime;
 use crate::state::command::Command;
-use crate::state::enrolment::issuance::{Ground, IssueCertificate};
+use crate::state::enrolment::issuance::{IssuanceBasis, IssueCertificate};
 use crate::state::enrolment::tokens::{Enrolment, JoinRole, RevokeToken};
 use crate::state::identity::denials::{Denial, Deny};
 use crate::state::registry::agents::{ReportAgent, RetireAgent};
@@ -276,7 +276,7 @@ fn forced_new_cluster() -> Vec<Command> {
         epoch: ClusterEpoch(2),
         member: put.member,
         details: Some(put.details),
-        from: RefoundedFrom::Survivor(member(1)),
+        from: ForcedBootstrapOrigin::Survivor(member(1)),
         last: place(900),
         committed: place(880),
         forsaken: [member(3)].into(),
@@ -305,7 +305,7 @@ fn identity() -> Vec<Command> {
         serial: CertificateSerial([2; 16]),
         subject: subject("agent", 1),
         not_after: WallTime(1_700_000_000_000_000),
-        ground: Ground::Certificate(CertificateSerial([1; 16])),
+        ground: IssuanceBasis::Certificate(CertificateSerial([1; 16])),
     };
     vec![
         mint(1, JoinRole::Agent, "berlin", 1_000).into(),

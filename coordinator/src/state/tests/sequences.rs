@@ -10,8 +10,8 @@ use strongroom_core::time::WallTime;
 use super::naive;
 use super::persisted::kind;
 use super::world::{
-    World, at, codes, commit, digest_of, dump, flush, ground, jurisdiction_name, mint, name, new_agent, open_upload, packs, plan,
-    policy_document, put_member, receipt, register, run_id, snapshot_id, source_id, spend, subject,
+    World, at, codes, commit, digest_of, dump, flush, ground, jurisdiction_name, mint, name, new_agent, open_upload,
+    packs, plan, policy_document, put_member, receipt, register, run_id, snapshot_id, source_id, spend, subject,
 };
 use crate::id::Position;
 use crate::state::base::actor::Sequence;
@@ -51,8 +51,11 @@ fn seeds(most: usize) -> impl Strategy<Value = Vec<Seed>> {
 fn command(world: &World, Seed { kind, a, b, .. }: Seed) -> Command {
     let (few, source) = (a % 4, 1 + a % 2);
     match kind % 25 {
-        0 => PutJurisdiction { name: jurisdiction_name(&format!("zone-{few}")), codes: codes(&[["DE", "FR"][usize::from(b % 2)]]) }
-            .into(),
+        0 => PutJurisdiction {
+            name: jurisdiction_name(&format!("zone-{few}")),
+            codes: codes(&[["DE", "FR"][usize::from(b % 2)]]),
+        }
+        .into(),
         1 => PutSite { name: word("site", few), region: name("berlin") }.into(),
         2 => RemoveSite { name: word("site", few) }.into(),
         3 => put_member(u64::from(few) + 1).into(),

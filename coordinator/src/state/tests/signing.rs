@@ -15,7 +15,7 @@ use crate::state::base::actor::{Actor, Verdict};
 use crate::state::cluster::session::OpenSession;
 use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
 use crate::state::registry::places::PutJurisdiction;
-use crate::state::{Command, Configuration, Outcome, Refusal, Thing};
+use crate::state::{Command, Configuration, Outcome, Refusal, ResourceKind};
 
 fn other(origin: &str, seed: u8) -> LogSigner {
     LogSigner::from_seed(KeyName::new(origin).unwrap(), &[seed; 32]).unwrap()
@@ -61,14 +61,14 @@ fn checkpoint_is_stored_if_a_known_key_signed_the_current_head() {
 fn checkpoint_with_a_wrong_size_root_or_key_is_refused() {
     let mut world = world();
     let now = head(world.machine.rows()).unwrap();
-    let stale = Refusal::Changed(Thing::Checkpoint);
+    let stale = Refusal::Changed(ResourceKind::Checkpoint);
     let more = TreeHead { size: TreeSize(now.size.0 + 1), ..now };
     assert_eq!(world.refused(keep(&signer(), more)), stale);
     assert_eq!(world.refused(keep(&signer(), TreeHead { root: empty_root(), ..now })), stale);
     world.done(keep(&signer(), now));
     assert_eq!(world.refused(keep(&signer(), TreeHead { size: TreeSize(0), root: empty_root() })), stale);
     let unknown_signer = other("example.org/strongroom/audit", 7);
-    assert_eq!(world.refused(keep(&unknown_signer, now)), Refusal::Missing(Thing::AuditKey));
+    assert_eq!(world.refused(keep(&unknown_signer, now)), Refusal::Missing(ResourceKind::AuditKey));
 }
 
 #[test]
@@ -87,10 +87,10 @@ fn another_leader_signs_the_same_log_with_a_key_of_its_own() {
 fn keys_of_non_members_and_of_other_logs_are_refused() {
     let mut world = world();
     let second = other("example.org/strongroom/audit", 2);
-    assert_eq!(world.refused(key_of(member(3), &second)), Refusal::Missing(Thing::Member));
+    assert_eq!(world.refused(key_of(member(3), &second)), Refusal::Missing(ResourceKind::Member));
     let elsewhere = other("example.org/another/audit", 2);
-    assert_eq!(world.refused(key_of(member(2), &elsewhere)), Refusal::Changed(Thing::AuditKey));
-    assert_eq!(world.refused(key_of(member(2), &signer())), Refusal::Exists(Thing::AuditKey));
+    assert_eq!(world.refused(key_of(member(2), &elsewhere)), Refusal::Changed(ResourceKind::AuditKey));
+    assert_eq!(world.refused(key_of(member(2), &signer())), Refusal::Exists(ResourceKind::AuditKey));
 }
 
 fn put() -> PutJurisdiction {
@@ -166,9 +166,9 @@ fn voter_can_always_register_a_key_and_old_checkpoints_stay_verifiable() {
     assert!(has(&signer()), "the only key of a voter was retired");
     assert!(has(&other(log, 100)), "nobody could verify the newest checkpoint");
     assert!(has(&other(log, 200)) && !has(&other(log, 2)), "the oldest is retired first");
-    assert_eq!(world.refused(key_of(member(2), &other(log, 2))), Refusal::Retired(Thing::AuditKey));
+    assert_eq!(world.refused(key_of(member(2), &other(log, 2))), Refusal::Retired(ResourceKind::AuditKey));
     let stale = keep(&other(log, 2), head(world.machine.rows()).unwrap());
-    assert_eq!(world.refused(stale), Refusal::Missing(Thing::AuditKey), "a retired key signs no more");
+    assert_eq!(world.refused(stale), Refusal::Missing(ResourceKind::AuditKey), "a retired key signs no more");
     // The holder of an old checkpoint can find its signing key in the audit log.
     let mut registered = super::auditing::events(world.machine.rows()).into_iter().map(|(_, event)| event);
     let text = other(log, 2).verifier_key().to_string();

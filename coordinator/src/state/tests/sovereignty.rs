@@ -11,7 +11,7 @@ use proptest::sample::subsequence;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::{RngSeed, TestRunner};
 use serde_json::json;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{AgentId, DepotId, SourceId};
 use strongroom_core::incident::Suspect;
@@ -28,7 +28,7 @@ use super::world::{World, codes, jurisdiction_name, name, register, source_id};
 use crate::state::base::text::Name;
 use crate::state::cluster::features::EnableFeatures;
 use crate::state::placement::{DepotConditions, Placement};
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::registry::depots::{DepotState, SetDepotState};
 use crate::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use crate::state::registry::policies::ChangeResidency;
@@ -67,14 +67,14 @@ impl Settings {
         countries(jurisdiction).into_iter().all(|country| names(&self.allowed, country) && !is_forbidden(country))
     }
 
-    fn document(&self) -> ContractDocument {
+    fn document(&self) -> BackupPolicyDocument {
         let default = json!({"scope": {"environment": "production"}, "forbidden": self.forbidden_by_default});
         let text = json!({
             "rpo_s": 14_400, "rto_s": 7200, "retention": {"daily": 7}, "cadence": {"every": {"minutes": 60}},
             "copies": self.copies, "regions": 1, "jurisdictions": self.allowed, "forbidden": self.forbidden,
             "environment": "production", "defaults": [default],
         });
-        ContractDocument::new(serde_json::from_value(text).unwrap()).unwrap()
+        BackupPolicyDocument::new(serde_json::from_value(text).unwrap()).unwrap()
     }
 }
 
@@ -216,7 +216,7 @@ fn depot_id(host: usize) -> DepotId {
 }
 
 fn policy_key(seed: u8) -> SigningKey {
-    SigningKey::from_seed(Profile::Blake3, &[seed; 32]).unwrap()
+    SigningKey::from_seed(CipherSuite::Blake3, &[seed; 32]).unwrap()
 }
 
 /// The coordinator, and the operator's settings.

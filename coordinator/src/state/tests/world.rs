@@ -23,10 +23,10 @@ use crate::state::catalog::receipts::RegisterReceipt;
 use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
 use crate::state::cluster::session::OpenSession;
 use crate::state::command::Command;
-use crate::state::enrolment::issuance::Ground;
+use crate::state::enrolment::issuance::IssuanceBasis;
 use crate::state::enrolment::tokens::{Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms};
 use crate::state::registry::agents::NewAgent;
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::registry::depots::{DepotFacts, NewDepot};
 use crate::state::registry::members::{MemberDetails, PutMember};
 use crate::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
@@ -134,7 +134,7 @@ impl World {
     pub(super) fn request(&mut self, command: impl Into<Command>) -> Request {
         self.sequence += 1;
         let command = command.into();
-        let is_founding = matches!(&command, Command::IssueCertificate(it) if it.ground == Ground::Founding);
+        let is_founding = matches!(&command, Command::IssueCertificate(it) if it.ground == IssuanceBasis::Founding);
         let actor = if is_founding { Actor::System } else { Actor::Identity(subject("coordinator", 9)) };
         Request {
             session: Some((self.session, Sequence(self.sequence))),
@@ -284,8 +284,8 @@ pub(super) fn spend(number: u8, enrolment: Enrolment) -> SpendToken {
 }
 
 /// The grounds for a certificate: the renewal of another one, or the cluster's bootstrap.
-pub(super) fn ground(renews: Option<u8>) -> Ground {
-    renews.map_or(Ground::Founding, |serial| Ground::Certificate(CertificateSerial([serial; 16])))
+pub(super) fn ground(renews: Option<u8>) -> IssuanceBasis {
+    renews.map_or(IssuanceBasis::Founding, |serial| IssuanceBasis::Certificate(CertificateSerial([serial; 16])))
 }
 
 pub(super) fn new_agent(number: u8) -> NewAgent {
@@ -308,12 +308,12 @@ pub(super) fn depot_facts(number: u8) -> DepotFacts {
 }
 
 /// An hourly backup policy, which may be unsatisfiable.
-pub(super) fn policy_document(copies: u8, regions: u8, jurisdictions: &[&str]) -> ContractDocument {
+pub(super) fn policy_document(copies: u8, regions: u8, jurisdictions: &[&str]) -> BackupPolicyDocument {
     let text = serde_json::json!({
         "rpo_s": 14_400, "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": jurisdictions,
         "copies": copies, "regions": regions, "cadence": {"every": {"minutes": 60}},
     });
-    ContractDocument::new(serde_json::from_value(text).unwrap()).unwrap()
+    BackupPolicyDocument::new(serde_json::from_value(text).unwrap()).unwrap()
 }
 
 pub(super) fn register(number: u8) -> RegisterSource {

@@ -1,7 +1,7 @@
 //! Tests that unauthorised callers and invalid signatures are rejected.
 
 use serde_json::json;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_platform::rng::SimEntropy;
 use strongroom_platform::tls::Role;
 use strongroom_proto::agents::v1::agents_client::AgentsClient;
@@ -36,7 +36,7 @@ async fn an_agent_sees_its_own_sources_and_nobody_elses() {
     }
     assert_eq!((seen[0].len(), seen[1].len()), (1, 0));
     assert_eq!((seen[0][0].source.as_slice(), seen[0][0].name.as_str()), (&source_id(1).0[..], "source-1"));
-    let contract: Contract = serde_json::from_slice(&seen[0][0].contract).unwrap();
+    let contract: BackupPolicy = serde_json::from_slice(&seen[0][0].contract).unwrap();
     assert_eq!(contract.rpo_s, 600);
 }
 

@@ -149,8 +149,8 @@ async fn a_backup_updates_only_the_metrics_of_its_source() {
     let page = world.metrics().await;
     let outcomes = world.outcomes(1).await;
     let successes = outcomes.iter().filter(|it| matches!(it, RunOutcome::Succeeded { .. })).count() as u64;
-    let received =
-        ["attempts_total", "successes_total", "failures_total"].map(|name| metric_value(&page, &of(name, "01")).unwrap());
+    let received = ["attempts_total", "successes_total", "failures_total"]
+        .map(|name| metric_value(&page, &of(name, "01")).unwrap());
     assert!(received[1] >= successes && successes > 0, "{received:?}");
     assert!(received[2] > 0 && received[0] >= received[1] + received[2], "{received:?}");
     let last = metric_value(&page, &of("last_success_timestamp_seconds", "01")).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::id::{ClassId, ClassRoot, DepotId, DomainId, HeadHash, MerkleRoot, PackId, SnapshotId};
 use strongroom_core::manifest::{
     ClassHead, ClassTags, ManifestBody, ManifestDraft, PackRef, SignedHead, SnapshotTotals, snapshot_root,
@@ -60,7 +60,13 @@ pub(crate) struct Agent {
 
 impl Agent {
     /// Starts an agent that opens its `Follow` stream and reports `runs` as in progress.
-    pub(crate) async fn follow(world: &World, number: u8, boot: u64, behaviour: RunBehaviour, runs: &[Vec<u8>]) -> Self {
+    pub(crate) async fn follow(
+        world: &World,
+        number: u8,
+        boot: u64,
+        behaviour: RunBehaviour,
+        runs: &[Vec<u8>],
+    ) -> Self {
         let (out, said) = mpsc::channel(64);
         let hello = Hello { version: "0.1.0".into(), boot, runs: runs.to_vec(), takes_jobs: false };
         out.send(FromAgent { message: Some(Said::Hello(hello)) }).await.unwrap();
@@ -149,7 +155,9 @@ impl Script {
                 self.acked_beat.send_replace(beat);
             }
             Message::EndNoted(it) => self.received_sender.send_modify(|received| received.noted.push(it.run)),
-            Message::EndRefused(it) => self.received_sender.send_modify(|received| received.refused.push((it.run, it.is_over))),
+            Message::EndRefused(it) => {
+                self.received_sender.send_modify(|received| received.refused.push((it.run, it.is_over)))
+            }
             Message::Welcome(_) | Message::Failure(_) => {}
         }
     }
@@ -211,9 +219,9 @@ impl SnapshotClient {
     /// Registers a receipt of depot 9 for one pack.
     pub(crate) async fn receipt(&mut self, source: u8, epoch: u64, pack: PackId, signer: u8) -> Result<(), Failure> {
         let packs = [(pack, MerkleRoot([3; 32]))];
-        let root = packs_root(Profile::Blake3, &packs);
+        let root = packs_root(CipherSuite::Blake3, &packs);
         let (depot, count) = (DepotId([9; 16]), 1);
-        let receipt = Receipt { profile: Profile::Blake3, depot, source: source_id(source), epoch, count, root };
+        let receipt = Receipt { profile: CipherSuite::Blake3, depot, source: source_id(source), epoch, count, root };
         let signature = receipt.sign(&key(signer)).unwrap().to_vec();
         let held = HeldPack { pack: pack.0.to_vec(), root: vec![3; 32] };
         let asked =
@@ -267,7 +275,7 @@ pub(crate) fn head_of(
     signer: u8,
     entropy: &SimEntropy,
 ) -> (Vec<u8>, HeadHash, SnapshotId, PackId) {
-    let profile = Profile::Blake3;
+    let profile = CipherSuite::Blake3;
     let ids = IdFunctions::new(profile, &IdKey::from_bytes([1; 32]));
     let mut id = [source; 16];
     id[..8].copy_from_slice(&sequence.to_be_bytes());

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use strongroom_coordinator::daemon::health::Pages;
 use strongroom_coordinator::id::MemberId;
-use strongroom_coordinator::member::{Answer, Founding, Member, MemberConfig};
+use strongroom_coordinator::member::{Answer, Member, MemberConfig, MemberOrigin};
 use strongroom_coordinator::raft::Role as MemberRole;
 use strongroom_coordinator::scheduler::Outlook;
 use strongroom_coordinator::server::engine::subject_of;
@@ -21,7 +21,7 @@ use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
 use strongroom_coordinator::state::registry::agents::NewAgent;
-use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::contracts::BackupPolicyDocument;
 use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
 use strongroom_coordinator::state::registry::members::{MemberDetails, PutMember};
 use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
@@ -29,7 +29,7 @@ use strongroom_coordinator::state::registry::sources::{Engine, RegisterSource, S
 use strongroom_coordinator::state::schedule::runs::{RunOutcome, RunRow, RunState};
 use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp, query};
 use strongroom_core::audit::LeafIndex;
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{AgentId, ClientSession, DepotId, DomainId, HostGroup, SourceId, TokenId};
 use strongroom_core::manifest::ClassTags;
 use strongroom_core::seal::SigningKey;
@@ -64,7 +64,7 @@ pub(crate) fn source_id(number: u8) -> SourceId {
 
 /// Returns the key that signs a source's heads or a depot's receipts.
 pub(crate) fn key(number: u8) -> SigningKey {
-    SigningKey::from_seed(Profile::Blake3, &[number; 32]).unwrap()
+    SigningKey::from_seed(CipherSuite::Blake3, &[number; 32]).unwrap()
 }
 
 fn public(number: u8) -> PublicKey {
@@ -106,7 +106,8 @@ impl World {
     pub(crate) async fn new() -> Self {
         let clock = SimClock::starting_at(NOON);
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(5));
-        let identity = Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SimEntropy::from_seed(3)).unwrap();
+        let identity =
+            Member::create(&disk, MemberOrigin::Group, &MemberConfig::LAN, &SimEntropy::from_seed(3)).unwrap();
         let (authority, beats) = (Authority::bootstrap(NOON), watch::Sender::new(0));
         let address = "127.0.0.1:0".parse().unwrap();
         let member = identity.member;
@@ -163,7 +164,8 @@ impl World {
     async fn install(&mut self) {
         let jurisdiction_name = JurisdictionName::new("DE").unwrap();
         self.done(OpenSession { session: SESSION }).await;
-        self.done(PutJurisdiction { name: jurisdiction_name.clone(), codes: [CountryCode::new("DE").unwrap()].into() }).await;
+        self.done(PutJurisdiction { name: jurisdiction_name.clone(), codes: [CountryCode::new("DE").unwrap()].into() })
+            .await;
         self.done(PutRegion { name: word("berlin"), jurisdiction: jurisdiction_name }).await;
         self.done(PutSite { name: word("berlin-1"), region: word("berlin") }).await;
         let address = Address::new("member:7000").unwrap();
@@ -207,7 +209,7 @@ impl World {
             signer: public(source),
             tags: ClassTags::TIER_1,
         };
-        let contract = ContractDocument::new(serde_json::from_value(contract.clone()).unwrap()).unwrap();
+        let contract = BackupPolicyDocument::new(serde_json::from_value(contract.clone()).unwrap()).unwrap();
         self.done(RegisterSource { source: source_id(source), facts, contract }).await;
     }
 

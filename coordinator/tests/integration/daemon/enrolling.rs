@@ -8,7 +8,7 @@ use strongroom_coordinator::daemon::ceremony::operator_folder;
 use strongroom_coordinator::daemon::{Home, home};
 use strongroom_core::error::Code;
 use strongroom_host::dial::{connect, dial, dial_through};
-use strongroom_host::enrol::{Enrolling, Newcomer, enrol};
+use strongroom_host::enrol::{Enrolling, EnrollingParty, enrol};
 use strongroom_host::renewal::renewed;
 use strongroom_host::transport::ENROLMENT_ALPN;
 use strongroom_host::{HostError, Transport};
@@ -34,12 +34,12 @@ use super::{Cluster, RENEWAL_DUE, until};
 /// Time after which agent certificates, which last twice as long, are due for renewal but have not expired.
 const AGENT_RENEWAL_DUE: Duration = Duration::from_hours(16);
 
-fn agent(name: &str) -> Newcomer {
-    Newcomer::Agent { name: name.to_owned() }
+fn agent(name: &str) -> EnrollingParty {
+    EnrollingParty::Agent { name: name.to_owned() }
 }
 
 impl Cluster {
-    async fn enrol(&self, folder: &str, token: &str, newcomer: Newcomer) -> Result<Identity, HostError> {
+    async fn enrol(&self, folder: &str, token: &str, newcomer: EnrollingParty) -> Result<Identity, HostError> {
         let token = JoinToken::from_text(token).unwrap();
         let enrolling = Enrolling { token, endpoints: vec![self.address.clone()], newcomer };
         enrol(&self.path(folder), enrolling, &self.machine()).await
@@ -115,7 +115,7 @@ async fn agents_and_depots_enrol_under_unique_names() {
     let token = cluster.token_for("agent", "", "").await;
     let twin = cluster.enrol("a2", &token, agent("web-1")).await.unwrap_err();
     assert!(matches!(&twin, HostError::Refused(failure) if failure.code == "exists"), "{twin:?}");
-    let depot = Newcomer::Depot {
+    let depot = EnrollingParty::Depot {
         name: "vault-1".into(),
         address: "vault-1.acme.example:7500".into(),
         capacity_bytes: 1 << 40,
@@ -191,7 +191,8 @@ async fn a_member_below_the_enabled_feature_level_does_not_join() {
     assert_eq!(cluster.status().await.unwrap().feature_level, 0);
     // The level is enabled first, although the source turns out not to exist.
     let set = strongroom_proto::operators::v1::SetContract { source: vec![1; 16], contract: contract.to_vec() };
-    let mut client = strongroom_proto::client::Client::new(cluster.operator().1, vec![cluster.address.clone()], [7; 16]);
+    let mut client =
+        strongroom_proto::client::Client::new(cluster.operator().1, vec![cluster.address.clone()], [7; 16]);
     client.execute(Command::SetContract(set), super::TIMEOUT).await.unwrap_err();
     assert_eq!(cluster.status().await.unwrap().feature_level, 1);
     let pending = PendingIdentity::new(name(Role::Coordinator, 9)).unwrap();
@@ -227,10 +228,10 @@ async fn a_registered_operator_enrols_and_re_enrols() {
     let bob = name(Role::Operator, 2);
     cluster.add_operator("bob", &bob.to_string()).await;
     let token = cluster.token_for("operator", "bob", "").await;
-    assert_eq!(*cluster.enrol("bob", &token, Newcomer::Operator).await.unwrap().id(), bob);
+    assert_eq!(*cluster.enrol("bob", &token, EnrollingParty::Operator).await.unwrap().id(), bob);
     assert!(cluster.can_read_status("bob").await);
     let token = cluster.token_for("operator", "bob", "").await;
-    cluster.enrol("bob-anew", &token, Newcomer::Operator).await.unwrap();
+    cluster.enrol("bob-anew", &token, EnrollingParty::Operator).await.unwrap();
     assert!(cluster.can_read_status("bob-anew").await);
     until(async || (!cluster.can_read_status("bob").await).then_some(())).await;
     // A removed operator cannot renew their certificate.

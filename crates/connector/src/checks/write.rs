@@ -1,7 +1,7 @@
 //! The write checks that all connectors share. They take one record through the session of a partial restore, and read
 //! each result on a new connection.
 
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::error::Code;
 use strongroom_core::record::{CellKind, Codec, ColumnId, DynamicValue, Encoded};
 
@@ -73,7 +73,7 @@ struct Lifecycle<'a> {
 
 impl<'a> Lifecycle<'a> {
     fn new(target: &'a dyn LiveTarget, record: &'a TestRecord) -> Self {
-        let ids = IdFunctions::new(Profile::Fips, &IdKey::from_bytes([0; 32]));
+        let ids = IdFunctions::new(CipherSuite::Fips, &IdKey::from_bytes([0; 32]));
         Self { target, record, ids, assigned: None, is_ours: false, saved: Row::default(), by_products: Vec::new() }
     }
 

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::merkle::MerkleHasher;
 
 use super::unusable;
@@ -49,7 +49,7 @@ impl DumpFile {
         let mut file = Self { path: contents, head: Vec::new(), digest: String::new(), decompressor: None };
         let start = file.lines()?.block()?;
         file.decompressor = DECOMPRESSORS.iter().find(|(magic, _)| start.starts_with(magic)).map(|it| it.1);
-        let (mut lines, mut hasher) = (file.lines()?, MerkleHasher::new(Profile::Fips));
+        let (mut lines, mut hasher) = (file.lines()?, MerkleHasher::new(CipherSuite::Fips));
         file.head = lines.block()?;
         let mut block = file.head.clone();
         while !block.is_empty() {

@@ -200,7 +200,7 @@ fn text(cells: &[Cell<'_>], (column, codec): (ColumnId, Codec)) -> Option<String
 
 #[cfg(test)]
 mod tests {
-    use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+    use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
     use strongroom_core::profile::VersionTable;
     use strongroom_core::record::{Column, KeySpec, RecordEncoder};
 
@@ -226,7 +226,7 @@ mod tests {
     }
 
     fn look(watch: &Watch, rows: &[[Option<&str>; 4]]) {
-        let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
+        let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32]));
         let mut encoder = RecordEncoder::new(ids, &schema());
         let mut part = watch.part();
         for row in rows {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::base64;
 use super::note::{NoteSignature, SignedNote};
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::merkle::sha256;
 use crate::seal::VerifyingKey;
 
@@ -157,7 +157,7 @@ impl FromStr for VerifierKey {
         if public.len() != PUBLIC_KEY_LEN {
             return Err(KeyFault::Form);
         }
-        let key = VerifyingKey::new(Profile::Blake3, public.to_vec()).map_err(|_| KeyFault::Form)?;
+        let key = VerifyingKey::new(CipherSuite::Blake3, public.to_vec()).map_err(|_| KeyFault::Form)?;
         let key = Self::new(KeyName::new(name)?, kind, key);
         if id == hex::encode(key.id().0) { Ok(key) } else { Err(KeyFault::Id) }
     }

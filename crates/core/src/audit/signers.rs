@@ -6,7 +6,7 @@
 
 use super::keys::{KeyName, SignatureKind, VerifierKey, cosigned};
 use super::note::NoteSignature;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::seal::{SIGNATURE_LEN, SealError, SigningKey};
 
 /// Signs the checkpoints of one log.
@@ -18,7 +18,7 @@ pub struct LogSigner {
 impl LogSigner {
     /// Derives the Ed25519 key of the log `origin` from 32 random bytes.
     pub fn from_seed(origin: KeyName, seed: &[u8; 32]) -> Result<Self, SealError> {
-        let pair = SigningKey::from_seed(Profile::Blake3, seed)?;
+        let pair = SigningKey::from_seed(CipherSuite::Blake3, seed)?;
         let key = VerifierKey::new(origin, SignatureKind::Note, pair.verifying_key().clone());
         Ok(Self { pair, key })
     }
@@ -45,7 +45,7 @@ pub struct Cosigner {
 impl Cosigner {
     /// Derives an Ed25519 key from 32 random bytes. The key must not be used for anything else.
     pub fn from_seed(name: KeyName, seed: &[u8; 32]) -> Result<Self, SealError> {
-        let pair = SigningKey::from_seed(Profile::Blake3, seed)?;
+        let pair = SigningKey::from_seed(CipherSuite::Blake3, seed)?;
         let key = VerifierKey::new(name, SignatureKind::Cosignature, pair.verifying_key().clone());
         Ok(Self { pair, key })
     }

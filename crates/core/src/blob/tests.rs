@@ -5,13 +5,13 @@ use std::collections::HashSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::digest::{IdKey, Profile};
+use crate::digest::{CipherSuite, IdKey};
 use crate::entropy::{Entropy as _, testing::Seeded};
 use crate::id::ObjectId;
 use crate::limits::{CHUNK_BYTES_MIN, CHUNK_BYTES_TARGET};
 
 fn ids(byte: u8) -> IdFunctions {
-    IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([byte; 32]))
+    IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([byte; 32]))
 }
 
 fn random(seed: u64, len: usize) -> Vec<u8> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Bound, Break, Reading};
+use super::{Bound, ClockDiscontinuity, Reading};
 use crate::time::{Interval, WallTime};
 
 /// An estimate made at one instant. It widens over time, and is valid until the machine suspends or its clock jumps.
@@ -31,7 +31,7 @@ pub enum Unknown {
     },
     /// A suspend or clock jump invalidated the estimate, and no member has been queried since.
     #[error("{0}, and no member was asked since")]
-    Broken(Break),
+    Broken(ClockDiscontinuity),
 }
 
 impl Estimate {

@@ -248,11 +248,11 @@ fn a_suspend_or_clock_jump_invalidates_the_estimate_until_the_next_round() {
     let estimate = ask(&mut world);
     assert!(estimate.at(&world.reading()).is_ok());
     world.suspend(60 * SECOND);
-    assert!(matches!(estimate.at(&world.reading()), Err(Unknown::Broken(Break::Slept(_)))));
+    assert!(matches!(estimate.at(&world.reading()), Err(Unknown::Broken(ClockDiscontinuity::Slept(_)))));
     let estimate = ask(&mut world);
     assert!(world.true_time_is_in(estimate.at(&world.reading()).unwrap()));
     world.wall -= SECOND;
-    assert!(matches!(estimate.at(&world.reading()), Err(Unknown::Broken(Break::Leapt { .. }))));
+    assert!(matches!(estimate.at(&world.reading()), Err(Unknown::Broken(ClockDiscontinuity::Leapt { .. }))));
     let estimate = ask(&mut world);
     assert!(world.true_time_is_in(estimate.at(&world.reading()).unwrap()));
 }
@@ -265,7 +265,7 @@ fn an_undetected_pause_is_corrected_after_one_round() {
     world.now += 10 * SECOND;
     let answers = world.round();
     assert_eq!(keeper.look(world.reading()), None, "both clocks stood still together");
-    assert_eq!(keeper.hear(&answers), Some(Break::Contradicted));
+    assert_eq!(keeper.hear(&answers), Some(ClockDiscontinuity::Contradicted));
     assert!(world.true_time_is_in(keeper.estimate().at(&world.reading()).unwrap()));
 }
 

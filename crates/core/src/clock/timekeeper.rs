@@ -17,7 +17,7 @@ const RESPONSES_PER_MEMBER_MAX: usize = 8;
 
 /// An event that invalidates the time estimate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Break {
+pub enum ClockDiscontinuity {
     /// The machine was suspended, and a different clock measured the length of the suspend.
     Slept(Duration),
     /// The wall clock was set, or the monotonic clock missed some time.
@@ -29,7 +29,7 @@ pub enum Break {
     Contradicted,
 }
 
-impl fmt::Display for Break {
+impl fmt::Display for ClockDiscontinuity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Slept(length) => write!(f, "this machine slept for {} ms", length.as_millis()),
@@ -46,7 +46,7 @@ pub struct Timekeeper {
     members: Vec<VecDeque<Bound>>,
     seen: Reading,
     /// Why the responses were discarded, if none has arrived since.
-    broken: Option<Break>,
+    broken: Option<ClockDiscontinuity>,
 }
 
 impl Timekeeper {
@@ -56,7 +56,7 @@ impl Timekeeper {
     }
 
     /// Records a clock reading. Discards all responses if there was a suspend or clock jump since the previous reading.
-    pub fn look(&mut self, now: Reading) -> Option<Break> {
+    pub fn look(&mut self, now: Reading) -> Option<ClockDiscontinuity> {
         let broken = now.broken_since(&self.seen);
         self.seen = now;
         if let Some(broken) = broken {
@@ -66,13 +66,14 @@ impl Timekeeper {
     }
 
     /// Records one round of responses, each with the index of its member.
-    pub fn hear(&mut self, answers: &[(usize, Probe)]) -> Option<Break> {
+    pub fn hear(&mut self, answers: &[(usize, Probe)]) -> Option<ClockDiscontinuity> {
         let heard: Vec<(usize, MonotonicTime, Bound)> =
             answers.iter().filter_map(|(member, probe)| Some((*member, probe.heard, probe.bound()?))).collect();
         let contradicts = |(member, at, bound): &(usize, MonotonicTime, Bound)| {
-            self.member_interval(*member, *at).is_some_and(|member_interval| member_interval.is_apart_from(bound.at(*at)))
+            self.member_interval(*member, *at)
+                .is_some_and(|member_interval| member_interval.is_apart_from(bound.at(*at)))
         };
-        let broken = heard.iter().any(contradicts).then_some(Break::Contradicted);
+        let broken = heard.iter().any(contradicts).then_some(ClockDiscontinuity::Contradicted);
         if let Some(broken) = broken {
             self.forget(broken);
         }
@@ -92,11 +93,14 @@ impl Timekeeper {
         let now = self.seen.monotonic;
         let asked = self.members.len();
         let enough = asked / 2 + 1;
-        let member_interval: Vec<Interval> = (0..asked).filter_map(|member| self.member_interval(member, now)).collect();
+        let member_interval: Vec<Interval> =
+            (0..asked).filter_map(|member| self.member_interval(member, now)).collect();
         let known = match (member_interval.len(), self.broken) {
             (0, Some(broken)) => Err(Unknown::Broken(broken)),
             (answered, _) if answered < enough => Err(Unknown::TooFew { answered, asked }),
-            _ => agreed(&member_interval, enough).map(|agreed| Bound::new(now, agreed)).ok_or(Unknown::NoMajority { asked }),
+            _ => agreed(&member_interval, enough)
+                .map(|agreed| Bound::new(now, agreed))
+                .ok_or(Unknown::NoMajority { asked }),
         };
         Estimate { made: self.seen, known }
     }
@@ -106,7 +110,7 @@ impl Timekeeper {
         self.members.get(member)?.iter().map(|bound| bound.at(at)).min_by_key(|interval| interval.width())
     }
 
-    fn forget(&mut self, broken: Break) {
+    fn forget(&mut self, broken: ClockDiscontinuity) {
         self.members.iter_mut().for_each(VecDeque::clear);
         self.broken = Some(broken);
     }

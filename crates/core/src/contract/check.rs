@@ -1,4 +1,4 @@
-//! Validates a backup policy and builds its [`Terms`].
+//! Validates a backup policy and builds its [`ValidatedPolicy`].
 //!
 //! The result depends on the policy and the zone data, but not on the clock: windows and blackouts in different zones
 //! are compared over one winter and one summer fortnight of a fixed year.
@@ -9,9 +9,9 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use super::bounds;
 use super::calendar::{Blackout, Cadence, Calendar, Snapshots, Span, Window};
-use super::openings::{RunWindows, Week, once};
-use super::rhythm::{DAY_S, Recurrence, Slots};
-use super::{Contract, ContractError, ResidencyDefault, Retention, Terms, Weekday, ZoneName};
+use super::recurrence::{DAY_S, Recurrence, Slots};
+use super::run_windows::{RunWindows, Week, once};
+use super::{BackupPolicy, BackupPolicyError, ResidencyDefault, Retention, ValidatedPolicy, Weekday, ZoneName};
 
 /// Monday, 4 January 2027, and Monday, 5 July 2027, both 00:00 UTC. Together they cover standard and summer time in
 /// both hemispheres.
@@ -20,31 +20,33 @@ const FORTNIGHTS_S: [i64; 2] = [1_799_020_800, 1_814_745_600];
 /// A fortnight, plus one day for zone offsets.
 const FORTNIGHT_DAYS: i64 = 15;
 
-impl Contract {
+impl BackupPolicy {
     /// Checks everything, and resolves the zones. `zones` may be empty; UTC and fixed offsets work without it.
-    pub fn validate(&self, zones: &TimeZoneDatabase) -> Result<Terms, ContractError> {
+    pub fn validate(&self, zones: &TimeZoneDatabase) -> Result<ValidatedPolicy, BackupPolicyError> {
         self.check_bounds()?;
         let recurrence = self.cadence.recurrence(zones)?;
         self.check_recurrence(&recurrence)?;
         let run_windows = self.run_windows(zones)?;
         self.check_run_windows(&run_windows)?;
-        Ok(Terms { contract: self.clone(), recurrence, run_windows })
+        Ok(ValidatedPolicy { contract: self.clone(), recurrence, run_windows })
     }
 
     /// Runs the checks that need no zone data: numbers, placement and list lengths. [`Self::validate`] may still reject
     /// a policy that passes.
-    pub fn check_bounds(&self) -> Result<(), ContractError> {
+    pub fn check_bounds(&self) -> Result<(), BackupPolicyError> {
         self.check_numbers()?;
         self.check_placement()?;
         match self.cadence.snapshots() {
             Snapshots::Every(every) => within("cadence.every.minutes", every.minutes, bounds::EVERY_MINUTES)?,
-            Snapshots::Calendar(calendar) => non_empty_and_at_most("cadence.calendar.at", calendar.at.len(), bounds::SLOTS_MAX)?,
+            Snapshots::Calendar(calendar) => {
+                non_empty_and_at_most("cadence.calendar.at", calendar.at.len(), bounds::SLOTS_MAX)?;
+            }
         }
         at_most("windows", self.windows.len(), bounds::WINDOWS_MAX)?;
         at_most("blackouts", self.blackouts.len(), bounds::BLACKOUTS_MAX)
     }
 
-    fn check_numbers(&self) -> Result<(), ContractError> {
+    fn check_numbers(&self) -> Result<(), BackupPolicyError> {
         let (kept, retries) = (&self.retention, &self.retries);
         let shortest_s = if self.is_continuous() { bounds::CONTINUOUS_RPO_S_MIN } else { bounds::RPO_S.0 };
         within("rpo_s", self.rpo_s, (shortest_s, bounds::RPO_S.1))?;
@@ -72,17 +74,17 @@ impl Contract {
         within("retries.backoff_max_s", retries.backoff_max_s, bounds::BACKOFF_MAX_S)?;
         let (base_s, most_s) = (retries.backoff_base_s, retries.backoff_max_s);
         if base_s > most_s {
-            return Err(ContractError::BackoffBackwards { base_s, most_s });
+            return Err(BackupPolicyError::BackoffBackwards { base_s, most_s });
         }
-        if *kept == Retention::default() { Err(ContractError::NothingKept) } else { Ok(()) }
+        if *kept == Retention::default() { Err(BackupPolicyError::NothingKept) } else { Ok(()) }
     }
 
-    fn check_placement(&self) -> Result<(), ContractError> {
+    fn check_placement(&self) -> Result<(), BackupPolicyError> {
         within("copies", self.copies, bounds::COPIES)?;
         within("regions", self.regions, bounds::COPIES)?;
         let (regions, copies) = (self.regions, self.copies);
         if regions > copies {
-            return Err(ContractError::RegionsBeyondCopies { regions, copies });
+            return Err(BackupPolicyError::RegionsBeyondCopies { regions, copies });
         }
         at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("restore_in", self.restore_in.len(), bounds::JURISDICTIONS_MAX)?;
@@ -90,19 +92,19 @@ impl Contract {
         non_empty_and_at_most("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)
     }
 
-    fn check_recurrence(&self, recurrence: &Recurrence) -> Result<(), ContractError> {
+    fn check_recurrence(&self, recurrence: &Recurrence) -> Result<(), BackupPolicyError> {
         let (least, most) = recurrence.gaps_s();
         let (least, gap_s) = (seconds(least), seconds(most));
         if gap_s > self.rpo_s && !self.is_continuous() {
-            return Err(ContractError::CadenceBeyondRpo { gap_s, rpo_s: self.rpo_s });
+            return Err(BackupPolicyError::CadenceBeyondRpo { gap_s, rpo_s: self.rpo_s });
         }
         if u64::from(self.jitter_s) >= least {
-            return Err(ContractError::JitterBeyondCadence { jitter_s: self.jitter_s, gap_s: least });
+            return Err(BackupPolicyError::JitterBeyondCadence { jitter_s: self.jitter_s, gap_s: least });
         }
         Ok(())
     }
 
-    fn run_windows(&self, zones: &TimeZoneDatabase) -> Result<RunWindows, ContractError> {
+    fn run_windows(&self, zones: &TimeZoneDatabase) -> Result<RunWindows, BackupPolicyError> {
         let mut run_windows = RunWindows::default();
         for (at, window) in self.windows.iter().enumerate() {
             run_windows.windows.push(week(&format!("windows[{at}]"), window, zones)?);
@@ -119,15 +121,15 @@ impl Contract {
     }
 
     /// One-off blackouts are ignored here: they occur only once, and the overdue time that they cause is reported.
-    fn check_run_windows(&self, run_windows: &RunWindows) -> Result<(), ContractError> {
+    fn check_run_windows(&self, run_windows: &RunWindows) -> Result<(), BackupPolicyError> {
         let weekly = RunWindows { once: Vec::new(), ..run_windows.clone() };
         for from in FORTNIGHTS_S {
             let closed = weekly.closed_s_max(from, FORTNIGHT_DAYS);
             if closed >= FORTNIGHT_DAYS * DAY_S {
-                return Err(ContractError::NeverOpen);
+                return Err(BackupPolicyError::NeverOpen);
             }
             if seconds(closed) > self.rpo_s && !self.is_continuous() {
-                return Err(ContractError::ClosedBeyondRpo { closed_s: seconds(closed), rpo_s: self.rpo_s });
+                return Err(BackupPolicyError::ClosedBeyondRpo { closed_s: seconds(closed), rpo_s: self.rpo_s });
             }
         }
         Ok(())
@@ -136,7 +138,7 @@ impl Contract {
 
 impl ResidencyDefault {
     /// Checks the lengths of its lists.
-    pub fn check_bounds(&self) -> Result<(), ContractError> {
+    pub fn check_bounds(&self) -> Result<(), BackupPolicyError> {
         at_most("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("restore_in", self.restore_in.len(), bounds::JURISDICTIONS_MAX)
@@ -145,11 +147,11 @@ impl ResidencyDefault {
 
 impl Cadence {
     /// The first scheduled time after `now_s`. Both are in seconds since the Unix epoch.
-    pub fn next_after(&self, now_s: i64, zones: &TimeZoneDatabase) -> Result<Option<i64>, ContractError> {
+    pub fn next_after(&self, now_s: i64, zones: &TimeZoneDatabase) -> Result<Option<i64>, BackupPolicyError> {
         Ok(self.recurrence(zones)?.next(now_s))
     }
 
-    pub(super) fn recurrence(&self, zones: &TimeZoneDatabase) -> Result<Recurrence, ContractError> {
+    pub(super) fn recurrence(&self, zones: &TimeZoneDatabase) -> Result<Recurrence, BackupPolicyError> {
         match &self.snapshots() {
             Snapshots::Every(every) => Ok(Recurrence::Every { step_s: i64::from(every.minutes) * 60 }),
             Snapshots::Calendar(calendar) => Ok(Recurrence::Calendar(slots(calendar, zones)?)),
@@ -157,9 +159,9 @@ impl Cadence {
     }
 }
 
-fn slots(calendar: &Calendar, zones: &TimeZoneDatabase) -> Result<Slots, ContractError> {
+fn slots(calendar: &Calendar, zones: &TimeZoneDatabase) -> Result<Slots, BackupPolicyError> {
     if calendar.at.iter().any(|time| time.is_end()) {
-        return Err(ContractError::BeginsAtEnd { key: "cadence.calendar.at".to_owned() });
+        return Err(BackupPolicyError::BeginsAtEnd { key: "cadence.calendar.at".to_owned() });
     }
     Ok(Slots {
         zone: zone("cadence.calendar.zone", &calendar.zone, zones)?,
@@ -168,52 +170,52 @@ fn slots(calendar: &Calendar, zones: &TimeZoneDatabase) -> Result<Slots, Contrac
     })
 }
 
-fn days(key: &str, weekdays: &BTreeSet<Weekday>) -> Result<[bool; 7], ContractError> {
+fn days(key: &str, weekdays: &BTreeSet<Weekday>) -> Result<[bool; 7], BackupPolicyError> {
     non_empty_and_at_most(key, weekdays.len(), Weekday::ALL.len())?;
     Ok(Weekday::ALL.map(|day| weekdays.contains(&day)))
 }
 
-fn week(key: &str, window: &Window, zones: &TimeZoneDatabase) -> Result<Week, ContractError> {
+fn week(key: &str, window: &Window, zones: &TimeZoneDatabase) -> Result<Week, BackupPolicyError> {
     days(&format!("{key}.weekdays"), &window.weekdays)?;
     if window.from.is_end() {
-        return Err(ContractError::BeginsAtEnd { key: format!("{key}.from") });
+        return Err(BackupPolicyError::BeginsAtEnd { key: format!("{key}.from") });
     }
     if window.from == window.to {
-        return Err(ContractError::NoLength { key: key.to_owned() });
+        return Err(BackupPolicyError::NoLength { key: key.to_owned() });
     }
     Ok(Week::new(window, zone(&format!("{key}.zone"), &window.zone, zones)?))
 }
 
-fn absolute(key: &str, span: &Span) -> Result<(i64, i64), ContractError> {
+fn absolute(key: &str, span: &Span) -> Result<(i64, i64), BackupPolicyError> {
     let (from, until) = once(span);
     if until <= from {
-        return Err(ContractError::Backwards { key: key.to_owned() });
+        return Err(BackupPolicyError::Backwards { key: key.to_owned() });
     }
     if until - from > bounds::BLACKOUT_S_MAX {
         let (days, most) = ((until - from) / DAY_S, bounds::BLACKOUT_S_MAX / DAY_S);
-        return Err(ContractError::BlackoutTooLong { key: key.to_owned(), days, most });
+        return Err(BackupPolicyError::BlackoutTooLong { key: key.to_owned(), days, most });
     }
     Ok((from, until))
 }
 
-fn zone(key: &str, name: &ZoneName, zones: &TimeZoneDatabase) -> Result<TimeZone, ContractError> {
-    name.resolve(zones).ok_or_else(|| ContractError::UnknownZone { key: key.to_owned(), zone: name.clone() })
+fn zone(key: &str, name: &ZoneName, zones: &TimeZoneDatabase) -> Result<TimeZone, BackupPolicyError> {
+    name.resolve(zones).ok_or_else(|| BackupPolicyError::UnknownZone { key: key.to_owned(), zone: name.clone() })
 }
 
-fn within(key: &str, found: impl Into<u64>, (least, most): (u64, u64)) -> Result<(), ContractError> {
+fn within(key: &str, found: impl Into<u64>, (least, most): (u64, u64)) -> Result<(), BackupPolicyError> {
     let found = found.into();
     if (least..=most).contains(&found) {
         return Ok(());
     }
-    Err(ContractError::OutOfBounds { key: key.to_owned(), found, least, most })
+    Err(BackupPolicyError::OutOfBounds { key: key.to_owned(), found, least, most })
 }
 
-fn non_empty_and_at_most(key: &str, count: usize, most: usize) -> Result<(), ContractError> {
-    if count == 0 { Err(ContractError::Empty { key: key.to_owned() }) } else { at_most(key, count, most) }
+fn non_empty_and_at_most(key: &str, count: usize, most: usize) -> Result<(), BackupPolicyError> {
+    if count == 0 { Err(BackupPolicyError::Empty { key: key.to_owned() }) } else { at_most(key, count, most) }
 }
 
-fn at_most(key: &str, count: usize, most: usize) -> Result<(), ContractError> {
-    if count > most { Err(ContractError::TooMany { key: key.to_owned(), count, most }) } else { Ok(()) }
+fn at_most(key: &str, count: usize, most: usize) -> Result<(), BackupPolicyError> {
+    if count > most { Err(BackupPolicyError::TooMany { key: key.to_owned(), count, most }) } else { Ok(()) }
 }
 
 fn seconds(seconds: i64) -> u64 {

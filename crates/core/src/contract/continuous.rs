@@ -2,7 +2,7 @@
 
 use jiff::tz::TimeZoneDatabase;
 
-use super::{Cadence, Calendar, Contract, Snapshots, ZoneName, bounds};
+use super::{BackupPolicy, Cadence, Calendar, Snapshots, ZoneName, bounds};
 
 impl Cadence {
     /// A schedule of snapshots, with or without a journal.
@@ -24,7 +24,7 @@ impl Cadence {
     }
 }
 
-impl Contract {
+impl BackupPolicy {
     /// Whether the agent keeps a journal between snapshots.
     pub const fn is_continuous(&self) -> bool {
         matches!(self.cadence, Cadence::Continuous(_))
@@ -61,7 +61,7 @@ mod tests {
     fn only_a_journal_allows_an_rpo_of_seconds_and_older_agents_get_a_valid_policy() {
         let zones = TimeZoneDatabase::none();
         for (json, rpo_s) in [(r#"{"every":{"minutes":60}}"#, 7_200), (r#"{"calendar":{"at":["02:00"]}}"#, 172_800)] {
-            let policy = |rpo_s, is_continuous| Contract {
+            let policy = |rpo_s, is_continuous| BackupPolicy {
                 rpo_s,
                 cadence: Cadence::new(serde_json::from_str(json).unwrap(), is_continuous),
                 ..crate::contract::tests::contract()

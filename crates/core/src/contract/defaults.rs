@@ -8,7 +8,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Contract, Jurisdiction, Label};
+use super::{BackupPolicy, Jurisdiction, Label};
 
 /// The sources that a default applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
@@ -53,7 +53,7 @@ impl ResidencyDefault {
     }
 }
 
-impl Contract {
+impl BackupPolicy {
     /// Whether its allowed jurisdictions come from defaults.
     pub fn inherits_jurisdictions(&self) -> bool {
         let first = self.defaults.iter().find(|default| !default.jurisdictions.is_empty());

@@ -4,7 +4,7 @@ use super::ZoneName;
 
 /// Why a backup policy is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ContractError {
+pub enum BackupPolicyError {
     /// A number is too small or too large.
     #[error("{key}: {found} is out of range; use {least} to {most}")]
     OutOfBounds {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Contract, Retention, TagRules};
+use super::{BackupPolicy, Retention, TagRules};
 use crate::features::FeatureLevel;
 
 const LABEL_BYTES_MAX: usize = 64;
@@ -76,7 +76,7 @@ impl Owner {
     }
 }
 
-impl Contract {
+impl BackupPolicy {
     /// The name of the environment.
     pub fn environment(&self) -> &str {
         self.environment.as_ref().map_or("production", Label::as_str)

@@ -1,6 +1,6 @@
 //! Retention rules for tags.
 //!
-//! A rule is stored in [`Contract::tags`] as `keep TAG DAYSd`, because another field would break callers' struct literals.
+//! A rule is stored in [`BackupPolicy::tags`] as `keep TAG DAYSd`, because another field would break callers' struct literals.
 //! No tag contains a space, so the two can't be confused, and a release without these rules rejects the policy.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer};
 
-use super::{Contract, Label};
+use super::{BackupPolicy, Label};
 
 /// The number of days for which the snapshots with each tag are kept.
 pub type TagRules = BTreeMap<Label, u32>;
@@ -23,7 +23,7 @@ pub(super) fn tags_and_rules<'de, D: Deserializer<'de>>(deserializer: D) -> Resu
     Vec::<String>::deserialize(deserializer)?.into_iter().map(|text| entry(text).map_err(D::Error::custom)).collect()
 }
 
-impl Contract {
+impl BackupPolicy {
     /// The tags that every snapshot gets.
     pub fn snapshot_tags(&self) -> impl Iterator<Item = &Label> {
         self.tags.iter().filter(|entry| rule(entry.as_str()).is_none())

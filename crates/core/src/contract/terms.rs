@@ -1,25 +1,25 @@
 //! A validated backup policy with its time zones resolved.
 //!
-//! Only [`Contract::validate`] creates [`Terms`], so their holder need not validate again. They are only a cache: the
+//! Only [`BackupPolicy::validate`] creates [`ValidatedPolicy`], so their holder need not validate again. They are only a cache: the
 //! catalogue stores policies, and members with different zone data may derive slightly different terms from the same
 //! policy. That can only make a run early or late, because periods are recorded by number.
 
-use super::openings::RunWindows;
-use super::rhythm::{Recurrence, wall_seconds};
-use super::{Contract, Period};
+use super::recurrence::{Recurrence, wall_seconds};
+use super::run_windows::RunWindows;
+use super::{BackupPolicy, Period};
 use crate::time::WallTime;
 
 /// The validated backup policy of one source.
 #[derive(Clone, Debug)]
-pub struct Terms {
-    pub(super) contract: Contract,
+pub struct ValidatedPolicy {
+    pub(super) contract: BackupPolicy,
     pub(super) recurrence: Recurrence,
     pub(super) run_windows: RunWindows,
 }
 
-impl Terms {
+impl ValidatedPolicy {
     /// The policy as it was written.
-    pub const fn contract(&self) -> &Contract {
+    pub const fn contract(&self) -> &BackupPolicy {
         &self.contract
     }
 

@@ -5,12 +5,12 @@ mod validation;
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
-use super::{Contract, Terms};
+use super::{BackupPolicy, ValidatedPolicy};
 
 pub(crate) use calendars::is_in;
 
 /// A valid sample policy: hourly, with no windows or blackouts.
-pub(crate) fn contract() -> Contract {
+pub(crate) fn contract() -> BackupPolicy {
     let text = r#"{
         "rpo_s": 14400, "rto_s": 7200, "retention": {"daily": 7}, "jurisdictions": ["DE", "eea"],
         "copies": 2, "regions": 2, "cadence": {"every": {"minutes": 60}}
@@ -19,7 +19,7 @@ pub(crate) fn contract() -> Contract {
 }
 
 /// Validates a policy that needs no zone data.
-pub(crate) fn terms(contract: &Contract) -> Terms {
+pub(crate) fn terms(contract: &BackupPolicy) -> ValidatedPolicy {
     contract.validate(&TimeZoneDatabase::none()).unwrap()
 }
 

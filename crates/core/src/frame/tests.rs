@@ -47,10 +47,10 @@ proptest! {
     }
 
     #[test]
-    fn hostile_envelopes_are_errors(bytes in prop::collection::vec(any::<u8>(), 0..200), flag in 0..3_u8) {
-        let mut envelope = vec![flag];
-        envelope.extend(bytes);
-        let _ = Decompressor::new().unwrap().frame(&envelope);
+    fn random_envelopes_are_errors_unless_they_are_stored_frames(bytes in prop::collection::vec(any::<u8>(), 0..200), flag in 0..3_u8) {
+        let opened = Decompressor::new().unwrap().frame(&[&[flag], bytes.as_slice()].concat());
+        let expected = Frame::parse(bytes.clone()).ok().filter(|_| flag == envelope::STORED);
+        prop_assert_eq!(opened.ok().map(|frame| frame.plain_len()), expected.map(|_| bytes.len()));
     }
 }
 

@@ -12,12 +12,12 @@ use std::sync::Arc;
 use crate::codec::Malformed;
 use crate::record::{ClassSchema, ColumnId, KeySpec};
 
+use super::key_value::put_text;
 use super::names::{class_matches, resolve};
 use super::plan::{ClassPlan, ReferenceGraph, SetId, TargetSet};
 use super::registry::{FieldDefinitions, Registry};
 use super::rules::{ANY_CLASS, Holds, ReferenceRules, RuleError};
-use super::said::put_text;
-use super::types::{Template, TypeTarget, TypeMap};
+use super::types::{Template, TypeMap, TypeTarget};
 
 /// Builds a [`ReferenceGraph`].
 pub struct GraphBuilder<'r> {

@@ -8,13 +8,13 @@ use crate::codec::Malformed;
 use crate::record::Cell;
 
 use super::document;
-use super::plan::{ClassPlan, Condition, Resolution, NeededEnds, PlannedEdge, PlannedReference, SetId, Slots};
-use super::said::{put_integer, put_text, tuple_text, undashed};
-use super::types::{TypeTarget, TypeMap};
+use super::key_value::{put_integer, put_text, tuple_text, undashed};
+use super::plan::{ClassPlan, Condition, NeededEnds, PlannedEdge, PlannedReference, Resolution, SetId, Slots};
+use super::types::{TypeMap, TypeTarget};
 
 /// The target of one reference of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Lead<'a> {
+pub enum ReferenceTarget<'a> {
     /// The record that has these values in the set's columns.
     To(SetId, &'a [u8]),
     /// A class that does not exist, as the record names it.
@@ -29,7 +29,7 @@ pub enum Lead<'a> {
 pub type Large<'l, E> = dyn FnMut(&Cell<'_>) -> Result<Vec<u8>, E> + 'l;
 
 /// Callback that receives a reference and its target.
-pub type LeadVisit<'v, E> = dyn FnMut(&PlannedReference, Lead<'_>) -> Result<(), E> + 'v;
+pub type LeadVisit<'v, E> = dyn FnMut(&PlannedReference, ReferenceTarget<'_>) -> Result<(), E> + 'v;
 
 /// Callback that receives a target set and the record's values in that set's columns.
 pub type SetVisit<'v, E> = dyn FnMut(SetId, &[u8]) -> Result<(), E> + 'v;
@@ -116,7 +116,7 @@ impl ClassPlan {
         // A reference with a NULL column has no target, as in SQL's MATCH SIMPLE.
         let whole = self.put_tuple(&reference.slots, slots, &mut scratch.values)?;
         let is_none = !whole || reference.none.as_ref() == Some(&scratch.values);
-        visit(reference, if is_none { Lead::Nowhere } else { Lead::To(set, &scratch.values) })
+        visit(reference, if is_none { ReferenceTarget::Nowhere } else { ReferenceTarget::To(set, &scratch.values) })
     }
 
     fn visit_generic<E: From<Malformed>>(
@@ -136,14 +136,14 @@ impl ClassPlan {
             && scratch.values != EMPTY
             && reference.none.as_ref() != Some(&scratch.values);
         let lead = match (has_type, has_id) {
-            (false, false) => Lead::Nowhere,
+            (false, false) => ReferenceTarget::Nowhere,
             (true, true) => match types.get(&scratch.of) {
-                Some(TypeTarget::Set(set)) => Lead::To(*set, &scratch.values),
+                Some(TypeTarget::Set(set)) => ReferenceTarget::To(*set, &scratch.values),
                 Some(TypeTarget::Elsewhere) => return Ok(()),
-                Some(TypeTarget::NoClass(name)) => Lead::NoClass(name.clone()),
-                None => Lead::NoClass(format!("type {}", tuple_text(&scratch.of))),
+                Some(TypeTarget::NoClass(name)) => ReferenceTarget::NoClass(name.clone()),
+                None => ReferenceTarget::NoClass(format!("type {}", tuple_text(&scratch.of))),
             },
-            _ => Lead::Half,
+            _ => ReferenceTarget::Half,
         };
         visit(reference, lead)
     }
@@ -169,8 +169,8 @@ impl ClassPlan {
         let Some(document) = document else { return Ok(()) };
         let values = &mut scratch.values;
         let visit: &mut LeadVisit<'_, E> = &mut |reference, lead| match lead {
-            Lead::To(set, tuple) if self.undashed_sets.contains(&set) => {
-                visit(reference, Lead::To(set, &undashed(tuple)))
+            ReferenceTarget::To(set, tuple) if self.undashed_sets.contains(&set) => {
+                visit(reference, ReferenceTarget::To(set, &undashed(tuple)))
             }
             lead => visit(reference, lead),
         };
@@ -272,14 +272,14 @@ fn typed<E: From<Malformed>>(
     visit: &mut LeadVisit<'_, E>,
 ) -> Result<(), E> {
     let Value::String(text) = value else { return Ok(()) };
-    let Some((of, id)) = text.split_once(':') else { return visit(reference, Lead::Half) };
+    let Some((of, id)) = text.split_once(':') else { return visit(reference, ReferenceTarget::Half) };
     values.clear();
     put_text(values, id.as_bytes());
     match types.of_text(of) {
-        Some(TypeTarget::Set(set)) => visit(reference, Lead::To(*set, values)),
+        Some(TypeTarget::Set(set)) => visit(reference, ReferenceTarget::To(*set, values)),
         Some(TypeTarget::Elsewhere) => Ok(()),
-        Some(TypeTarget::NoClass(name)) => visit(reference, Lead::NoClass(name.clone())),
-        None => visit(reference, Lead::NoClass(format!("type {of}"))),
+        Some(TypeTarget::NoClass(name)) => visit(reference, ReferenceTarget::NoClass(name.clone())),
+        None => visit(reference, ReferenceTarget::NoClass(format!("type {of}"))),
     }
 }
 
@@ -301,8 +301,8 @@ fn keyed<E: From<Malformed>>(
         _ => return Ok(()),
     }
     match lead {
-        TypeTarget::Set(set) => visit(reference, Lead::To(*set, values)),
+        TypeTarget::Set(set) => visit(reference, ReferenceTarget::To(*set, values)),
         TypeTarget::Elsewhere => Ok(()),
-        TypeTarget::NoClass(name) => visit(reference, Lead::NoClass(name.clone())),
+        TypeTarget::NoClass(name) => visit(reference, ReferenceTarget::NoClass(name.clone())),
     }
 }

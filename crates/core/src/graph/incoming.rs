@@ -6,10 +6,10 @@ use crate::codec::Malformed;
 use crate::record::ColumnId;
 
 use super::extract::Scratch;
-use super::plan::{ClassPlan, Resolution, PlannedReference, ReferenceGraph, SetId};
+use super::key_value::{KeyValue, Values};
+use super::plan::{ClassPlan, PlannedReference, ReferenceGraph, Resolution, SetId};
 use super::resolve::put_cells;
 use super::resolved::{Kind, Tuple};
-use super::said::{KeyValue, Values};
 
 /// Describes the records that refer to a given record through one reference.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -16,9 +16,9 @@ use crate::codec::Malformed;
 use crate::record::{Cell, Cells, ClassSchema, ColumnId};
 
 use super::document::DocumentPath;
+use super::key_value::ValueNormaliser;
 use super::resolved::Kind;
-use super::said::ValueNormaliser;
-use super::types::{TypeTarget, TypeMap};
+use super::types::{TypeMap, TypeTarget};
 
 /// The index of a [`TargetSet`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -5,8 +5,8 @@
 use crate::codec::Malformed;
 use crate::record::{Cells, ClassSchema, ColumnId};
 
+use super::key_value::{ValueNormaliser, tuple_text};
 use super::rules::{FieldsRule, RuleError, TypeRegistryRule};
-use super::said::{ValueNormaliser, tuple_text};
 use super::types::Template;
 
 /// A column that is read from metadata records.
@@ -50,7 +50,8 @@ impl Registry {
     /// Creates the registry for a class; `None` if the class lacks the required columns.
     pub(super) fn new(rule: &TypeRegistryRule, class: usize, schema: &ClassSchema) -> Result<Option<Self>, RuleError> {
         let template = Template::parse(&rule.name)?;
-        let placeholders: Option<Vec<MetadataColumn>> = template.placeholders().map(|name| MetadataColumn::of(schema, name)).collect();
+        let placeholders: Option<Vec<MetadataColumn>> =
+            template.placeholders().map(|name| MetadataColumn::of(schema, name)).collect();
         let key = MetadataColumn::of(schema, &rule.key);
         let whole = key.zip(placeholders);
         Ok(whole.map(|(key, placeholders)| Self { class, key, placeholders, template, types: Vec::new() }))

@@ -7,10 +7,10 @@ use crate::codec::Malformed;
 use crate::id::BlobId;
 use crate::record::{Cell, CellKind, Cells, ClassSchema, Codec, Column, ColumnId, DynamicValue, KeyPlan, put_cell};
 
-use super::extract::{Lead, Scratch};
+use super::extract::{ReferenceTarget, Scratch};
+use super::key_value::{KeyValue, Values};
 use super::plan::{ClassPlan, ReferenceGraph, SetId, TargetSet};
 use super::resolved::{Kind, RecordName, Resolved, Target, Tuple};
-use super::said::{KeyValue, Values};
 
 impl ReferenceGraph {
     /// Returns a record's non-empty references. `large` holds the contents of its blob cells, in order. A record of an
@@ -28,10 +28,10 @@ impl ReferenceGraph {
         let mut found = Vec::new();
         plan.visit_references(&slots, &mut Scratch::default(), &mut fetch, &mut |reference, lead| {
             let target = match lead {
-                Lead::Nowhere => return Ok(()),
-                Lead::Half => Target::Half,
-                Lead::NoClass(named) => Target::NoClass { named },
-                Lead::To(set, values) => self.target(set, values)?,
+                ReferenceTarget::Nowhere => return Ok(()),
+                ReferenceTarget::Half => Target::Half,
+                ReferenceTarget::NoClass(named) => Target::NoClass { named },
+                ReferenceTarget::To(set, values) => self.target(set, values)?,
             };
             let (name, kind, columns) = (reference.name.clone(), reference.kind, reference.columns.clone());
             let nullable = |id: &ColumnId| plan.schema.column(*id).is_some_and(|column| column.nullable);
@@ -72,7 +72,8 @@ fn tuple_of(plan: &ClassPlan, set: &TargetSet, values: &[u8]) -> Tuple {
 
 /// Encodes a record that holds only these values.
 pub(super) fn put_cells(schema: &ClassSchema, key_values: &[(&ColumnId, KeyValue<'_>)]) -> Vec<u8> {
-    let mut ordered: Vec<_> = key_values.iter().filter_map(|(id, key_value)| Some((schema.column(**id)?, *key_value))).collect();
+    let mut ordered: Vec<_> =
+        key_values.iter().filter_map(|(id, key_value)| Some((schema.column(**id)?, *key_value))).collect();
     ordered.sort_by_key(|(column, _)| column.id);
     let mut record = Vec::new();
     let mut previous = ColumnId(0);

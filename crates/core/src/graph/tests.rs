@@ -369,13 +369,19 @@ fn a_record_is_referred_to_by_declared_keys_and_by_type_and_id() {
     let found = references_to(&graph(&schemas, &rules, &[]), &device, &["7", "core"]);
     let by_type = |found: &[(String, String, bool)]| found.iter().find(|(class, ..)| class == "tag").unwrap().clone();
     let name = by_type(&found).1;
-    assert_eq!(found, [expected("port", "device_fk", true), expected("log", "device_fk", false), expected("tag", &name, false)]);
+    assert_eq!(
+        found,
+        [expected("port", "device_fk", true), expected("log", "device_fk", false), expected("tag", &name, false)]
+    );
 
     // If a class has an owner rule, that rule alone decides ownership.
     rules.owners.push(OwnerRule { class: "tag".into(), by: "object".into(), ..OwnerRule::default() });
     rules.owners.push(OwnerRule { class: "log".into(), by: "device".into(), ..OwnerRule::default() });
     let found = references_to(&graph(&schemas, &rules, &[]), &device, &["7", "core"]);
-    assert_eq!(found, [expected("port", "device_fk", true), expected("log", "device_fk", true), expected("tag", &name, true)]);
+    assert_eq!(
+        found,
+        [expected("port", "device_fk", true), expected("log", "device_fk", true), expected("tag", &name, true)]
+    );
 
     // The values equal those that a referring record holds.
     let all = graph(&schemas, &rules, &[]).incoming("device", &record(&device, &["7", "core"])).unwrap();

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use super::key_value::put_text;
 use super::names::short;
 use super::plan::SetId;
 use super::rules::RuleError;
-use super::said::put_text;
 
 /// The target of a type.
 #[derive(Clone, Debug, PartialEq, Eq)]

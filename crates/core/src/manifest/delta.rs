@@ -12,7 +12,7 @@ use zstd::zstd_safe::{self, CCtx, CParameter, DCtx};
 
 use super::ManifestError;
 use crate::codec::{Malformed, Reader, put_varint};
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::frame::{Compressor, Decompressor, is_one_frame};
 use crate::id::{ClassId, HeadHash};
 use crate::limits::MANIFEST_BODY_BYTES_MAX;
@@ -68,7 +68,7 @@ impl DeltaHead {
 }
 
 /// A digest of class ids, which shows without a key whether two snapshots have the same classes.
-pub(super) fn class_set(profile: Profile, classes: &BTreeSet<ClassId>) -> [u8; 16] {
+pub(super) fn class_set(profile: CipherSuite, classes: &BTreeSet<ClassId>) -> [u8; 16] {
     let ids: Vec<u8> = classes.iter().flat_map(|class| class.0).collect();
     labelled_hash(profile, "manifest classes", &ids).first_chunk().copied().unwrap_or_default()
 }

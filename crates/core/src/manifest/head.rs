@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use super::ManifestError;
 use super::delta::{DeltaHead, class_set};
 use crate::codec::{Malformed, Reader, put_varint};
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::id::{
     ClassId, ClassRoot, DomainId, EnvironmentHash, HeadHash, KeyId, MerkleRoot, PackId, PlacesHash, SnapshotId,
     SnapshotRoot, SourceId,
@@ -195,8 +195,8 @@ impl ManifestHead {
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(512 + self.classes.len() * CLASS_BYTES + self.packs_added.len() * 52);
         let incompatible = match self.scope.profile {
-            Profile::Blake3 => 0,
-            Profile::Fips => INCOMPATIBLE_FIPS,
+            CipherSuite::Blake3 => 0,
+            CipherSuite::Fips => INCOMPATIBLE_FIPS,
         };
         out.extend_from_slice(&version(self.delta.is_some()).to_be_bytes());
         for flags in [0, 0, incompatible] {
@@ -265,11 +265,11 @@ impl ManifestHead {
         if unknown != 0 {
             return Err(ManifestError::UnknownFeature { flags: unknown });
         }
-        let profile = if incompatible == 0 { Profile::Blake3 } else { Profile::Fips };
+        let profile = if incompatible == 0 { CipherSuite::Blake3 } else { CipherSuite::Fips };
         Ok(Self::decode_known(version, profile, reader)?)
     }
 
-    fn decode_known(version: u16, profile: Profile, mut reader: Reader<'_>) -> Result<Self, Malformed> {
+    fn decode_known(version: u16, profile: CipherSuite, mut reader: Reader<'_>) -> Result<Self, Malformed> {
         let domain = DomainId(reader.array()?);
         let source = SourceId(reader.array()?);
         let environment = EnvironmentHash(reader.array()?);

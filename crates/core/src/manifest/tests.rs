@@ -5,13 +5,13 @@ mod deltas;
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::digest::{IdFunctions, IdKey, Profile};
+use crate::digest::{CipherSuite, IdFunctions, IdKey};
 use crate::entropy::testing::Seeded;
 use crate::id::{BlobId, ClassId, ClassRoot, DomainId, MerkleRoot, SchemaDigest, SnapshotId, SourceId};
 use crate::seal::{EpochNumber, EpochPrivateKey, HostKey, Recipient, Scope, SigningKey};
 use crate::time::WallTime;
 
-const PROFILES: [Profile; 2] = [Profile::Blake3, Profile::Fips];
+const PROFILES: [CipherSuite; 2] = [CipherSuite::Blake3, CipherSuite::Fips];
 
 fn class(byte: u8) -> ClassHead {
     let tags = ClassTags::TIER_1.with(ClassTags::PERSONAL);
@@ -22,7 +22,7 @@ fn pack(byte: u8) -> PackRef {
     PackRef { pack: PackId([byte; 16]), bytes: u64::from(byte) << 20, root: MerkleRoot([byte; 32]) }
 }
 
-fn draft(profile: Profile, sequence: u64, previous: Option<crate::id::HeadHash>) -> ManifestDraft {
+fn draft(profile: CipherSuite, sequence: u64, previous: Option<crate::id::HeadHash>) -> ManifestDraft {
     let ids = IdFunctions::new(profile, &IdKey::from_bytes([1; 32]));
     let classes = vec![class(2), class(1)];
     ManifestDraft {
@@ -78,11 +78,11 @@ fn body() -> ManifestBody {
     }
 }
 
-fn signer(profile: Profile) -> SigningKey {
+fn signer(profile: CipherSuite) -> SigningKey {
     SigningKey::from_seed(profile, &[7; 32]).unwrap()
 }
 
-fn epoch(profile: Profile) -> EpochPrivateKey {
+fn epoch(profile: CipherSuite) -> EpochPrivateKey {
     EpochPrivateKey::generate(profile, EpochNumber(1), &Seeded::new(1)).unwrap()
 }
 
@@ -91,7 +91,7 @@ fn seal(draft: ManifestDraft) -> SealedManifest {
     draft.seal(&body(), Recipient::Epoch(epoch(profile).public()), &signer(profile), &Seeded::new(2)).unwrap()
 }
 
-fn verify(bytes: &[u8], profile: Profile, after: Predecessor) -> Result<VerifiedManifest, ManifestError> {
+fn verify(bytes: &[u8], profile: CipherSuite, after: Predecessor) -> Result<VerifiedManifest, ManifestError> {
     UnverifiedManifest::parse(bytes)?.verify(&[signer(profile).verifying_key().clone()], after)
 }
 
@@ -129,7 +129,7 @@ fn every_flipped_byte_and_every_truncation_is_an_error() {
 
 #[test]
 fn a_head_verifies_only_after_its_predecessor() {
-    let profile = Profile::Blake3;
+    let profile = CipherSuite::Blake3;
     let first = verify(&seal(draft(profile, 1, None)).bytes, profile, Predecessor::None).unwrap();
     let second = seal(draft(profile, 2, Some(first.hash()))).bytes;
     assert!(verify(&second, profile, first.as_predecessor()).is_ok());
@@ -147,7 +147,7 @@ fn a_head_verifies_only_after_its_predecessor() {
 
 #[test]
 fn a_signature_of_another_key_is_refused() {
-    let profile = Profile::Blake3;
+    let profile = CipherSuite::Blake3;
     let bytes = seal(draft(profile, 1, None)).bytes;
     let other_key = SigningKey::from_seed(profile, &[8; 32]).unwrap();
     let manifest = UnverifiedManifest::parse(&bytes).unwrap();
@@ -157,7 +157,7 @@ fn a_signature_of_another_key_is_refused() {
 
 #[test]
 fn distinguishes_other_files_from_unknown_versions_and_features() {
-    let mut bytes = seal(draft(Profile::Blake3, 1, None)).bytes;
+    let mut bytes = seal(draft(CipherSuite::Blake3, 1, None)).bytes;
     assert!(matches!(UnverifiedManifest::parse(b"{}"), Err(ManifestError::NotAManifest)));
     bytes[13] = 3;
     assert!(matches!(UnverifiedManifest::parse(&bytes), Err(ManifestError::UnknownVersion { found: 3 })));
@@ -169,7 +169,7 @@ fn distinguishes_other_files_from_unknown_versions_and_features() {
 #[test]
 fn needed_packs_accumulate_along_the_chain() {
     let with = |added: &[u8], dropped: &[u8], restarts_packs: bool| {
-        let mut draft = draft(Profile::Blake3, 1, None);
+        let mut draft = draft(CipherSuite::Blake3, 1, None);
         draft.packs_added = added.iter().map(|byte| pack(*byte)).collect();
         draft.packs_dropped = dropped.iter().map(|byte| PackId([*byte; 16])).collect();
         draft.restarts_packs = restarts_packs;
@@ -190,24 +190,24 @@ fn needed_packs_accumulate_along_the_chain() {
 
 #[test]
 fn a_snapshot_root_depends_on_content_and_not_on_order() {
-    let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
+    let ids = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32]));
     let blobs = body().blobs;
     let root = snapshot_root(&ids, &[class(1), class(2)], &blobs);
     assert_eq!(root, snapshot_root(&ids, &[class(2), class(1)], &blobs));
     assert_ne!(root, snapshot_root(&ids, &[class(1)], &blobs));
     assert_ne!(root, snapshot_root(&ids, &[class(1), class(2)], &[]));
-    let other = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([2; 32]));
+    let other = IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([2; 32]));
     assert_ne!(root, snapshot_root(&other, &[class(1), class(2)], &blobs));
 }
 
 proptest::proptest! {
     #[test]
     fn hostile_heads_are_errors(cut in 0..600_usize, at in 0..600_usize, bytes in proptest::collection::vec(proptest::prelude::any::<u8>(), 0..60)) {
-        let good = seal(draft(Profile::Blake3, 1, None)).bytes;
+        let good = seal(draft(CipherSuite::Blake3, 1, None)).bytes;
         let mut changed = good.clone();
         changed.splice(at.min(good.len())..(at + cut).min(good.len()).max(at.min(good.len())), bytes);
         if changed != good {
-            proptest::prop_assert!(verify(&changed, Profile::Blake3, Predecessor::None).is_err());
+            proptest::prop_assert!(verify(&changed, CipherSuite::Blake3, Predecessor::None).is_err());
         }
     }
 }

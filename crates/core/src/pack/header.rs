@@ -22,7 +22,7 @@
 //! encrypted part.
 
 use crate::codec::Reader;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::id::{DomainId, EnvironmentHash, KeyId, PackId, PlacesHash, SourceId};
 use crate::seal::{EpochNumber, Scope, WrapKind, WrappedKey, wrapped_len};
 
@@ -70,10 +70,10 @@ pub struct PackHeader {
 
 impl PackHeader {
     /// The longest header of any cipher suite, and so the size of a reader's first read.
-    pub const LEN_MAX: usize = Self::len(Profile::Fips);
+    pub const LEN_MAX: usize = Self::len(CipherSuite::Fips);
 
     /// The length of the header in a cipher suite.
-    pub const fn len(profile: Profile) -> usize {
+    pub const fn len(profile: CipherSuite) -> usize {
         CLEAR_LEN + wrapped_len(profile)
     }
 
@@ -86,8 +86,8 @@ impl PackHeader {
     pub(super) fn clear_bytes(&self) -> Vec<u8> {
         let PackIdentity { pack, source, scope } = self.identity;
         let incompatible = match scope.profile {
-            Profile::Blake3 => 0,
-            Profile::Fips => INCOMPATIBLE_FIPS,
+            CipherSuite::Blake3 => 0,
+            CipherSuite::Fips => INCOMPATIBLE_FIPS,
         };
         let mut out = Vec::with_capacity(Self::LEN_MAX);
         out.extend_from_slice(MAGIC);
@@ -127,7 +127,7 @@ impl PackHeader {
         if unknown != 0 {
             return Err(PackError::UnknownFeature { flags: unknown });
         }
-        let profile = if incompatible == INCOMPATIBLE_FIPS { Profile::Fips } else { Profile::Blake3 };
+        let profile = if incompatible == INCOMPATIBLE_FIPS { CipherSuite::Fips } else { CipherSuite::Blake3 };
         let pack = PackId(reader.array()?);
         let source = SourceId(reader.array()?);
         let scope = Scope {

@@ -7,7 +7,7 @@
 //! ```
 
 use crate::codec::Reader;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::frame::{Decompressor, Frame};
 use crate::id::MerkleRoot;
 use crate::limits::PACK_FOOTER_BYTES_MAX;
@@ -59,7 +59,7 @@ impl PackReader {
     }
 
     /// The size of the trailer and root at the end of the file.
-    pub const fn tail_len(profile: Profile) -> usize {
+    pub const fn tail_len(profile: CipherSuite) -> usize {
         TRAILER_PLAIN_LEN + aead_overhead(profile) + ROOT_LEN
     }
 
@@ -171,7 +171,7 @@ fn slice(bytes: &[u8], offset: u64, len: u64) -> Result<&[u8], PackError> {
 }
 
 /// Checks the Merkle root of a whole pack in memory; needs no key.
-pub fn check_root(profile: Profile, bytes: &[u8]) -> Result<MerkleRoot, PackError> {
+pub fn check_root(profile: CipherSuite, bytes: &[u8]) -> Result<MerkleRoot, PackError> {
     let damaged = PackError::Damaged { what: "Merkle root" };
     let Some((content, root)) = bytes.split_last_chunk::<ROOT_LEN>() else {
         return Err(damaged);

@@ -3,15 +3,15 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::entropy::testing::Seeded;
 use crate::frame::{CompressedFrame, Compressor, Decompressor, FrameBuilder, ObjectKind};
 use crate::id::{ChunkId, DomainId, ObjectId, PackId, SourceId};
 use crate::seal::{EpochNumber, EpochPrivateKey, HostKey, OpensDataKeys, Recipient, Scope};
 
-const PROFILES: [Profile; 2] = [Profile::Blake3, Profile::Fips];
+const PROFILES: [CipherSuite; 2] = [CipherSuite::Blake3, CipherSuite::Fips];
 
-fn identity(profile: Profile) -> PackIdentity {
+fn identity(profile: CipherSuite) -> PackIdentity {
     PackIdentity {
         pack: PackId([1; 16]),
         source: SourceId([2; 16]),
@@ -19,7 +19,7 @@ fn identity(profile: Profile) -> PackIdentity {
     }
 }
 
-fn epoch(profile: Profile) -> EpochPrivateKey {
+fn epoch(profile: CipherSuite) -> EpochPrivateKey {
     EpochPrivateKey::generate(profile, EpochNumber(1), &Seeded::new(1)).unwrap()
 }
 
@@ -128,8 +128,8 @@ fn every_flipped_byte_is_an_error_or_harmless_padding() {
 
 #[test]
 fn every_truncation_is_an_error() {
-    let key = epoch(Profile::Blake3);
-    let (bytes, _) = write(identity(Profile::Blake3), Recipient::Epoch(key.public()), &frames(&[vec![7; 900]]));
+    let key = epoch(CipherSuite::Blake3);
+    let (bytes, _) = write(identity(CipherSuite::Blake3), Recipient::Epoch(key.public()), &frames(&[vec![7; 900]]));
     for len in 0..bytes.len() {
         assert!(read(&bytes[..len], &key).is_err(), "{len} bytes");
     }
@@ -139,8 +139,8 @@ fn every_truncation_is_an_error() {
 
 #[test]
 fn distinguishes_other_files_unknown_versions_and_corruption() {
-    let key = epoch(Profile::Blake3);
-    let (bytes, _) = write(identity(Profile::Blake3), Recipient::Epoch(key.public()), &frames(&[vec![7; 90]]));
+    let key = epoch(CipherSuite::Blake3);
+    let (bytes, _) = write(identity(CipherSuite::Blake3), Recipient::Epoch(key.public()), &frames(&[vec![7; 90]]));
     let with = |at: usize, byte: u8| {
         let mut changed = bytes.clone();
         changed[at] = byte;
@@ -159,7 +159,7 @@ fn distinguishes_other_files_unknown_versions_and_corruption() {
 
 #[test]
 fn parts_of_other_packs_do_not_decrypt() {
-    let profile = Profile::Blake3;
+    let profile = CipherSuite::Blake3;
     let key = epoch(profile);
     let frames = frames(&[vec![7; 900]]);
     let (first, _) = write(identity(profile), Recipient::Epoch(key.public()), &frames);
@@ -178,19 +178,19 @@ fn parts_of_other_packs_do_not_decrypt() {
 
 #[test]
 fn the_same_seed_produces_the_same_pack() {
-    let key = epoch(Profile::Blake3);
+    let key = epoch(CipherSuite::Blake3);
     let frames = frames(&[vec![7; 90]]);
-    let (first, _) = write(identity(Profile::Blake3), Recipient::Epoch(key.public()), &frames);
-    let (second, _) = write(identity(Profile::Blake3), Recipient::Epoch(key.public()), &frames);
+    let (first, _) = write(identity(CipherSuite::Blake3), Recipient::Epoch(key.public()), &frames);
+    let (second, _) = write(identity(CipherSuite::Blake3), Recipient::Epoch(key.public()), &frames);
     assert_eq!(first, second);
 }
 
 #[test]
 fn an_object_costs_at_most_seven_bytes_of_directory() {
-    let key = epoch(Profile::Blake3);
+    let key = epoch(CipherSuite::Blake3);
     let bodies: Vec<Vec<u8>> = (0..5_000_u32).map(|i| blake3::hash(&i.to_be_bytes()).as_bytes().repeat(4)).collect();
     let frames = frames(&bodies);
-    let (bytes, sealed) = write(identity(Profile::Blake3), Recipient::Epoch(key.public()), &frames);
+    let (bytes, sealed) = write(identity(CipherSuite::Blake3), Recipient::Epoch(key.public()), &frames);
     let reader = PackHeader::parse(&bytes).unwrap().open(&key).unwrap();
     let trailer = reader.trailer(sealed.bytes, &bytes).unwrap();
     assert!(trailer.footer_len <= 7 * 5_000, "{} bytes for 5000 objects", trailer.footer_len);
@@ -198,9 +198,13 @@ fn an_object_costs_at_most_seven_bytes_of_directory() {
 
 #[test]
 fn refuses_a_key_of_the_other_cipher_suite() {
-    let key = epoch(Profile::Fips);
-    let begun =
-        PackWriter::begin(identity(Profile::Blake3), Recipient::Epoch(key.public()), &Seeded::new(1), &mut Vec::new());
+    let key = epoch(CipherSuite::Fips);
+    let begun = PackWriter::begin(
+        identity(CipherSuite::Blake3),
+        Recipient::Epoch(key.public()),
+        &Seeded::new(1),
+        &mut Vec::new(),
+    );
     assert!(matches!(begun, Err(PackError::WrongProfile)));
 }
 
@@ -208,10 +212,10 @@ fn refuses_a_key_of_the_other_cipher_suite() {
 fn a_full_pack_is_padded_to_the_target_size_and_no_further() {
     let mut noise = vec![0; crate::limits::CHUNK_BYTES_MAX as usize];
     blake3::Hasher::new().finalize_xof().fill(&mut noise);
-    let (frame, host) = (frames(&[noise]).remove(0), HostKey::new(Profile::Blake3, [9; 32]));
+    let (frame, host) = (frames(&[noise]).remove(0), HostKey::new(CipherSuite::Blake3, [9; 32]));
     let mut out = Vec::new();
     let mut writer =
-        PackWriter::begin(identity(Profile::Blake3), Recipient::Host(&host), &Seeded::new(2), &mut out).unwrap();
+        PackWriter::begin(identity(CipherSuite::Blake3), Recipient::Host(&host), &Seeded::new(2), &mut out).unwrap();
     while !writer.is_full() {
         out.clear();
         writer.append(&frame, &mut out).unwrap();

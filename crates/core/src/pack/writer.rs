@@ -9,7 +9,7 @@
 
 use zeroize::Zeroizing;
 
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::entropy::Entropy;
 use crate::frame::{CompressedFrame, Compressor};
 use crate::id::{MerkleRoot, PackId};
@@ -88,7 +88,7 @@ impl PackWriter {
     }
 
     /// The pack's cipher suite.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         self.header.identity.scope.profile
     }
 

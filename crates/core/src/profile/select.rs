@@ -12,7 +12,7 @@ use crate::record::ClassSchema;
 
 /// Whether a class is captured, and why.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum ClassInclusion {
     /// The class is captured.
     Kept,
     /// The class is captured despite its role, because the named class refers to it.
@@ -29,7 +29,7 @@ pub struct Selected {
     /// The class's effective settings.
     pub facts: ClassFacts,
     /// Whether the class is captured, and why.
-    pub fate: Fate,
+    pub fate: ClassInclusion,
 }
 
 /// The decisions for all classes of a source.
@@ -46,7 +46,8 @@ impl Selection {
         for schema in &schemas {
             let class = schema.name.clone();
             let facts = if scope.has(&class) { profile.facts(&class) } else { ClassFacts::unknown() };
-            let fate = if facts.role.is_left_out() { Fate::LeftOut(reason(&facts)) } else { Fate::Kept };
+            let fate =
+                if facts.role.is_left_out() { ClassInclusion::LeftOut(reason(&facts)) } else { ClassInclusion::Kept };
             classes.insert(class.clone(), Selected { class, facts, fate });
         }
         let mut this = Self { classes };
@@ -64,7 +65,7 @@ impl Selection {
             for reference in references {
                 let Some(target) = self.classes.get_mut(&reference.class) else { continue };
                 if target.is_left_out() {
-                    target.fate = Fate::KeptFor(class.to_owned());
+                    target.fate = ClassInclusion::KeptFor(class.to_owned());
                     to_follow.extend(by_name.get_key_value(reference.class.as_str()).map(|(name, _)| *name));
                 }
             }
@@ -90,7 +91,7 @@ impl Selection {
 impl Selected {
     /// Whether the class is left out.
     pub const fn is_left_out(&self) -> bool {
-        matches!(self.fate, Fate::LeftOut(_))
+        matches!(self.fate, ClassInclusion::LeftOut(_))
     }
 }
 
@@ -160,12 +161,12 @@ mod tests {
         let scope = Scope::everywhere();
         let selection = Selection::new(&profile(), &scope, &schemas);
         let fate = |class: &str| selection.class(class).unwrap().fate.clone();
-        assert_eq!(fate("s.dev"), Fate::Kept);
-        assert_eq!(fate("s.path"), Fate::KeptFor("s.dev".into()));
-        assert_eq!(fate("s.tmp_a"), Fate::KeptFor("s.path".into()));
-        assert!(matches!(fate("s.tmp_b"), Fate::LeftOut(_)));
-        assert!(matches!(fate("s.tmp_c"), Fate::LeftOut(_)));
-        assert!(matches!(fate("other.tmp_a"), Fate::LeftOut(_)));
+        assert_eq!(fate("s.dev"), ClassInclusion::Kept);
+        assert_eq!(fate("s.path"), ClassInclusion::KeptFor("s.dev".into()));
+        assert_eq!(fate("s.tmp_a"), ClassInclusion::KeptFor("s.path".into()));
+        assert!(matches!(fate("s.tmp_b"), ClassInclusion::LeftOut(_)));
+        assert!(matches!(fate("s.tmp_c"), ClassInclusion::LeftOut(_)));
+        assert!(matches!(fate("other.tmp_a"), ClassInclusion::LeftOut(_)));
         assert_eq!(selection.unknown().collect::<Vec<_>>(), ["s.odd"]);
     }
 

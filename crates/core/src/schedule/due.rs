@@ -2,7 +2,7 @@
 //!
 //! Only slots and periods are considered here. Windows, blackouts, backoff and concurrency limits are applied later.
 
-use super::judge::StartReason;
+use super::readiness::StartReason;
 use super::retry::jitter_s;
 use super::view::{LastRun, Now, RunState, SourceView};
 use crate::contract::Period;
@@ -26,7 +26,7 @@ pub(super) fn due_now(view: &SourceView, now: &Now) -> Option<DueRun> {
     let latest = view.terms.recurrence().latest(now.second());
     let Some(last) = &view.last_run else {
         let period = Period::of_second(latest.unwrap_or_else(|| now.second()));
-        let due = now.to_wall_second(view.registered);
+        let due = now.wall_second_of(view.registered);
         return Some(DueRun { period, attempt: 1, due, reason: StartReason::First });
     };
     latest.and_then(|slot| new_period(view, last, slot, now)).or_else(|| retry(view, last, now))
@@ -37,12 +37,13 @@ fn new_period(view: &SourceView, last: &LastRun, slot: i64, now: &Now) -> Option
     let period = Period::of_second(slot);
     if period > last.period {
         let due = slot + jitter_s(view, period);
-        let is_behind = view.terms.recurrence().latest(slot - 1).is_some_and(|slot| Period::of_second(slot) > last.period);
+        let is_behind =
+            view.terms.recurrence().latest(slot - 1).is_some_and(|slot| Period::of_second(slot) > last.period);
         let reason = if is_behind { StartReason::CatchUp } else { StartReason::Slot };
         return (is_behind || due <= now.second()).then_some(DueRun { period, attempt: 1, due, reason });
     }
     let is_again = resume_after_clock_reset(view, last, now)
-        .is_some_and(|free| period < last.period && slot > now.to_wall_second(last.started) && free <= now.second());
+        .is_some_and(|free| period < last.period && slot > now.wall_second_of(last.started) && free <= now.second());
     is_again.then(|| DueRun { period: last.period.following(), attempt: 1, due: slot, reason: StartReason::Slot })
 }
 
@@ -50,7 +51,7 @@ fn new_period(view: &SourceView, last: &LastRun, slot: i64, now: &Now) -> Option
 /// half of the shortest gap keeps the slot that has just run from running twice.
 fn resume_after_clock_reset(view: &SourceView, last: &LastRun, now: &Now) -> Option<i64> {
     let half_s = view.terms.recurrence().gaps_s().0 / 2;
-    now.to_wall_second(last.started).checked_add(half_s)
+    now.wall_second_of(last.started).checked_add(half_s)
 }
 
 fn retry(view: &SourceView, last: &LastRun, now: &Now) -> Option<DueRun> {
@@ -59,7 +60,7 @@ fn retry(view: &SourceView, last: &LastRun, now: &Now) -> Option<DueRun> {
     is_left.then(|| DueRun {
         period: last.period,
         attempt: last.attempt.saturating_add(1),
-        due: now.to_wall_second(ended),
+        due: now.wall_second_of(ended),
         reason: StartReason::Retry,
     })
 }
@@ -82,7 +83,7 @@ fn next_slot(view: &SourceView, last: &LastRun, now: &Now) -> Option<i64> {
     let again = |slot: i64| (Period::of_second(slot) < last.period).then_some(slot.max(free));
     let pending = recurrence
         .latest(second)
-        .and_then(|slot| due(slot).or_else(|| again(slot).filter(|_| slot > now.to_wall_second(last.started))));
+        .and_then(|slot| due(slot).or_else(|| again(slot).filter(|_| slot > now.wall_second_of(last.started))));
     let mut slot = second;
     let ahead = (0..SLOTS_AHEAD_MAX).find_map(|_| {
         slot = recurrence.next(slot)?;

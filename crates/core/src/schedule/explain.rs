@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::due::missed;
-use super::judge::{Readiness, Refusal, StartReason, Wait, evaluate, next_start, wall};
-use super::plan::{Debt, debt};
+use super::plan::{OverdueTime, debt};
+use super::readiness::{Readiness, Refusal, StartReason, Wait, evaluate, next_start, wall};
 use super::view::{Now, SourceView};
 use crate::id::SourceId;
 use crate::time::WallTime;
@@ -15,19 +15,19 @@ pub struct Explanation {
     /// The source.
     pub source: SourceId,
     /// Why the source is or is not running.
-    pub because: Because,
+    pub because: ScheduleReason,
     /// The earliest start of the next run, to the second, if nothing changes until then. Concurrency limits may delay
     /// it. `None` if the source is not active, or if no open window is found.
     pub next_start: Option<WallTime>,
     /// How overdue the source is.
-    pub debt: Option<Debt>,
+    pub debt: Option<OverdueTime>,
     /// Periods that passed without a run since the last one.
     pub missed_count: u64,
 }
 
 /// Why a source is or is not running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Because {
+pub enum ScheduleReason {
     /// The source is ready. If it does not start, other sources are ahead of it in the plan's queue.
     Ready(StartReason),
     /// A requested manual run is refused.
@@ -48,7 +48,7 @@ pub enum Because {
     Blackout,
 }
 
-impl fmt::Display for Because {
+impl fmt::Display for ScheduleReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words = match self {
             Self::Ready(StartReason::First) => "ready: it was never run",
@@ -83,16 +83,16 @@ pub fn explain(view: &SourceView, now: Now) -> Explanation {
     }
 }
 
-const fn because(readiness: Readiness) -> Because {
+const fn because(readiness: Readiness) -> ScheduleReason {
     match readiness {
-        Readiness::Ready(due) => Because::Ready(due.reason),
-        Readiness::Refused(refusal) => Because::Refused(refusal),
-        Readiness::Waits(Wait::Disabled) => Because::Disabled,
-        Readiness::Waits(Wait::Paused) => Because::Paused,
-        Readiness::Waits(Wait::Running) => Because::Running,
-        Readiness::Waits(Wait::NotDue) => Because::NotDue,
-        Readiness::Waits(Wait::BackOff) => Because::BackOff,
-        Readiness::Waits(Wait::OutsideWindows) => Because::OutsideWindows,
-        Readiness::Waits(Wait::Blackout) => Because::Blackout,
+        Readiness::Ready(due) => ScheduleReason::Ready(due.reason),
+        Readiness::Refused(refusal) => ScheduleReason::Refused(refusal),
+        Readiness::Waits(Wait::Disabled) => ScheduleReason::Disabled,
+        Readiness::Waits(Wait::Paused) => ScheduleReason::Paused,
+        Readiness::Waits(Wait::Running) => ScheduleReason::Running,
+        Readiness::Waits(Wait::NotDue) => ScheduleReason::NotDue,
+        Readiness::Waits(Wait::BackOff) => ScheduleReason::BackOff,
+        Readiness::Waits(Wait::OutsideWindows) => ScheduleReason::OutsideWindows,
+        Readiness::Waits(Wait::Blackout) => ScheduleReason::Blackout,
     }
 }

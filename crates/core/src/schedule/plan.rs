@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::caps::{Caps, Load, QueueReason};
 use super::due::{DueRun, missed};
-use super::judge::{Readiness, Refusal, StartReason, evaluate, next_start, wall};
+use super::rank::Rank;
+use super::readiness::{Readiness, Refusal, StartReason, evaluate, next_start, wall};
 use super::sets::start_set_members;
-use super::turn::Rank;
-use super::view::{Now, SourceView, Standing};
+use super::view::{Now, SourceStatus, SourceView};
 use crate::contract::Period;
 use crate::id::SourceId;
 use crate::time::WallTime;
@@ -28,7 +28,7 @@ pub struct Plan {
     /// counters should be updated only at that start.
     pub missed: Vec<Missed>,
     /// Sources whose newest snapshot is older than their RPO, the most overdue relative to the RPO first.
-    pub debts: Vec<Debt>,
+    pub debts: Vec<OverdueTime>,
     /// Runs that have exceeded their expected maximum duration.
     pub overruns: Vec<Overrun>,
     /// Milliseconds until the plan must be computed again, unless something changes first: 1 to [`WAKE_MS_MAX`].
@@ -85,7 +85,7 @@ pub struct Missed {
 
 /// How overdue a source is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Debt {
+pub struct OverdueTime {
     /// The source.
     pub source: SourceId,
     /// Seconds by which the age of the newest snapshot exceeds the RPO.
@@ -131,21 +131,23 @@ pub fn plan<'a>(now: Now, sources: impl Iterator<Item = &'a SourceView>, caps: &
     plan.admit(Load::new(caps, views.values().copied()), ready.into_iter().map(|(_, view, due)| (view, due)));
     start_set_members(&mut plan, &views, &now);
     plan.debts.sort_by(|a, b| {
-        let share = |a: &Debt, b: &Debt| u128::from(a.rpo_debt_s) * u128::from(b.rpo_s);
+        let share = |a: &OverdueTime, b: &OverdueTime| u128::from(a.rpo_debt_s) * u128::from(b.rpo_s);
         share(b, a).cmp(&share(a, b)).then(a.source.cmp(&b.source))
     });
     plan
 }
 
 /// How overdue a source is; `None` if it is not.
-pub(super) fn debt(view: &SourceView, now: &Now) -> Option<Debt> {
+pub(super) fn debt(view: &SourceView, now: &Now) -> Option<OverdueTime> {
     let rpo_debt_s = view.age_ms(now).saturating_sub(view.terms.rpo_ms()) / 1000;
-    (rpo_debt_s > 0 && view.standing != Standing::Disabled && !view.terms.contract().is_imported()).then(|| Debt {
-        source: view.source,
-        rpo_debt_s,
-        rpo_s: view.terms.contract().snapshot_rpo_s(),
-        failures: view.failures,
-        is_unprotected: view.last_success.is_none(),
+    (rpo_debt_s > 0 && view.standing != SourceStatus::Disabled && !view.terms.contract().is_imported()).then(|| {
+        OverdueTime {
+            source: view.source,
+            rpo_debt_s,
+            rpo_s: view.terms.contract().snapshot_rpo_s(),
+            failures: view.failures,
+            is_unprotected: view.last_success.is_none(),
+        }
     })
 }
 
@@ -162,7 +164,7 @@ impl Plan {
             } else {
                 self.wake_in(most_ms - run_ms + 1);
             }
-        } else if view.standing == Standing::Active {
+        } else if view.standing == SourceStatus::Active {
             let missed = missed(view, now);
             self.missed.extend(missed.map(|(first, latest, count)| Missed {
                 source: view.source,

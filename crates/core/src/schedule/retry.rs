@@ -6,7 +6,7 @@ use siphasher::sip::SipHasher24;
 
 use super::RunState;
 use super::view::{Now, SourceView};
-use crate::contract::{Period, Terms};
+use crate::contract::{Period, ValidatedPolicy};
 use crate::id::SourceId;
 
 /// Hash labels that keep a period's start jitter independent of its retry jitter.
@@ -31,7 +31,7 @@ pub(super) fn jitter_s(view: &SourceView, period: Period) -> i64 {
 
 /// Milliseconds to wait after a failed attempt. The backoff doubles with each attempt up to its maximum, and jitter
 /// then reduces it by up to half.
-pub fn backoff_ms(terms: &Terms, source: SourceId, period: Period, attempt: u32) -> u64 {
+pub fn backoff_ms(terms: &ValidatedPolicy, source: SourceId, period: Period, attempt: u32) -> u64 {
     let retries = &terms.contract().retries;
     let doubled = u64::from(retries.backoff_base_s) << attempt.saturating_sub(1).min(31);
     let whole_ms = doubled.min(retries.backoff_max_s.into()) * 1000;

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::judge::StartReason;
 use super::plan::{Plan, StartRun};
-use super::view::{Now, SourceView, Standing};
+use super::readiness::StartReason;
+use super::view::{Now, SourceStatus, SourceView};
 use crate::contract::Period;
 use crate::id::SourceId;
 
@@ -40,7 +40,7 @@ pub(super) fn start_set_members(plan: &mut Plan, views: &BTreeMap<SourceId, &Sou
 }
 
 fn can_join(view: &SourceView, now: &Now) -> bool {
-    view.standing == Standing::Active
+    view.standing == SourceStatus::Active
         && view.running().is_none()
         && view.request.is_none()
         && view.not_before.is_none_or(|time| time <= now.accrued)

@@ -9,17 +9,17 @@ mod world;
 
 use std::sync::Arc;
 
-use super::{Caps, HostGroup, LastRun, LastSuccess, Now, Plan, RunState, SourceView, Standing, StartRun, plan};
+use super::{Caps, HostGroup, LastRun, LastSuccess, Now, Plan, RunState, SourceStatus, SourceView, StartRun, plan};
 use crate::contract::tests::{contract, second, terms};
-use crate::contract::{Contract, Period};
+use crate::contract::{BackupPolicy, Period};
 use crate::id::SourceId;
-use crate::time::{AccruedMs, WallTime};
+use crate::time::{ClusterTimeMs, WallTime};
 
 const HOUR_MS: u64 = 3_600_000;
 
 /// A Wednesday at noon, at 1,000 hours of cluster time.
 fn noon() -> Now {
-    Now { accrued: AccruedMs(1000 * HOUR_MS), wall: WallTime(second("2027-06-02T12:00:00Z") * 1_000_000) }
+    Now { accrued: ClusterTimeMs(1000 * HOUR_MS), wall: WallTime(second("2027-06-02T12:00:00Z") * 1_000_000) }
 }
 
 /// Advances both cluster time and the wall clock.
@@ -37,13 +37,13 @@ fn caps(runs_max: u32, host_group_runs_max: u32) -> Caps {
 }
 
 /// A source that was registered 500 hours ago and has never run.
-fn fresh(id: u8, contract: &Contract) -> SourceView {
+fn fresh(id: u8, contract: &BackupPolicy) -> SourceView {
     SourceView {
         source: SourceId([id; 16]),
         host_group: HostGroup([0; 16]),
         terms: Arc::new(terms(contract)),
-        standing: Standing::Active,
-        registered: AccruedMs(500 * HOUR_MS),
+        standing: SourceStatus::Active,
+        registered: ClusterTimeMs(500 * HOUR_MS),
         last_success: None,
         last_run: None,
         failures: 0,
@@ -57,9 +57,9 @@ fn period(text: &str) -> Period {
 }
 
 /// A source whose last run started on time at `slot` and succeeded, relative to `noon`.
-fn backed_up(id: u8, contract: &Contract, slot: &str) -> SourceView {
+fn backed_up(id: u8, contract: &BackupPolicy, slot: &str) -> SourceView {
     let ago_ms = u64::try_from(noon().wall.0 / 1000 - second(slot) * 1000).unwrap();
-    let started = AccruedMs(noon().accrued.0 - ago_ms);
+    let started = ClusterTimeMs(noon().accrued.0 - ago_ms);
     SourceView {
         last_success: Some(LastSuccess { cut: started, cut_wall: WallTime(second(slot) * 1_000_000) }),
         last_run: Some(LastRun { period: period(slot), attempt: 1, started, state: RunState::Succeeded }),
@@ -105,7 +105,7 @@ fn run_now(view: &mut SourceView, is_success: bool, now: Now) -> Option<StartRun
 }
 
 /// The sample policy with some top-level keys replaced.
-fn contract_with(changes: &serde_json::Value) -> Contract {
+fn contract_with(changes: &serde_json::Value) -> BackupPolicy {
     let mut value = serde_json::to_value(contract()).unwrap();
     for (key, change) in changes.as_object().unwrap() {
         value[key] = change.clone();

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::contract::{WindowState, Period, Terms, wall_seconds};
+use crate::contract::{Period, ValidatedPolicy, WindowState, wall_seconds};
 use crate::id::SourceId;
-use crate::time::{AccruedMs, WallTime};
+use crate::time::{ClusterTimeMs, WallTime};
 
 pub use crate::id::HostGroup;
 
@@ -12,7 +12,7 @@ pub use crate::id::HostGroup;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
     /// Cluster time, for durations.
-    pub accrued: AccruedMs,
+    pub accrued: ClusterTimeMs,
     /// The wall clock, for calendars.
     pub wall: WallTime,
 }
@@ -24,7 +24,7 @@ impl Now {
     }
 
     /// Maps an earlier cluster time to a second on the wall clock, as that clock is currently set.
-    pub(super) fn to_wall_second(&self, earlier: AccruedMs) -> i64 {
+    pub(super) fn wall_second_of(&self, earlier: ClusterTimeMs) -> i64 {
         let ago_us = micros(self.accrued.since(earlier));
         wall_seconds(WallTime(self.wall.0.saturating_sub(ago_us)))
     }
@@ -48,11 +48,11 @@ pub struct SourceView {
     /// The host or cluster of hosts whose load it shares.
     pub host_group: HostGroup,
     /// The validated backup policy.
-    pub terms: Arc<Terms>,
+    pub terms: Arc<ValidatedPolicy>,
     /// Whether the source is active, paused or disabled.
-    pub standing: Standing,
+    pub standing: SourceStatus,
     /// When the source was registered. Until its first success, its age counts from here.
-    pub registered: AccruedMs,
+    pub registered: ClusterTimeMs,
     /// The newest protected, complete snapshot.
     pub last_success: Option<LastSuccess>,
     /// The newest run, whether manual or scheduled.
@@ -60,14 +60,14 @@ pub struct SourceView {
     /// Failures since the last success.
     pub failures: u32,
     /// The earliest time for the next attempt, for example because the agent requested a delay or is unavailable.
-    pub not_before: Option<AccruedMs>,
+    pub not_before: Option<ClusterTimeMs>,
     /// A pending request for a manual run.
     pub request: Option<RunRequest>,
 }
 
 /// Whether a source may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum SourceStatus {
     /// The source runs according to its backup policy.
     Active,
     /// The source runs only on request.
@@ -80,7 +80,7 @@ pub enum Standing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastSuccess {
     /// The snapshot time, in cluster time.
-    pub cut: AccruedMs,
+    pub cut: ClusterTimeMs,
     /// The snapshot time on the wall clock, for display.
     pub cut_wall: WallTime,
 }
@@ -93,7 +93,7 @@ pub struct LastRun {
     /// The attempt number within the period, from 1.
     pub attempt: u32,
     /// When it started.
-    pub started: AccruedMs,
+    pub started: ClusterTimeMs,
     /// The run's outcome so far.
     pub state: RunState,
 }
@@ -108,7 +108,7 @@ pub enum RunState {
     /// Ended without a protected, complete snapshot.
     Failed {
         /// When the run ended.
-        ended: AccruedMs,
+        ended: ClusterTimeMs,
     },
 }
 
@@ -127,7 +127,7 @@ impl SourceView {
 
     /// Whether it is active, within its windows and outside its blackouts.
     pub fn may_run_at(&self, now: &Now) -> bool {
-        self.standing == Standing::Active && self.terms.run_windows().at(now.second()) == WindowState::Open
+        self.standing == SourceStatus::Active && self.terms.run_windows().at(now.second()) == WindowState::Open
     }
 
     /// The run in progress, if any.

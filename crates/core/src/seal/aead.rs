@@ -12,7 +12,7 @@ use aws_lc_rs::aead::{self, AES_256_GCM, LessSafeKey, NONCE_LEN, Nonce, Randomiz
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use super::SealError;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 
 const TAG_LEN: usize = 16;
 
@@ -33,10 +33,10 @@ impl OpeningKey {
 }
 
 /// The number of bytes that encryption adds to a plaintext.
-pub(crate) const fn aead_overhead(profile: Profile) -> usize {
+pub(crate) const fn aead_overhead(profile: CipherSuite) -> usize {
     match profile {
-        Profile::Blake3 => TAG_LEN,
-        Profile::Fips => NONCE_LEN + TAG_LEN,
+        CipherSuite::Blake3 => TAG_LEN,
+        CipherSuite::Fips => NONCE_LEN + TAG_LEN,
     }
 }
 
@@ -47,11 +47,13 @@ pub(crate) enum Aead {
 }
 
 impl Aead {
-    pub(crate) fn new(profile: Profile, key: &[u8; 32]) -> Result<Self, SealError> {
+    pub(crate) fn new(profile: CipherSuite, key: &[u8; 32]) -> Result<Self, SealError> {
         let refused = |_| SealError::Refused { action: "create a key" };
         Ok(match profile {
-            Profile::Blake3 => Self::Counter(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).map_err(refused)?)),
-            Profile::Fips => Self::Random(RandomizedNonceKey::new(&AES_256_GCM, key).map_err(refused)?),
+            CipherSuite::Blake3 => {
+                Self::Counter(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).map_err(refused)?))
+            }
+            CipherSuite::Fips => Self::Random(RandomizedNonceKey::new(&AES_256_GCM, key).map_err(refused)?),
         })
     }
 
@@ -121,14 +123,14 @@ mod tests {
 
     #[test]
     fn decrypts_only_its_own_part_in_both_cipher_suites() {
-        for profile in [Profile::Blake3, Profile::Fips] {
+        for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
             let aead = Aead::new(profile, &[7; 32]).unwrap();
             let mut sealed = Vec::new();
             aead.seal_append(3, b"context", b"rows", &mut sealed).unwrap();
             assert_eq!(sealed.len(), 4 + aead_overhead(profile));
             assert_eq!(aead.open(3, b"context", &mut sealed.clone(), "x").unwrap(), b"rows");
             assert!(aead.open(3, b"other", &mut sealed.clone(), "x").is_err());
-            if profile == Profile::Blake3 {
+            if profile == CipherSuite::Blake3 {
                 assert!(aead.open(4, b"context", &mut sealed.clone(), "x").is_err());
             }
             for at in 0..sealed.len() {

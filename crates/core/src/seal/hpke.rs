@@ -14,7 +14,7 @@ use aws_lc_rs::{agreement, hkdf, hmac};
 use zeroize::Zeroizing;
 
 use super::SealError;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::entropy::{Entropy, random_array};
 
 /// The id of HKDF-SHA256 in the registry of KDFs.
@@ -40,21 +40,21 @@ pub struct KeyPair {
 }
 
 /// Length of an encapsulated key.
-pub const fn enc_len(profile: Profile) -> usize {
+pub const fn enc_len(profile: CipherSuite) -> usize {
     match profile {
-        Profile::Blake3 => 32,
-        Profile::Fips => 65,
+        CipherSuite::Blake3 => 32,
+        CipherSuite::Fips => 65,
     }
 }
 
 /// Derives a key pair from 32 random bytes.
-pub fn derive_key_pair(profile: Profile, ikm: &[u8; 32]) -> Result<KeyPair, SealError> {
+pub fn derive_key_pair(profile: CipherSuite, ikm: &[u8; 32]) -> Result<KeyPair, SealError> {
     Suite::of(profile).kem.derive_key_pair(ikm)
 }
 
 /// Encrypts a message to a public key.
 pub fn seal(
-    profile: Profile,
+    profile: CipherSuite,
     public: &[u8],
     info: &[u8],
     aad: &[u8],
@@ -67,7 +67,7 @@ pub fn seal(
 
 /// Decrypts a message with a private key.
 pub fn open(
-    profile: Profile,
+    profile: CipherSuite,
     private: &[u8],
     info: &[u8],
     aad: &[u8],
@@ -91,10 +91,10 @@ enum Kem {
 }
 
 impl Suite {
-    const fn of(profile: Profile) -> Self {
+    const fn of(profile: CipherSuite) -> Self {
         let kem = match profile {
-            Profile::Blake3 => Kem::X25519,
-            Profile::Fips => Kem::P256,
+            CipherSuite::Blake3 => Kem::X25519,
+            CipherSuite::Fips => Kem::P256,
         };
         Self { kem, aead: &aead::AES_256_GCM, aead_id: 0x0002 }
     }

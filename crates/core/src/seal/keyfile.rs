@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 use super::scope::profile_byte;
 use super::{HostKey, SealError};
 use crate::codec::Hex;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::entropy::{Entropy, EntropyError, random_array};
 use crate::error::Code;
 use crate::id::KeyId;
@@ -58,18 +58,18 @@ pub enum PassphraseCost {
 impl PassphraseCost {
     /// The cost for new key files: the second recommendation of RFC 9106 §4 (64 MiB, three passes, four lanes), or
     /// 600,000 PBKDF2 iterations.
-    pub const fn standard(profile: Profile) -> Self {
+    pub const fn standard(profile: CipherSuite) -> Self {
         match profile {
-            Profile::Blake3 => Self::Argon2id { memory_kib: 64 * 1024, passes: 3, lanes: 4 },
-            Profile::Fips => Self::Pbkdf2 { iterations: 600_000 },
+            CipherSuite::Blake3 => Self::Argon2id { memory_kib: 64 * 1024, passes: 3, lanes: 4 },
+            CipherSuite::Fips => Self::Pbkdf2 { iterations: 600_000 },
         }
     }
 
     /// The minimum cost that the algorithms accept. It gives no protection and is for tests only.
-    pub const fn for_tests(profile: Profile) -> Self {
+    pub const fn for_tests(profile: CipherSuite) -> Self {
         match profile {
-            Profile::Blake3 => Self::Argon2id { memory_kib: 8, passes: 1, lanes: 1 },
-            Profile::Fips => Self::Pbkdf2 { iterations: 1 },
+            CipherSuite::Blake3 => Self::Argon2id { memory_kib: 8, passes: 1, lanes: 1 },
+            CipherSuite::Fips => Self::Pbkdf2 { iterations: 1 },
         }
     }
 
@@ -150,7 +150,7 @@ struct Envelope {
 struct Document {
     format: String,
     version: u64,
-    profile: Profile,
+    profile: CipherSuite,
     key_id: KeyId,
     protection: Protection,
     check: Hex,
@@ -206,11 +206,11 @@ pub struct MasterKey {
 
 impl MasterKey {
     /// Generates a new master key.
-    pub fn generate(profile: Profile, entropy: &dyn Entropy) -> Result<Self, KeyFileError> {
+    pub fn generate(profile: CipherSuite, entropy: &dyn Entropy) -> Result<Self, KeyFileError> {
         Ok(Self::from_bytes(profile, Zeroizing::new(random_array(entropy)?)))
     }
 
-    fn from_bytes(profile: Profile, bytes: Zeroizing<[u8; 32]>) -> Self {
+    fn from_bytes(profile: CipherSuite, bytes: Zeroizing<[u8; 32]>) -> Self {
         Self { key: HostKey::new(profile, *bytes), bytes }
     }
 
@@ -283,7 +283,7 @@ impl MasterKey {
     }
 }
 
-fn check(profile: Profile, key_id: KeyId, protection: &Protection) -> [u8; 32] {
+fn check(profile: CipherSuite, key_id: KeyId, protection: &Protection) -> [u8; 32] {
     let (kind, numbers, salt, material) = protection.parts();
     let mut message = Zeroizing::new(vec![profile_byte(profile)]);
     message.extend_from_slice(&key_id.0);
@@ -303,7 +303,7 @@ mod tests {
     use super::*;
     use crate::entropy::testing::Seeded;
 
-    const PROFILES: [Profile; 2] = [Profile::Blake3, Profile::Fips];
+    const PROFILES: [CipherSuite; 2] = [CipherSuite::Blake3, CipherSuite::Fips];
 
     #[test]
     fn round_trips_with_and_without_a_passphrase() {
@@ -323,8 +323,8 @@ mod tests {
     #[test]
     fn corruption_is_not_reported_as_a_wrong_passphrase() {
         let entropy = Seeded::new(1);
-        let master = MasterKey::generate(Profile::Blake3, &entropy).unwrap();
-        let cost = PassphraseCost::for_tests(Profile::Blake3);
+        let master = MasterKey::generate(CipherSuite::Blake3, &entropy).unwrap();
+        let cost = PassphraseCost::for_tests(CipherSuite::Blake3);
         for passphrase in [None, Some((&b"pass"[..], cost))] {
             let json = master.to_json(passphrase, &entropy).unwrap();
             for at in 0..json.len() {

@@ -28,7 +28,7 @@ use super::{
     EpochNumber, EpochPrivateKey, EpochPublicKey, KeyService, KeyServiceError, OpeningKey, OpensDataKeys, SealError,
     ServiceKind, VerifyingKey, WrappedKey, hpke,
 };
-use crate::digest::{IdKey, Profile};
+use crate::digest::{CipherSuite, IdKey};
 use crate::entropy::Entropy;
 use crate::error::Code;
 use crate::id::{DomainId, KeyId, SourceId};
@@ -143,7 +143,7 @@ struct Source {
 /// The keys needed to encrypt for a domain and, together with a key service, to decrypt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keyring {
-    profile: Profile,
+    profile: CipherSuite,
     domain: DomainId,
     epochs: Vec<Epoch>,
     sources: Vec<Source>,
@@ -154,7 +154,7 @@ pub struct Keyring {
 impl Keyring {
     /// Creates the keyring of a new domain, with its first epoch.
     pub fn create(
-        profile: Profile,
+        profile: CipherSuite,
         domain: DomainId,
         recoveries: &[Recovery<'_>],
         entropy: &dyn Entropy,
@@ -220,7 +220,7 @@ impl Keyring {
     }
 
     /// The cipher suite of the domain.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         self.profile
     }
 

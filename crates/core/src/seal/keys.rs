@@ -11,7 +11,7 @@ use zeroize::{Zeroize, Zeroizing};
 
 use super::{OpeningKey, SealError, hpke};
 use crate::codec::Malformed;
-use crate::digest::{KeyedHash, Profile};
+use crate::digest::{CipherSuite, KeyedHash};
 use crate::entropy::{Entropy, random_array};
 use crate::id::{HostGroup, KeyId};
 use crate::merkle::labelled_hash;
@@ -68,7 +68,7 @@ pub struct WrappedKey {
 }
 
 /// Length of [`WrappedKey::bytes`] in a cipher suite.
-pub(crate) const fn wrapped_len(profile: Profile) -> usize {
+pub(crate) const fn wrapped_len(profile: CipherSuite) -> usize {
     hpke::enc_len(profile) + WRAP_LEN
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn new_data_key(entropy: &dyn Entropy) -> Result<Zeroizing<[u8; 32]>,
 /// An epoch's public key, the only key that an agent needs to encrypt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EpochPublicKey {
-    profile: Profile,
+    profile: CipherSuite,
     epoch: EpochNumber,
     id: KeyId,
     bytes: Vec<u8>,
@@ -88,7 +88,7 @@ pub struct EpochPublicKey {
 
 impl EpochPublicKey {
     /// A public key in the serialised form of RFC 9180.
-    pub fn new(profile: Profile, epoch: EpochNumber, bytes: Vec<u8>) -> Result<Self, SealError> {
+    pub fn new(profile: CipherSuite, epoch: EpochNumber, bytes: Vec<u8>) -> Result<Self, SealError> {
         if bytes.len() != hpke::enc_len(profile) {
             return Err(SealError::BadKey { what: "an epoch's public key" });
         }
@@ -111,7 +111,7 @@ impl EpochPublicKey {
     }
 
     /// The key's cipher suite.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         self.profile
     }
 }
@@ -125,7 +125,7 @@ pub struct EpochPrivateKey {
 
 impl EpochPrivateKey {
     /// Generates the key pair of a new epoch.
-    pub fn generate(profile: Profile, epoch: EpochNumber, entropy: &dyn Entropy) -> Result<Self, SealError> {
+    pub fn generate(profile: CipherSuite, epoch: EpochNumber, entropy: &dyn Entropy) -> Result<Self, SealError> {
         let pair = hpke::derive_key_pair(profile, &Zeroizing::new(random_array::<32>(entropy)?))?;
         Ok(Self { public: EpochPublicKey::new(profile, epoch, pair.public)?, private: pair.private })
     }
@@ -158,14 +158,14 @@ const HOST_GROUP: &[u8] = b"strongroom v1 host group\0";
 /// The key of one host, which encrypts its local snapshot cache and its spooled data keys.
 #[derive(Clone)]
 pub struct HostKey {
-    profile: Profile,
+    profile: CipherSuite,
     id: KeyId,
     key: Zeroizing<[u8; 32]>,
 }
 
 impl HostKey {
     /// A key from 32 random bytes.
-    pub fn new(profile: Profile, bytes: [u8; 32]) -> Self {
+    pub fn new(profile: CipherSuite, bytes: [u8; 32]) -> Self {
         let check = KeyedHash::new(profile, &bytes).digest(b"strongroom v1 host key id");
         Self { profile, id: short_id(check), key: Zeroizing::new(bytes) }
     }
@@ -176,7 +176,7 @@ impl HostKey {
     }
 
     /// The key's cipher suite.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         self.profile
     }
 
@@ -203,13 +203,13 @@ impl HostKey {
         let refused = |_| SealError::Refused { action: "wrap a key" };
         let aad = aead::Aad::from(context);
         let nonce = match self.profile {
-            Profile::Blake3 => {
+            CipherSuite::Blake3 => {
                 let nonce: [u8; NONCE_LEN] = random_array(entropy)?;
                 let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &*self.key).map_err(refused)?);
                 key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), aad, &mut body).map_err(refused)?;
                 nonce
             }
-            Profile::Fips => {
+            CipherSuite::Fips => {
                 let key = RandomizedNonceKey::new(&AES_256_GCM, &*self.key).map_err(refused)?;
                 *key.seal_in_place_append_tag(aad, &mut body).map_err(refused)?.as_ref()
             }
@@ -243,7 +243,7 @@ pub enum Recipient<'a> {
 
 impl Recipient<'_> {
     /// The cipher suite of the recipient's key.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         match self {
             Self::Epoch(key) => key.profile,
             Self::Host(key) => key.profile,
@@ -314,7 +314,7 @@ fn opening_key(bytes: &[u8]) -> Result<OpeningKey, SealError> {
 }
 
 /// The id of a public key.
-pub(crate) fn public_key_id(profile: Profile, key: &[u8]) -> KeyId {
+pub(crate) fn public_key_id(profile: CipherSuite, key: &[u8]) -> KeyId {
     short_id(labelled_hash(profile, "public key", key))
 }
 

@@ -49,13 +49,13 @@ pub fn decrypt_message(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::digest::Profile;
+    use crate::digest::CipherSuite;
     use crate::entropy::testing::Seeded;
     use crate::seal::{EpochNumber, EpochPrivateKey};
 
     #[test]
     fn only_the_right_key_and_context_decrypt_an_unchanged_message() {
-        for profile in [Profile::Blake3, Profile::Fips] {
+        for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
             let key = |seed| EpochPrivateKey::generate(profile, EpochNumber(1), &Seeded::new(seed)).unwrap();
             let (own, other) = (key(1), key(2));
             let encrypted = encrypt_message(own.public(), b"job 1", b"dcim_device", &Seeded::new(3)).unwrap();

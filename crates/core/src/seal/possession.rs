@@ -10,21 +10,21 @@ use ed25519_dalek::hazmat::{ExpandedSecretKey, raw_sign};
 use zeroize::Zeroizing;
 
 use super::{EpochPrivateKey, EpochPublicKey, SealError, VerifyingKey};
-use crate::digest::{KeyedHash, Profile};
+use crate::digest::{CipherSuite, KeyedHash};
 
 const NONCE_INFO: &[u8] = b"strongroom v3 possession nonce";
 
 pub(super) fn prove(key: &EpochPrivateKey, message: &[u8]) -> Result<Vec<u8>, SealError> {
     let (private, refused) = (key.expose(), || SealError::Refused { action: "sign with an epoch's key" });
     match key.public().profile() {
-        Profile::Blake3 => {
-            let nonce_key = Zeroizing::new(KeyedHash::new(Profile::Blake3, private).digest(NONCE_INFO));
+        CipherSuite::Blake3 => {
+            let nonce_key = Zeroizing::new(KeyedHash::new(CipherSuite::Blake3, private).digest(NONCE_INFO));
             let expanded = Zeroizing::new([private.as_slice(), nonce_key.as_slice()].concat());
             let secret = ExpandedSecretKey::from_slice(&expanded).map_err(|_| refused())?;
             let public = ed25519_dalek::VerifyingKey::from(&secret);
             Ok([public.as_bytes().as_slice(), &raw_sign::<Sha512>(&secret, message, &public).to_bytes()].concat())
         }
-        Profile::Fips => {
+        CipherSuite::Fips => {
             let (algorithm, public) = (&ECDSA_P256_SHA256_FIXED_SIGNING, key.public().as_bytes());
             let pair = EcdsaKeyPair::from_private_key_and_public_key(algorithm, private.as_slice(), public);
             let signature = pair.map_err(|_| refused())?.sign(&SystemRandom::new(), message);
@@ -38,10 +38,10 @@ pub(super) fn verifies(key: &EpochPublicKey, message: &[u8], proof: &[u8]) -> bo
         VerifyingKey::new(key.profile(), public.to_vec()).is_ok_and(|it| it.verifies(message, signature))
     };
     match key.profile() {
-        Profile::Blake3 => proof.split_first_chunk::<32>().is_some_and(|(public, signature)| {
+        CipherSuite::Blake3 => proof.split_first_chunk::<32>().is_some_and(|(public, signature)| {
             let edwards = ed25519_dalek::VerifyingKey::from_bytes(public);
             edwards.is_ok_and(|it| it.to_montgomery().as_bytes() == key.as_bytes()) && is_signed(public, signature)
         }),
-        Profile::Fips => is_signed(key.as_bytes(), proof),
+        CipherSuite::Fips => is_signed(key.as_bytes(), proof),
     }
 }

@@ -1,6 +1,6 @@
 //! The context that ciphertext is bound to.
 
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::id::{DomainId, EnvironmentHash, PlacesHash};
 use crate::merkle::labelled_hash;
 
@@ -9,7 +9,7 @@ use crate::merkle::labelled_hash;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scope {
     /// The cipher suite.
-    pub profile: Profile,
+    pub profile: CipherSuite,
     /// The domain whose keys encrypt the data.
     pub domain: DomainId,
     /// Production, test, and so on.
@@ -20,7 +20,7 @@ pub struct Scope {
 
 impl Scope {
     /// Builds a source's scope from the names that policies use.
-    pub fn new(profile: Profile, domain: DomainId, environment: &str, places: &str) -> Self {
+    pub fn new(profile: CipherSuite, domain: DomainId, environment: &str, places: &str) -> Self {
         Self {
             profile,
             domain,
@@ -42,9 +42,9 @@ impl Scope {
 }
 
 /// The cipher suite's number in the formats.
-pub(crate) const fn profile_byte(profile: Profile) -> u8 {
+pub(crate) const fn profile_byte(profile: CipherSuite) -> u8 {
     match profile {
-        Profile::Blake3 => 1,
-        Profile::Fips => 2,
+        CipherSuite::Blake3 => 1,
+        CipherSuite::Fips => 2,
     }
 }

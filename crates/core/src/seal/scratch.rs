@@ -7,7 +7,7 @@ use zeroize::{Zeroize as _, Zeroizing};
 
 use super::SealError;
 use super::aead::{Aead, aead_overhead};
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::entropy::{Entropy, EntropyError, random_array};
 
 const AAD: &[u8] = b"strongroom scratch v1";
@@ -20,7 +20,7 @@ impl ScratchKey {
     /// Generates a key.
     pub fn generate(entropy: &dyn Entropy) -> Result<Self, ScratchKeyError> {
         let mut bytes: Zeroizing<[u8; 32]> = Zeroizing::new(random_array(entropy)?);
-        let aead = Aead::new(Profile::Blake3, &bytes)?;
+        let aead = Aead::new(CipherSuite::Blake3, &bytes)?;
         bytes.zeroize();
         Ok(Self(aead))
     }
@@ -38,7 +38,7 @@ impl ScratchKey {
 
     /// The number of bytes that encryption adds.
     pub const fn overhead() -> usize {
-        aead_overhead(Profile::Blake3)
+        aead_overhead(CipherSuite::Blake3)
     }
 }
 

@@ -10,7 +10,7 @@ use aws_lc_rs::signature::{
 };
 
 use super::{SealError, hpke, keys::public_key_id};
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::id::KeyId;
 
 /// Length of a signature in both cipher suites.
@@ -29,15 +29,15 @@ enum Pair {
 
 impl SigningKey {
     /// Derives the key from a seed of 32 random bytes.
-    pub fn from_seed(profile: Profile, seed: &[u8; 32]) -> Result<Self, SealError> {
+    pub fn from_seed(profile: CipherSuite, seed: &[u8; 32]) -> Result<Self, SealError> {
         let bad = |_| SealError::BadKey { what: "a signing seed" };
         let (pair, public) = match profile {
-            Profile::Blake3 => {
+            CipherSuite::Blake3 => {
                 let pair = Ed25519KeyPair::from_seed_unchecked(seed).map_err(bad)?;
                 let public = pair.public_key().as_ref().to_vec();
                 (Pair::Ed25519(pair), public)
             }
-            Profile::Fips => {
+            CipherSuite::Fips => {
                 let derived = hpke::derive_key_pair(profile, seed)?;
                 let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
                 let pair = EcdsaKeyPair::from_private_key_and_public_key(algorithm, &*derived.private, &derived.public)
@@ -67,7 +67,7 @@ impl SigningKey {
 /// Verifies the manifest heads of one source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifyingKey {
-    profile: Profile,
+    profile: CipherSuite,
     id: KeyId,
     bytes: Vec<u8>,
 }
@@ -75,19 +75,19 @@ pub struct VerifyingKey {
 impl VerifyingKey {
     /// Parses a public key, inferring its cipher suite from its length.
     pub fn read(bytes: &[u8]) -> Result<Self, SealError> {
-        Self::new(if bytes.len() == 32 { Profile::Blake3 } else { Profile::Fips }, bytes.to_vec())
+        Self::new(if bytes.len() == 32 { CipherSuite::Blake3 } else { CipherSuite::Fips }, bytes.to_vec())
     }
 
     /// The key's cipher suite.
-    pub const fn profile(&self) -> Profile {
+    pub const fn profile(&self) -> CipherSuite {
         self.profile
     }
 
     /// A public key: 32 bytes, or an uncompressed point of 65 bytes.
-    pub fn new(profile: Profile, bytes: Vec<u8>) -> Result<Self, SealError> {
+    pub fn new(profile: CipherSuite, bytes: Vec<u8>) -> Result<Self, SealError> {
         let len = match profile {
-            Profile::Blake3 => 32,
-            Profile::Fips => 65,
+            CipherSuite::Blake3 => 32,
+            CipherSuite::Fips => 65,
         };
         if bytes.len() != len {
             return Err(SealError::BadKey { what: "a verifying key" });
@@ -108,8 +108,10 @@ impl VerifyingKey {
     /// Whether this key signed the message.
     pub fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         let verified = match self.profile {
-            Profile::Blake3 => UnparsedPublicKey::new(&ED25519, &self.bytes).verify(message, signature),
-            Profile::Fips => UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, &self.bytes).verify(message, signature),
+            CipherSuite::Blake3 => UnparsedPublicKey::new(&ED25519, &self.bytes).verify(message, signature),
+            CipherSuite::Fips => {
+                UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, &self.bytes).verify(message, signature)
+            }
         };
         verified.is_ok()
     }
@@ -123,7 +125,7 @@ mod tests {
     #[test]
     fn ed25519_signs_as_rfc_8032() {
         let seed = hex::decode("4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb").unwrap();
-        let key = SigningKey::from_seed(Profile::Blake3, &seed.try_into().unwrap()).unwrap();
+        let key = SigningKey::from_seed(CipherSuite::Blake3, &seed.try_into().unwrap()).unwrap();
         assert_eq!(
             hex::encode(key.verifying_key().as_bytes()),
             "3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c"
@@ -135,7 +137,7 @@ mod tests {
 
     #[test]
     fn verifies_only_its_own_message_in_both_cipher_suites() {
-        for profile in [Profile::Blake3, Profile::Fips] {
+        for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
             let key = SigningKey::from_seed(profile, &[9; 32]).unwrap();
             let other = SigningKey::from_seed(profile, &[8; 32]).unwrap();
             let signature = key.sign(b"head").unwrap();

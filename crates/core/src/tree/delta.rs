@@ -26,7 +26,7 @@ use crate::limits::LEAF_RECORDS_MAX;
 use crate::record::KeyError;
 
 use super::block::{BlockWriter, read_block};
-use super::leaf::{LeafBuilder, Leaf, LeafContext, Packed};
+use super::leaf::{Leaf, LeafBuilder, LeafContext, Packed};
 
 /// For a key that is in both leaves: its position in the base, and its position in the new leaf.
 type Pair = (usize, usize);

@@ -16,6 +16,10 @@ use super::params::{PartId, Top};
 use super::reader::{PartSource, ReadError, TreeReader};
 use crate::record::Key;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::{DifferingLeaves as Differing, KeyRange as Stretch};
+
 /// How one record differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change<'a> {
@@ -29,30 +33,30 @@ pub enum Change<'a> {
 
 /// Leaves that only one of two trees has, in key order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Differing {
+pub struct DifferingLeaves {
     before: Vec<Child>,
     after: Vec<Child>,
 }
 
 /// A key range, with the leaves that may hold keys in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stretch<'a> {
+pub struct KeyRange<'a> {
     from: &'a [u8],
     until: Option<&'a [u8]>,
     before: &'a [Child],
     after: &'a [Child],
 }
 
-impl Differing {
+impl DifferingLeaves {
     /// Splits the keys into ranges of about `leaves` leaves, counted in the tree that has more differing leaves.
-    pub fn stretches(&self, leaves: usize) -> Vec<Stretch<'_>> {
+    pub fn stretches(&self, leaves: usize) -> Vec<KeyRange<'_>> {
         let longer = if self.before.len() > self.after.len() { &self.before } else { &self.after };
         let cuts: Vec<&[u8]> = longer.iter().map(|leaf| &*leaf.first_key).step_by(leaves.max(1)).skip(1).collect();
         let starts = std::iter::once(&[][..]).chain(cuts.iter().copied());
         let ends = cuts.iter().copied().map(Some).chain(std::iter::once(None));
         let stretch = |(from, until)| {
             let (before, after) = (within(&self.before, from, until), within(&self.after, from, until));
-            Stretch { from, until, before, after }
+            KeyRange { from, until, before, after }
         };
         starts.zip(ends).map(stretch).collect()
     }
@@ -70,7 +74,7 @@ pub fn differing_leaves<S: PartSource>(
     reader: &TreeReader<'_, S>,
     before: Option<Top>,
     after: Option<Top>,
-) -> Result<Differing, ReadError<S::Error>> {
+) -> Result<DifferingLeaves, ReadError<S::Error>> {
     let (mut old, mut new) = (start(before), start(after));
     let (mut old_level, mut new_level) = (level(before), level(after));
     loop {
@@ -79,7 +83,7 @@ pub fn differing_leaves<S: PartSource>(
         }
         match old_level.cmp(&new_level) {
             Ordering::Equal if old_level == 0 => {
-                return Ok(Differing { before: old, after: new });
+                return Ok(DifferingLeaves { before: old, after: new });
             }
             Ordering::Equal => {
                 old = expand(reader, old_level, &old)?;
@@ -129,7 +133,7 @@ fn expand<S: PartSource>(
 /// leaf of the earlier tree is often the base of its successor.
 pub fn diff_stretch<S: PartSource>(
     reader: &mut TreeReader<'_, S>,
-    stretch: &Stretch<'_>,
+    stretch: &KeyRange<'_>,
     visit: &mut dyn FnMut(Change<'_>),
 ) -> Result<(), ReadError<S::Error>> {
     let (mut a, mut b) = (RecordCursor::new(stretch.before), RecordCursor::new(stretch.after));
@@ -181,7 +185,10 @@ impl<'a> RecordCursor<'a> {
         Ok(())
     }
 
-    fn load_next_leaf_if_needed<S: PartSource>(&mut self, reader: &mut TreeReader<'_, S>) -> Result<(), ReadError<S::Error>> {
+    fn load_next_leaf_if_needed<S: PartSource>(
+        &mut self,
+        reader: &mut TreeReader<'_, S>,
+    ) -> Result<(), ReadError<S::Error>> {
         while self.at >= self.leaf.len() {
             let Some((next, rest)) = self.leaves.split_first() else { return Ok(()) };
             self.leaf = reader.leaf(LeafId(next.id.0))?;

@@ -8,6 +8,10 @@ use super::cutter::Cutter;
 use super::node::{Child, Node};
 use super::params::{PartId, Top, TreeParams};
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::NodeBuilder as Scaffold;
+
 struct Level {
     cutter: Cutter<Child>,
     children: u64,
@@ -15,13 +19,13 @@ struct Level {
 }
 
 /// Takes leaves in key order, and emits each node as soon as it is complete.
-pub struct Scaffold<'a> {
+pub struct NodeBuilder<'a> {
     ids: &'a IdFunctions,
     params: TreeParams,
     levels: Vec<Level>,
 }
 
-impl<'a> Scaffold<'a> {
+impl<'a> NodeBuilder<'a> {
     /// A scaffold for one class.
     pub fn new(ids: &'a IdFunctions, params: TreeParams) -> Self {
         Self { ids, params, levels: Vec::new() }

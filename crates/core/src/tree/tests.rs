@@ -14,16 +14,16 @@ use super::lineage::Lineage;
 use super::node::{Child, Node};
 use super::params::{PartId, TreeParams, class_root};
 use super::reader::{Body, Form, PartSource, ReadError, TreeReader};
-use super::scaffold::Scaffold;
+use super::scaffold::NodeBuilder;
 use crate::codec::put_varint;
-use crate::digest::{IdFunctions, IdKey, Profile};
+use crate::digest::{CipherSuite, IdFunctions, IdKey};
 use crate::frame::{Frame, ObjectKind};
 use crate::id::{Hint, LeafId, NodeId, SchemaDigest};
 use crate::limits::LEAF_RECORDS_MAX;
 use crate::record::{ClassSchema, Codec, Column, ColumnId, Key, KeySpec, RecordEncoder, keyless_key};
 
 fn ids() -> IdFunctions {
-    IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]))
+    IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]))
 }
 
 fn schema(keyed: bool) -> ClassSchema {
@@ -324,7 +324,7 @@ fn a_scaffold_has_one_top_whatever_the_number_of_leaves() {
             nodes.insert(id, node);
             Ok::<_, std::convert::Infallible>(())
         };
-        let mut scaffold = Scaffold::new(&ids, params);
+        let mut scaffold = NodeBuilder::new(&ids, params);
         for n in 0..leaves {
             let mut id = [9; 32];
             id[..4].copy_from_slice(&n.to_be_bytes());

@@ -10,7 +10,7 @@ use crate::pack::{PackError, PackHeader, ROOT_LEN};
 /// Why bytes are not a valid pack with the expected id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.what())]
-pub enum Unfit {
+pub enum PackCheckError {
     /// The data is too short for a pack, or its length differs from the announced one.
     CutOff,
     /// The header is damaged or missing.
@@ -25,7 +25,7 @@ pub enum Unfit {
     Root,
 }
 
-impl Unfit {
+impl PackCheckError {
     /// A short description of the problem.
     pub const fn what(self) -> &'static str {
         match self {
@@ -53,36 +53,37 @@ pub struct PackCheck {
 
 impl PackCheck {
     /// Starts checking a pack of length `bytes`. If `source` is given, the pack must belong to it.
-    pub fn new(pack: PackId, source: Option<SourceId>, bytes: u64) -> Result<Self, Unfit> {
-        let content_left = bytes.checked_sub(ROOT_LEN as u64).filter(|content| *content > 0).ok_or(Unfit::CutOff)?;
+    pub fn new(pack: PackId, source: Option<SourceId>, bytes: u64) -> Result<Self, PackCheckError> {
+        let content_left =
+            bytes.checked_sub(ROOT_LEN as u64).filter(|content| *content > 0).ok_or(PackCheckError::CutOff)?;
         Ok(Self { pack, source, content_left, head: Vec::new(), hasher: None, stated: Vec::new() })
     }
 
     /// Takes the next bytes.
-    pub fn feed(&mut self, bytes: &[u8]) -> Result<(), Unfit> {
+    pub fn feed(&mut self, bytes: &[u8]) -> Result<(), PackCheckError> {
         let content = usize::try_from(self.content_left).map_or(bytes.len(), |left| left.min(bytes.len()));
-        let (content, stated) = bytes.split_at_checked(content).ok_or(Unfit::CutOff)?;
+        let (content, stated) = bytes.split_at_checked(content).ok_or(PackCheckError::CutOff)?;
         self.content_left -= content.len() as u64;
         match &mut self.hasher {
             Some(hasher) => hasher.update(content),
             None => self.begin(content)?,
         }
         if self.stated.len() + stated.len() > ROOT_LEN {
-            return Err(Unfit::CutOff);
+            return Err(PackCheckError::CutOff);
         }
         self.stated.extend_from_slice(stated);
         Ok(())
     }
 
     /// Verifies and returns the root, after all bytes have been fed.
-    pub fn finish(self) -> Result<MerkleRoot, Unfit> {
-        let stated = <[u8; ROOT_LEN]>::try_from(self.stated).map_err(|_| Unfit::CutOff)?;
-        let root = self.hasher.ok_or(Unfit::Header)?.finish();
-        if root == MerkleRoot(stated) { Ok(root) } else { Err(Unfit::Root) }
+    pub fn finish(self) -> Result<MerkleRoot, PackCheckError> {
+        let stated = <[u8; ROOT_LEN]>::try_from(self.stated).map_err(|_| PackCheckError::CutOff)?;
+        let root = self.hasher.ok_or(PackCheckError::Header)?.finish();
+        if root == MerkleRoot(stated) { Ok(root) } else { Err(PackCheckError::Root) }
     }
 
     /// Parses the header once it is complete. It names the hash function, and is itself covered by the hash.
-    fn begin(&mut self, content: &[u8]) -> Result<(), Unfit> {
+    fn begin(&mut self, content: &[u8]) -> Result<(), PackCheckError> {
         self.head.extend_from_slice(content);
         if self.head.len() < PackHeader::LEN_MAX && self.content_left > 0 {
             return Ok(());
@@ -90,15 +91,15 @@ impl PackCheck {
         let identity = match PackHeader::parse(&self.head) {
             Ok(header) => header.identity,
             Err(PackError::UnknownVersion { .. } | PackError::UnknownFeature { .. }) => {
-                return Err(Unfit::UnknownFormat);
+                return Err(PackCheckError::UnknownFormat);
             }
-            Err(_) => return Err(Unfit::Header),
+            Err(_) => return Err(PackCheckError::Header),
         };
         if identity.pack != self.pack {
-            return Err(Unfit::OtherPack);
+            return Err(PackCheckError::OtherPack);
         }
         if self.source.is_some_and(|source| source != identity.source) {
-            return Err(Unfit::OtherSource);
+            return Err(PackCheckError::OtherSource);
         }
         let mut hasher = MerkleHasher::new(identity.scope.profile);
         hasher.update(&std::mem::take(&mut self.head));

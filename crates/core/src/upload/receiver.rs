@@ -42,7 +42,7 @@ pub const KEYRING_FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Identifies one transfer of an object. An object that is started again gets a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Intake(pub u64);
+pub struct TransferId(pub u64);
 
 /// The result of looking up a pack in a depot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,9 +67,9 @@ pub enum Event {
     /// The result of [`Effect::Look`].
     Looked(PackId, Found),
     /// An object is durable. A pack comes with the root over its ciphertext.
-    Kept(Intake, Option<MerkleRoot>),
+    Kept(TransferId, Option<MerkleRoot>),
     /// An object can't be stored.
-    Failed(Intake, Code, String),
+    Failed(TransferId, Code, String),
     /// The result of [`Effect::Sign`].
     Signed(LaneId, Result<[u8; SIGNATURE_LEN], (Code, String)>),
 }
@@ -82,7 +82,7 @@ pub enum Effect {
     /// Prepare to store an object.
     Begin {
         /// The id of this transfer in later effects and events.
-        intake: Intake,
+        intake: TransferId,
         /// The object.
         object: Object,
         /// The object's length.
@@ -91,11 +91,11 @@ pub enum Effect {
         kept: u64,
     },
     /// Append bytes to the object.
-    Write(Intake, Vec<u8>),
+    Write(TransferId, Vec<u8>),
     /// Make the object durable under its final name. An identical existing object is kept.
-    Commit(Intake),
+    Commit(TransferId),
     /// Abandon the transfer. A later upload may find and resume a partial pack.
-    Drop(Intake),
+    Drop(TransferId),
     /// Sign a receipt over these packs, and report it to the coordinator.
     Sign(LaneId, Vec<(PackId, MerkleRoot)>),
     /// Send a frame.
@@ -113,13 +113,13 @@ enum ObjectState {
     /// The first bytes are stored, and no transfer is in progress.
     Partial(u64),
     Arriving {
-        intake: Intake,
+        intake: TransferId,
         at: u64,
         bytes: u64,
         lane: Option<LaneId>,
     },
     Storing {
-        intake: Intake,
+        intake: TransferId,
         lane: Option<LaneId>,
     },
     Whole(MerkleRoot),
@@ -278,8 +278,8 @@ impl Receiver {
             return Err(Violation("an object is empty or too long"));
         }
         let others = self.objects.range(Object::Manifest(0)..).filter(|(other, _)| **other != object);
-        let coming =
-            others.filter_map(|(_, state)| if let ObjectState::Arriving { bytes, .. } = state { Some(*bytes) } else { None });
+        let coming = others
+            .filter_map(|(_, state)| if let ObjectState::Arriving { bytes, .. } = state { Some(*bytes) } else { None });
         if !matches!(object, Object::Pack(_)) && bytes.saturating_add(coming.sum()) > MANIFEST_FILE_BYTES_MAX {
             return Err(Violation("the manifests in flight are too large"));
         }
@@ -317,12 +317,13 @@ impl Receiver {
     /// Starts a new transfer of an object, and drops any earlier transfer of it.
     fn start_transfer(&mut self, object: Object, bytes: u64, kept: u64) -> Result<(), Violation> {
         self.intakes += 1;
-        let intake = Intake(self.intakes);
+        let intake = TransferId(self.intakes);
         let before = self.objects.insert(object, ObjectState::Arriving { intake, at: kept, bytes, lane: None });
         if self.objects.len() > OBJECTS_MAX {
             return Err(Violation("too many objects have no receipt"));
         }
-        if self.objects.values().filter(|state| matches!(state, ObjectState::Arriving { .. })).count() > IN_PROGRESS_MAX {
+        if self.objects.values().filter(|state| matches!(state, ObjectState::Arriving { .. })).count() > IN_PROGRESS_MAX
+        {
             return Err(Violation("too many objects are in progress"));
         }
         self.effects.extend(before.and_then(ObjectState::intake).map(Effect::Drop));
@@ -393,7 +394,9 @@ impl Receiver {
     /// If two connections refer to the same object, closes the older one. Returns whether `lane` stays open.
     fn claim(&mut self, object: Object, lane: LaneId) -> bool {
         let carrier = match self.objects.get(&object) {
-            Some(ObjectState::Arriving { lane: Some(carrier), .. } | ObjectState::Storing { lane: Some(carrier), .. }) => *carrier,
+            Some(
+                ObjectState::Arriving { lane: Some(carrier), .. } | ObjectState::Storing { lane: Some(carrier), .. },
+            ) => *carrier,
             _ => return true,
         };
         if carrier != lane {
@@ -435,7 +438,7 @@ impl Receiver {
         }
     }
 
-    fn kept(&mut self, intake: Intake, root: Option<MerkleRoot>) {
+    fn kept(&mut self, intake: TransferId, root: Option<MerkleRoot>) {
         let stored = self.objects.iter().find_map(|(object, state)| match state {
             ObjectState::Storing { intake: this, lane } if *this == intake => Some((*object, *lane)),
             _ => None,
@@ -494,7 +497,9 @@ impl Receiver {
                 for ((pack, root), state) in states {
                     match state {
                         Some(ObjectState::Whole(found)) if found == root => packs.push((pack, root)),
-                        Some(ObjectState::Absent | ObjectState::Partial(_) | ObjectState::Whole(_)) | None => return Some(Err(pack)),
+                        Some(ObjectState::Absent | ObjectState::Partial(_) | ObjectState::Whole(_)) | None => {
+                            return Some(Err(pack));
+                        }
                         Some(_) => return None,
                     }
                 }
@@ -502,7 +507,8 @@ impl Receiver {
                 Some(Ok(Effect::Sign(lane, packs)))
             }
             RequestKind::Holdings => {
-                let holding = |(_, state): (_, Option<ObjectState>)| state.map_or(Some(Holding::Part(0)), ObjectState::holding);
+                let holding =
+                    |(_, state): (_, Option<ObjectState>)| state.map_or(Some(Holding::Part(0)), ObjectState::holding);
                 let holdings = states.map(holding).collect::<Option<Vec<Holding>>>()?;
                 self.lanes.get_mut(&lane)?.requests.pop_front();
                 self.forget_idle_objects();
@@ -543,7 +549,7 @@ impl Receiver {
 }
 
 impl ObjectState {
-    const fn intake(self) -> Option<Intake> {
+    const fn intake(self) -> Option<TransferId> {
         match self {
             Self::Arriving { intake, .. } | Self::Storing { intake, .. } => Some(intake),
             Self::LookingUp | Self::Absent | Self::Partial(_) | Self::Whole(_) => None,

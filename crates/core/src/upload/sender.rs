@@ -24,7 +24,7 @@ pub const UNKEPT_BYTES_MAX: u64 = 256 << 20;
 
 /// An object to upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Load {
+pub enum UploadItem {
     /// A pack.
     Pack {
         /// Its id.
@@ -40,7 +40,7 @@ pub enum Load {
     Keyring,
 }
 
-impl Load {
+impl UploadItem {
     /// The object's identifier on the wire.
     pub const fn object(&self) -> Object {
         match self {
@@ -69,7 +69,7 @@ pub enum Next {
 
 /// An event that the sender reports to its driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum News {
+pub enum SenderEvent {
     /// The depot has accepted the upload.
     Ready {
         /// Whether the depot has everything that the base snapshot needs.
@@ -92,7 +92,7 @@ pub enum News {
 
 /// The progress of an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Course {
+pub struct UploadProgress {
     /// Object bytes handed to connections, including resent ones.
     pub sent: u64,
     /// Bytes that are still to be sent, excluding packs whose state at the depot is unknown.
@@ -104,7 +104,7 @@ pub struct Course {
 /// A protocol violation by the depot. The caller must close the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("protocol violation by the depot: {0}")]
-pub struct Broken(&'static str);
+pub struct DepotProtocolError(&'static str);
 
 /// An object's position in the order in which objects were added.
 type Position = u64;
@@ -126,7 +126,7 @@ enum ItemState {
 }
 
 struct Item {
-    load: Load,
+    load: UploadItem,
     bytes: u64,
     state: ItemState,
     /// The connection on which the object's receipt was requested.
@@ -161,24 +161,35 @@ pub struct Sender {
 impl Sender {
     /// Creates the sender for an upload that the coordinator has opened.
     pub const fn new(opening: Opening) -> Self {
-        Self { opening, lanes: BTreeMap::new(), items: BTreeMap::new(), next_position: 0, receipt_wanted_below: 0, sent: 0 }
+        Self {
+            opening,
+            lanes: BTreeMap::new(),
+            items: BTreeMap::new(),
+            next_position: 0,
+            receipt_wanted_below: 0,
+            sent: 0,
+        }
     }
 
     /// Queues an object of length `bytes`.
-    pub fn add(&mut self, load: Load, bytes: u64) {
-        let state = if matches!(load, Load::Pack { is_in_doubt: true, .. }) { ItemState::Unknown } else { ItemState::Queued(0) };
+    pub fn add(&mut self, load: UploadItem, bytes: u64) {
+        let state = if matches!(load, UploadItem::Pack { is_in_doubt: true, .. }) {
+            ItemState::Unknown
+        } else {
+            ItemState::Queued(0)
+        };
         self.items.insert(self.next_position, Item { load, bytes, state, receipt_lane: None });
         self.next_position += 1;
     }
 
     /// The upload's progress.
-    pub fn course(&self) -> Course {
+    pub fn course(&self) -> UploadProgress {
         let left = |item: &Item| match item.state {
             ItemState::Queued(at) | ItemState::Sending { at, .. } => item.bytes.saturating_sub(at),
             ItemState::Unknown | ItemState::Queried(_) | ItemState::Sent(_) | ItemState::Kept => 0,
         };
         let waits = |item: &Item| matches!(item.state, ItemState::Queued(_)) && item.pack().is_some();
-        Course {
+        UploadProgress {
             sent: self.sent,
             left: self.items.values().map(left).sum(),
             has_waiting: self.items.values().any(waits),
@@ -206,9 +217,10 @@ impl Sender {
         for item in self.items.values_mut() {
             item.receipt_lane = item.receipt_lane.filter(|lane| *lane != lost);
             item.state = match (item.state, item.load.object()) {
-                (ItemState::Sending { lane, .. } | ItemState::Sent(lane) | ItemState::Queried(lane), Object::Pack(_)) if lane == lost => {
-                    ItemState::Unknown
-                }
+                (
+                    ItemState::Sending { lane, .. } | ItemState::Sent(lane) | ItemState::Queried(lane),
+                    Object::Pack(_),
+                ) if lane == lost => ItemState::Unknown,
                 // The depot may have crashed and lost the pack's first bytes.
                 (ItemState::Queued(1..), Object::Pack(_)) => ItemState::Unknown,
                 // Manifests and keyrings are small, and storing one twice is harmless.
@@ -237,29 +249,34 @@ impl Sender {
     }
 
     /// Handles a frame from the depot.
-    pub fn hear(&mut self, id: LaneId, frame: ToAgent) -> Result<Vec<News>, Broken> {
+    pub fn hear(&mut self, id: LaneId, frame: ToAgent) -> Result<Vec<SenderEvent>, DepotProtocolError> {
         match frame {
-            ToAgent::Ready { has_base } => Ok(vec![News::Ready { has_base }]),
-            ToAgent::Refused { code, may_retry, message } => Ok(vec![News::Refused { code, may_retry, message }]),
+            ToAgent::Ready { has_base } => Ok(vec![SenderEvent::Ready { has_base }]),
+            ToAgent::Refused { code, may_retry, message } => {
+                Ok(vec![SenderEvent::Refused { code, may_retry, message }])
+            }
             ToAgent::Kept(object) => {
                 let is_it = |item: &Item| item.load.object() == object && item.state == ItemState::Sent(id);
                 let position = self.items.iter().find(|(_, item)| is_it(item)).map(|(position, _)| *position);
-                self.mark_stored(position.ok_or(Broken("it acknowledged data that was not sent"))?);
-                Ok(vec![News::Kept(object)])
+                self.mark_stored(position.ok_or(DepotProtocolError("it acknowledged data that was not sent"))?);
+                Ok(vec![SenderEvent::Kept(object)])
             }
             ToAgent::Holds(holdings) => {
                 let positions = self.take_pending(id, RequestKind::Holdings)?;
                 if positions.len() != holdings.len() {
-                    return Err(Broken("it does not answer for each pack"));
+                    return Err(DepotProtocolError("it does not answer for each pack"));
                 }
                 let answers = positions.into_iter().zip(holdings);
-                let news = answers.map(|(position, holding)| self.apply_holding(position, holding)).collect::<Result<Vec<_>, _>>()?;
+                let news = answers
+                    .map(|(position, holding)| self.apply_holding(position, holding))
+                    .collect::<Result<Vec<_>, _>>()?;
                 Ok(news.into_iter().flatten().collect())
             }
             ToAgent::Receipt(signature) => {
                 let positions = self.take_pending(id, RequestKind::Receipt)?;
-                let packs = positions.iter().filter_map(|position| self.items.remove(position)).filter_map(|item| item.pack());
-                Ok(vec![News::Receipt(packs.map(|(pack, _)| pack).collect(), signature)])
+                let packs =
+                    positions.iter().filter_map(|position| self.items.remove(position)).filter_map(|item| item.pack());
+                Ok(vec![SenderEvent::Receipt(packs.map(|(pack, _)| pack).collect(), signature)])
             }
         }
     }
@@ -282,7 +299,8 @@ impl Sender {
 
     /// Queries the depot about the packs whose state is unknown.
     fn query_unknown(&mut self, id: LaneId) -> Option<ToDepot> {
-        let unknown = self.items.iter().filter(|(_, item)| item.state == ItemState::Unknown).map(|(position, _)| *position);
+        let unknown =
+            self.items.iter().filter(|(_, item)| item.state == ItemState::Unknown).map(|(position, _)| *position);
         let unknown: Vec<Position> = unknown.take(PACKS_NAMED_MAX).collect();
         for position in &unknown {
             self.items.get_mut(position)?.state = ItemState::Queried(id);
@@ -313,12 +331,18 @@ impl Sender {
     /// Requests a receipt once each pack is stored, or was sent on this connection and so arrives before the request.
     fn request_receipt(&mut self, id: LaneId) -> Option<ToDepot> {
         let is_due = |(_, item): &(&Position, &Item)| item.receipt_lane.is_none() && item.pack().is_some();
-        let due: Vec<(Position, ItemState)> =
-            self.items.iter().filter(is_due).take(PACKS_NAMED_MAX).map(|(position, item)| (*position, item.state)).collect();
+        let due: Vec<(Position, ItemState)> = self
+            .items
+            .iter()
+            .filter(is_due)
+            .take(PACKS_NAMED_MAX)
+            .map(|(position, item)| (*position, item.state))
+            .collect();
         // Request a receipt without a call to `settle` once there are enough packs to fill one.
         let is_full = due.len() == PACKS_NAMED_MAX;
         let due = due.into_iter().filter(|(position, _)| is_full || *position < self.receipt_wanted_below);
-        let is_ready = |(position, state)| (state == ItemState::Kept || state == ItemState::Sent(id)).then_some(position);
+        let is_ready =
+            |(position, state)| (state == ItemState::Kept || state == ItemState::Sent(id)).then_some(position);
         let due = due.map(is_ready).collect::<Option<Vec<Position>>>()?;
         for position in &due {
             self.items.get_mut(position)?.receipt_lane = Some(id);
@@ -327,7 +351,12 @@ impl Sender {
     }
 
     /// Sorts the packs for a request, and records the request as pending.
-    fn record_request(&mut self, id: LaneId, positions: Vec<Position>, kind: RequestKind) -> Option<Vec<(PackId, MerkleRoot)>> {
+    fn record_request(
+        &mut self,
+        id: LaneId,
+        positions: Vec<Position>,
+        kind: RequestKind,
+    ) -> Option<Vec<(PackId, MerkleRoot)>> {
         if positions.is_empty() {
             return None;
         }
@@ -339,27 +368,31 @@ impl Sender {
         Some(packs)
     }
 
-    fn take_pending(&mut self, id: LaneId, kind: RequestKind) -> Result<Vec<Position>, Broken> {
+    fn take_pending(&mut self, id: LaneId, kind: RequestKind) -> Result<Vec<Position>, DepotProtocolError> {
         let pending = self.lanes.get_mut(&id).and_then(|lane| lane.pending.pop_front());
         pending
             .filter(|(what, _)| *what == kind)
             .map(|(_, positions)| positions)
-            .ok_or(Broken("it sent an unsolicited response"))
+            .ok_or(DepotProtocolError("it sent an unsolicited response"))
     }
 
-    fn apply_holding(&mut self, position: Position, holding: Holding) -> Result<Option<News>, Broken> {
+    fn apply_holding(
+        &mut self,
+        position: Position,
+        holding: Holding,
+    ) -> Result<Option<SenderEvent>, DepotProtocolError> {
         let Some(item) = self.items.get_mut(&position) else { return Ok(None) };
         match holding {
             Holding::Whole => {
                 let object = item.load.object();
                 self.mark_stored(position);
-                Ok(Some(News::Kept(object)))
+                Ok(Some(SenderEvent::Kept(object)))
             }
             Holding::Part(offset) if offset < item.bytes => {
                 item.state = ItemState::Queued(offset);
                 Ok(None)
             }
-            Holding::Part(_) => Err(Broken("it reports more bytes than the object has")),
+            Holding::Part(_) => Err(DepotProtocolError("it reports more bytes than the object has")),
         }
     }
 
@@ -376,8 +409,8 @@ impl Item {
     /// The pack's id and root, if this object is a pack.
     const fn pack(&self) -> Option<(PackId, MerkleRoot)> {
         match self.load {
-            Load::Pack { pack, root, .. } => Some((pack, root)),
-            Load::Manifest(_) | Load::Keyring => None,
+            UploadItem::Pack { pack, root, .. } => Some((pack, root)),
+            UploadItem::Manifest(_) | UploadItem::Keyring => None,
         }
     }
 }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::codec::Malformed;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::entropy::testing::Seeded;
 use crate::id::{DomainId, MerkleRoot, PackId, SourceId, UploadId};
 use crate::pack::{PackIdentity, PackWriter};
@@ -179,7 +179,7 @@ fn a_pack_with_a_different_root_gets_no_receipt() {
     assert!(matches!(&effects[0], Effect::Send(_, ToAgent::Refused { .. })), "{effects:?}");
 }
 
-fn a_pack(profile: Profile) -> (PackIdentity, Vec<u8>) {
+fn a_pack(profile: CipherSuite) -> (PackIdentity, Vec<u8>) {
     let scope = Scope::new(profile, DomainId([3; 16]), "production", "DE FR");
     let identity = PackIdentity { pack: PackId([1; 16]), source: OPENING.source, scope };
     let key = EpochPrivateKey::generate(profile, EpochNumber(1), &Seeded::new(1)).unwrap();
@@ -190,7 +190,7 @@ fn a_pack(profile: Profile) -> (PackIdentity, Vec<u8>) {
 }
 
 /// Checks a pack as a depot would, feeding it in pieces.
-fn check(identity: PackIdentity, bytes: &[u8], piece: usize) -> Result<MerkleRoot, Unfit> {
+fn check(identity: PackIdentity, bytes: &[u8], piece: usize) -> Result<MerkleRoot, PackCheckError> {
     let mut check = PackCheck::new(identity.pack, Some(identity.source), bytes.len() as u64)?;
     for piece in bytes.chunks(piece) {
         check.feed(piece)?;
@@ -200,15 +200,15 @@ fn check(identity: PackIdentity, bytes: &[u8], piece: usize) -> Result<MerkleRoo
 
 #[test]
 fn a_pack_is_checked_without_a_key_in_pieces_of_any_size() {
-    for profile in [Profile::Blake3, Profile::Fips] {
+    for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
         let (identity, bytes) = a_pack(profile);
         let root = crate::pack::check_root(profile, &bytes).unwrap();
         for piece in [1, 7, 100, bytes.len() - 1, bytes.len()] {
             assert_eq!(check(identity, &bytes, piece), Ok(root), "{piece}");
         }
         let others = [
-            (PackIdentity { pack: PackId([9; 16]), ..identity }, Unfit::OtherPack),
-            (PackIdentity { source: SourceId([9; 16]), ..identity }, Unfit::OtherSource),
+            (PackIdentity { pack: PackId([9; 16]), ..identity }, PackCheckError::OtherPack),
+            (PackIdentity { source: SourceId([9; 16]), ..identity }, PackCheckError::OtherSource),
         ];
         for (other, unfit) in others {
             assert_eq!(check(other, &bytes, 64), Err(unfit));

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use strongroom_core::blob::{BlobForm, BlobLength, ChunkList, Splitter, encode_blob};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::entropy::{Entropy, EntropyError};
 use strongroom_core::frame::{Compressor, Decompressor, FrameBuilder, Object, ObjectKind};
 use strongroom_core::id::{BlobId, ClassId, ClassRoot, DomainId, ObjectId, PackId, SchemaDigest, SnapshotId, SourceId};
@@ -72,15 +72,15 @@ impl KeyService for Service {
     }
 }
 
-fn scope(profile: Profile) -> Scope {
+fn scope(profile: CipherSuite) -> Scope {
     Scope::new(profile, DOMAIN, "production", "DE FR")
 }
 
-fn ids(profile: Profile) -> IdFunctions {
+fn ids(profile: CipherSuite) -> IdFunctions {
     IdFunctions::new(profile, &IdKey::from_bytes(ID_KEY))
 }
 
-fn signing_key(profile: Profile) -> SigningKey {
+fn signing_key(profile: CipherSuite) -> SigningKey {
     SigningKey::from_seed(profile, &[0x51; 32]).unwrap()
 }
 
@@ -88,7 +88,7 @@ fn bodies() -> [(ObjectKind, Vec<u8>); 2] {
     [(ObjectKind::WholeBlob, b"CREATE TABLE dcim_site (id bigint);\n".to_vec()), (ObjectKind::Chunk, vec![0x5a; 300])]
 }
 
-fn object_id(profile: Profile, kind: ObjectKind, body: &[u8]) -> ObjectId {
+fn object_id(profile: CipherSuite, kind: ObjectKind, body: &[u8]) -> ObjectId {
     match kind {
         ObjectKind::WholeBlob => ObjectId::Blob(ids(profile).blob(body)),
         _ => ObjectId::Chunk(ids(profile).chunk(body)),
@@ -96,8 +96,8 @@ fn object_id(profile: Profile, kind: ObjectKind, body: &[u8]) -> ObjectId {
 }
 
 /// Generates all the document's vectors, by name.
-fn written(profile: Profile) -> BTreeMap<String, String> {
-    let suffix = if profile == Profile::Blake3 { "blake3" } else { "fips" };
+fn written(profile: CipherSuite) -> BTreeMap<String, String> {
+    let suffix = if profile == CipherSuite::Blake3 { "blake3" } else { "fips" };
     let entropy = Counted(AtomicU64::new(0));
     let master = MasterKey::generate(profile, &entropy).unwrap();
     let text = |json: &[u8]| String::from_utf8(json.to_vec()).unwrap();
@@ -121,7 +121,7 @@ fn written(profile: Profile) -> BTreeMap<String, String> {
     ])
 }
 
-fn write_pack(profile: Profile, recipient: Recipient<'_>, entropy: &dyn Entropy) -> (Vec<u8>, SealedPack) {
+fn write_pack(profile: CipherSuite, recipient: Recipient<'_>, entropy: &dyn Entropy) -> (Vec<u8>, SealedPack) {
     let identity = PackIdentity { pack: PACK, source: SOURCE, scope: scope(profile) };
     let mut builder = FrameBuilder::new();
     for (kind, body) in bodies() {
@@ -143,7 +143,7 @@ fn class() -> ClassHead {
     }
 }
 
-fn body(profile: Profile) -> ManifestBody {
+fn body(profile: CipherSuite) -> ManifestBody {
     let (kind, ddl) = &bodies()[0];
     let ObjectId::Blob(blob) = object_id(profile, *kind, ddl) else { panic!("a blob has a blob's id") };
     ManifestBody {
@@ -179,7 +179,7 @@ fn body(profile: Profile) -> ManifestBody {
     }
 }
 
-fn write_manifest(profile: Profile, recipient: Recipient<'_>, pack: &SealedPack, entropy: &dyn Entropy) -> Vec<u8> {
+fn write_manifest(profile: CipherSuite, recipient: Recipient<'_>, pack: &SealedPack, entropy: &dyn Entropy) -> Vec<u8> {
     let draft = ManifestDraft {
         scope: scope(profile),
         source: SOURCE,
@@ -214,7 +214,7 @@ fn bytes(name: &str) -> Vec<u8> {
 }
 
 /// Reads the vectors in the order of a disaster recovery: key file, keyring, manifest, pack.
-fn rescue(profile: Profile, suffix: &str) {
+fn rescue(profile: CipherSuite, suffix: &str) {
     let named = |name: &str| format!("{name}-{suffix}");
     let key_file = vector(&named("key-file")).as_bytes();
     let service = Service(MasterKey::from_json(key_file, None).unwrap());
@@ -248,17 +248,17 @@ fn rescue(profile: Profile, suffix: &str) {
 
 #[test]
 fn the_blake3_vectors_open() {
-    rescue(Profile::Blake3, "blake3");
+    rescue(CipherSuite::Blake3, "blake3");
 }
 
 #[test]
 fn the_fips_vectors_open() {
-    rescue(Profile::Fips, "fips");
+    rescue(CipherSuite::Fips, "fips");
 }
 
 #[test]
 fn the_blake3_vectors_match_the_output() {
-    for (name, value) in written(Profile::Blake3) {
+    for (name, value) in written(CipherSuite::Blake3) {
         let stated: String = vector(&name).split_whitespace().collect();
         let expected: String = value.split_whitespace().collect();
         assert_eq!(stated, expected, "vector {name} would be\n{value}");
@@ -270,7 +270,7 @@ fn pattern() -> Vec<u8> {
     (0..251).cycle().take(200_000).collect()
 }
 
-fn hashes(profile: Profile) -> String {
+fn hashes(profile: CipherSuite) -> String {
     let ids = ids(profile);
     let scope = scope(profile);
     let splitter = Splitter::new(&ids);
@@ -294,7 +294,7 @@ fn hashes(profile: Profile) -> String {
 
 #[test]
 fn hashes_and_chunk_boundaries_match_the_document() {
-    for (profile, name) in [(Profile::Blake3, "hashes-blake3"), (Profile::Fips, "hashes-fips")] {
+    for (profile, name) in [(CipherSuite::Blake3, "hashes-blake3"), (CipherSuite::Fips, "hashes-fips")] {
         let computed = hashes(profile);
         let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(words(vector(name)), words(&computed), "vector {name} would be\n{computed}");
@@ -313,7 +313,7 @@ fn padded_sizes_match_the_document() {
 /// Fails with the text of any FIPS vectors that the document lacks.
 #[test]
 fn the_document_has_every_fips_vector() {
-    let missing: Vec<String> = written(Profile::Fips)
+    let missing: Vec<String> = written(CipherSuite::Fips)
         .into_iter()
         .filter(|(name, _)| !DOCUMENT.contains(&format!("```vector {name}\n")))
         .map(|(name, value)| format!("```vector {name}\n{value}\n```"))

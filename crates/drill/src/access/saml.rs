@@ -115,7 +115,7 @@ impl Problems {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_backup::profile::access::without_comments;
+    use strongroom_backup::snapshot::profile::access::without_comments;
 
     use super::*;
     use crate::access::metadata;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::{Coordinator, rows};
+use strongroom_operations::installation::coordinator::{Coordinator, rows};
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::{ExpectDrill, SourceRow};
 

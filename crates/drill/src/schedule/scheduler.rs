@@ -7,9 +7,9 @@ use std::time::Duration;
 use strongroom_core::error::Code;
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::coordinator::{Coordinator, history};
-use strongroom_operations::observer::LogObserver;
-use strongroom_operations::secret::{Passphrase, Secret};
+use strongroom_operations::installation::coordinator::{Coordinator, history};
+use strongroom_operations::installation::observer::LogObserver;
+use strongroom_operations::installation::secret::{Passphrase, Secret};
 use strongroom_operations::{Client, Location};
 
 use super::{Scheduled, read_all};

@@ -5,8 +5,8 @@ use std::path::Path;
 use strongroom_host::Home;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::Coordinator;
-use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::installation::coordinator::Coordinator;
+use strongroom_operations::read::reader::SelectedSnapshot;
 
 use super::Scheduled;
 

@@ -7,13 +7,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use strongroom_agent_state::folder::AgentFolder;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::scan::ScanMode;
+use strongroom_backup::capture::scan::ScanMode;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_connector::Registry;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::id::RunId;
 use strongroom_core::seal::{KeyFileError, KeyService};
+use strongroom_core::time::MonotonicTime;
 use strongroom_host::Machine;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::clock::Clock;
@@ -22,8 +23,8 @@ use strongroom_platform::keys::{KeyFile, OpenKeyFileError};
 
 use super::Installation;
 use super::agents::open_folder;
-use crate::observer::{Activity, Observer, Operation, Tracker};
-use crate::secret::{self, Passphrase};
+use crate::installation::observer::{Activity, Observer, Operation, Tracker};
+use crate::installation::secret::{self, Passphrase};
 
 /// The default number of connections to a source is the number of cores, within these limits.
 const READERS_DEFAULT_MIN: usize = 2;
@@ -231,6 +232,16 @@ impl Client {
     /// The agent on this host, including an embedded one.
     pub fn local_agent(&self) -> Result<Option<AgentFolder>, Failure> {
         self.installation().agents.local(self)
+    }
+
+    /// The agent of a stopped room. No daemon runs it, so the command does its work, and it reports nothing.
+    pub(crate) fn embedded_agent(&self) -> Result<Option<AgentFolder>, Failure> {
+        if self.has_scheduler() { Ok(None) } else { self.local_agent() }
+    }
+
+    /// Whether a command should go on waiting for daemons to apply a change. Without daemons, it never should.
+    pub(crate) fn may_wait(&self, began: MonotonicTime) -> bool {
+        self.has_scheduler() && self.clock.monotonic().since(began) < self.location.timeout
     }
 
     /// The key that decrypts snapshots.

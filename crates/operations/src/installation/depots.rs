@@ -17,7 +17,7 @@ use strongroom_retention::order::Tombstones;
 use strongroom_retention::suspects::SuspectSummary;
 
 use crate::Client;
-use crate::finding::Finding;
+use crate::installation::finding::Finding;
 
 /// Finds and maintains stored snapshots. The methods with a default are for work that depot daemons do by themselves.
 pub trait Depots: Send + Sync {

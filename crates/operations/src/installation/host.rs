@@ -4,9 +4,10 @@ use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use strongroom_backup::backup::safety_snapshot::SafetySnapshots;
-use strongroom_backup::capture::{Progress, SpillArea};
-use strongroom_core::digest::Profile;
+use strongroom_backup::capture::backup::safety_snapshot::SafetySnapshots;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::spill::SpillArea;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::HostKey;
@@ -17,8 +18,8 @@ use strongroom_repository::manifests::{Manifests, RunFacts};
 use strongroom_repository::scratch::ScratchDirectory;
 
 use crate::Client;
-use crate::file_lock::FileLock;
-use crate::finding::Finding;
+use crate::installation::file_lock::FileLock;
+use crate::installation::finding::Finding;
 
 /// The name of the directory for temporary files.
 const SPOOL: &str = "spool";
@@ -152,7 +153,7 @@ pub struct SafetyDirectory {
     /// The key that encrypts the copies.
     pub host: HostKey,
     /// The algorithms in use.
-    pub profile: Profile,
+    pub profile: CipherSuite,
     /// The exclusive lock, if one was requested.
     pub held: Option<FileLock>,
 }

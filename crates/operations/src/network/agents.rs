@@ -1,16 +1,16 @@
 //! Has agents run jobs, through the coordinator.
 
 use strongroom_agent_state::folder::AgentFolder;
-use strongroom_backup::drift::SourceDrift;
-use strongroom_backup::recovery_set::SetCapture;
+use strongroom_backup::capture::drift::SourceDrift;
+use strongroom_backup::snapshot::recovery_set::SetCapture;
 use strongroom_core::id::RunId;
 use strongroom_model::failure::Failure;
 use strongroom_proto::common::v1::JobKind;
 
 use crate::Client;
+use crate::installation::agent_job::{Need, RemoteJob};
 use crate::installation::agents::{Agents, BackupReport, BackupRequest, Drift, MemberBackup};
-use crate::observer::Operation;
-use crate::remote::{Need, RemoteJob};
+use crate::installation::observer::Operation;
 
 pub(super) struct RemoteAgents;
 

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use strongroom_backup::scan::ScanMode;
-use strongroom_backup::summary::{BackupDetails, BackupTotals};
+use strongroom_backup::capture::scan::ScanMode;
+use strongroom_backup::capture::summary::{BackupDetails, BackupTotals};
 use strongroom_core::error::Code;
 use strongroom_core::id::RunId;
 use strongroom_model::failure::Failure;
@@ -18,11 +18,11 @@ use strongroom_proto::operators::v1::{Listing, RunRow, SnapshotRow};
 use strongroom_retention::suspects::Assessment;
 
 use crate::Client;
-use crate::coordinator::relay::POLL_INTERVAL;
+use crate::installation::agent_job::{Need, RemoteJob, generic};
 use crate::installation::agents::{BackupReport, BackupRequest};
 use crate::installation::client::new_run;
-use crate::observer::Operation;
-use crate::remote::{Need, RemoteJob, generic};
+use crate::installation::coordinator::relay::POLL_INTERVAL;
+use crate::installation::observer::Operation;
 
 /// How often a run is requested if scheduled runs keep starting first.
 const ATTEMPTS_MAX: usize = 3;
@@ -57,7 +57,7 @@ fn take(client: &Client, request: &BackupRequest<'_>, wait: Duration, with_set: 
     let name = request.source;
     let mut job = RemoteJob::new(client, name, JobKind::Backup)?.with_options(request.readers, request.profile)?;
     if job.source.row.is_imported {
-        let id = crate::coordinator::rows::id_of(&job.source.row)?;
+        let id = crate::installation::coordinator::rows::id_of(&job.source.row)?;
         if client.local_agent()?.and_then(|agent| agent.imports(id).ok()?.staged).is_none() {
             job.source.require_live("take a backup")?;
         }
@@ -77,7 +77,7 @@ fn take(client: &Client, request: &BackupRequest<'_>, wait: Duration, with_set: 
         duration_ms: text::ms(client.clock.monotonic().since(began)),
         protected: row.is_protected,
         comparison: Assessment::named(&row.comparison),
-        interval: crate::list::facts(name, row.clone()).ok().and_then(|facts| facts.interval),
+        interval: crate::read::list::facts(name, row.clone()).ok().and_then(|facts| facts.interval),
         places: row.places,
         early_findings: Vec::new(),
     })
@@ -196,7 +196,7 @@ impl Run<'_> {
             };
         };
         self.client.warn("the agent sent no report, so the counts of added, changed and removed records are not known");
-        let facts = crate::list::facts(self.job.source.name(), row)?;
+        let facts = crate::read::list::facts(self.job.source.name(), row)?;
         let totals = BackupTotals {
             snapshot: facts.snapshot,
             sequence: facts.sequence,

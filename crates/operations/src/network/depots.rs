@@ -17,13 +17,13 @@ use strongroom_repository::trust::Trust;
 use tokio::runtime::Runtime;
 
 use crate::Client;
-use crate::connection::renewed_transport;
-use crate::coordinator::Coordinator;
-use crate::coordinator::relay::POLL_INTERVAL;
+use crate::installation::connection::renewed_transport;
+use crate::installation::coordinator::Coordinator;
+use crate::installation::coordinator::relay::POLL_INTERVAL;
 use crate::installation::depots::{CatalogSource, Depots, Located, StoredCopy};
-use crate::policy::stored::read_source;
-use crate::reader::catalog::odd;
-use crate::reader::{SnapshotReader, catalog};
+use crate::installation::stored_policy::read_source;
+use crate::read::reader::catalog::odd;
+use crate::read::reader::{SnapshotReader, catalog};
 
 /// Connections to the depots of a cluster, and the key for their contents.
 struct DepotNetwork {

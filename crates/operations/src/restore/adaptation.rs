@@ -1,12 +1,12 @@
 //! Parses the options that adapt restored records to another version or instance of the application.
 
-use strongroom_backup::partial::{Adaptation, ColumnOfClass};
-use strongroom_backup::view::SnapshotView;
+use strongroom_backup::repair::partial::{Adaptation, ColumnOfClass};
+use strongroom_backup::snapshot::view::SnapshotView;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_repository::store::DepotStore;
 
-use crate::record_names::class_failure;
+use crate::read::record_names::class_failure;
 
 /// The options as the user typed them.
 #[derive(Clone, Copy, Debug, Default)]

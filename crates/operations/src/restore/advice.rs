@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_backup::partial::{Action, Conflict, Origin, PartialError, Plan, PlannedRecord};
+use strongroom_backup::repair::partial::{Action, Conflict, Origin, PartialError, Plan, PlannedRecord};
 use strongroom_connector::live::Dependent;
 use strongroom_model::text;
 
@@ -146,7 +146,7 @@ pub(super) fn plan_advice(plan: &Plan) -> String {
 /// The next step after an error, where that of its code would not help.
 pub(super) fn error_advice(error: &PartialError) -> Option<String> {
     match error {
-        PartialError::NoRecord { .. } => Some(crate::find::NOT_FOUND.to_owned()),
+        PartialError::NoRecord { .. } => Some(crate::read::find::NOT_FOUND.to_owned()),
         PartialError::NoColumn { known, .. } => Some(format!("Name one of these columns: {}.", known.join(", "))),
         PartialError::Lossy { column, .. } => {
             Some(format!("Nothing was restored. Widen the column, {}.", OTHER_VALUE.replace("CLASS.COLUMN", column)))

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use strongroom_backup::anomaly::RestoreWatch;
-use strongroom_backup::partial::Plan;
+use strongroom_backup::capture::anomaly::RestoreWatch;
+use strongroom_backup::repair::partial::Plan;
 use strongroom_connector::live::LiveTarget;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
@@ -19,12 +19,12 @@ use strongroom_retention::suspects::WatchedRestore;
 
 use super::{Destination, target_source};
 use crate::Client;
-use crate::coordinator::{Coordinator, rows};
-use crate::disclosure::{Details, Disclosure, RECORDS_MAX};
-use crate::masking::Masking;
-use crate::point::RecoveryPoint;
-use crate::policy::stored;
-use crate::reader::{SelectedSnapshot, SnapshotReader};
+use crate::installation::coordinator::{Coordinator, rows};
+use crate::installation::stored_policy;
+use crate::read::disclosure::{Details, Disclosure, RECORDS_MAX};
+use crate::read::masking::Masking;
+use crate::read::point::RecoveryPoint;
+use crate::read::reader::{SelectedSnapshot, SnapshotReader};
 
 /// A restore has already happened, and does not wait long for a coordinator that is down.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -205,7 +205,7 @@ type Marks<'a> = &'a dyn Fn(SourceId, &IdFunctions) -> Option<Vec<u8>>;
 /// Records that the records of a restore were signed off, or flagged as wrong.
 pub fn review(client: &Client, source: &str, restore: RestoreId, is_accepted: bool) -> Result<(), Failure> {
     let mut coordinator = Coordinator::open(client)?;
-    let source = rows::bytes(&stored::read_source(&mut coordinator, source)?.0.source)?;
+    let source = rows::bytes(&stored_policy::read_source(&mut coordinator, source)?.0.source)?;
     let review = ReviewRestore { source, restore: restore.0.to_vec(), is_accepted };
     coordinator.execute(Command::ReviewRestore(review), "the review was not recorded")
 }

@@ -1,8 +1,8 @@
 //! Words a conflict with the labels of classes and fields, and the names of records.
 
-use strongroom_backup::partial::Conflict;
+use strongroom_backup::repair::partial::Conflict;
 
-use crate::vocabulary::{Labels, Named, field_label};
+use crate::read::vocabulary::{Labels, Named, field_label};
 
 /// `known` has the conflicting record and those that it refers to. The target's other records get no name, because the
 /// snapshot may have another record under the same key.

@@ -8,10 +8,10 @@ use strongroom_model::text;
 use strongroom_proto::operators::v1::SnapshotRow;
 
 use crate::Client;
-use crate::coordinator::Coordinator;
-use crate::coordinator::rows::is_damaged;
-use crate::damage::check;
-use crate::reader::SnapshotReader;
+use crate::installation::coordinator::Coordinator;
+use crate::installation::coordinator::rows::is_damaged;
+use crate::installation::damage::check;
+use crate::read::reader::SnapshotReader;
 
 /// What a check has shown about a snapshot that could not be read.
 pub(crate) enum Diagnosis {

@@ -11,11 +11,12 @@ use strongroom_model::failure::Failure;
 use strongroom_residency::messages::Change;
 
 use super::{Destination, target_source};
-use crate::bad_value::BadValue;
-use crate::coordinator::Coordinator;
-use crate::policy::stored::read_source;
-use crate::reader::SnapshotReader;
-use crate::{Client, guards};
+use crate::Client;
+use crate::installation::bad_value::BadValue;
+use crate::installation::coordinator::Coordinator;
+use crate::installation::guards;
+use crate::installation::stored_policy::read_source;
+use crate::read::reader::SnapshotReader;
 
 /// A restore into another environment that the operator has asked for.
 pub(super) struct Crossing(Change);

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_backup::backup::safety_snapshot::SavedFor;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::masking::{MaskCheck, is_masked};
-use strongroom_backup::profile::Recovery;
-use strongroom_backup::restore::{RestoreJob, RestoreOutcome, overwrites, plan, readiness_problems, restore_journaled};
+use strongroom_backup::capture::backup::safety_snapshot::SavedFor;
+use strongroom_backup::snapshot::masking::{MaskCheck, is_masked};
+use strongroom_backup::snapshot::profile::Recovery;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::restore::{RestoreJob, RestoreOutcome, overwrites, plan, readiness_problems, restore};
 use strongroom_connector::journal::Journals;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
@@ -31,15 +31,15 @@ use super::safety_snapshot::{self, SafetyPlan};
 use super::tiers::{Remaining, hide_records};
 use super::versions::VersionComparison;
 use crate::Client;
-use crate::access::approvals::LiveRestore;
-use crate::coordinator::{Coordinator, rows};
+use crate::govern::access::approvals::LiveRestore;
+use crate::installation::coordinator::{Coordinator, rows};
 use crate::installation::host::ScratchSpace;
-use crate::masking::{Masking, collect_values, require_maskable};
-use crate::observer::Operation;
-use crate::point::RecoveryPoint;
-use crate::reader::SelectedSnapshot;
-use crate::upload_route::UploadRoute;
-use crate::verify::Walk;
+use crate::installation::observer::Operation;
+use crate::read::masking::{Masking, collect_values, require_maskable};
+use crate::read::point::RecoveryPoint;
+use crate::read::reader::SelectedSnapshot;
+use crate::read::upload_route::UploadRoute;
+use crate::restore::verify::Walk;
 
 /// How to restore a snapshot.
 #[derive(Clone, Copy, Debug)]
@@ -144,7 +144,7 @@ impl<'a> FullRestore<'a> {
         let (masker, notes) = request.masking.map(|masking| masking.plan(&selected.snapshot)).transpose()?.unzip();
         findings.extend(notes.into_iter().flatten());
         findings.extend(is_masked(&selected.snapshot.body).then(|| Finding::warning(&selected.source, super::MASKED)));
-        findings.extend(crate::suspect::warning(&selected).map(|what| Finding::warning(&selected.source, what)));
+        findings.extend(crate::read::suspect::warning(&selected).map(|what| Finding::warning(&selected.source, what)));
         findings.extend(selected.reader.journal_hint(client, &selected.snapshot));
         let all = || Finding::note("later tiers", "no class can be left for later, so everything is restored");
         findings.extend(tier.map(|_| remaining.as_ref().map_or_else(all, Remaining::finding)));
@@ -343,7 +343,8 @@ impl<'a> FullRestore<'a> {
             // The next backup must not take restored damage, or missing tiers, for an expected change.
             if outcome.as_ref().is_ok_and(|it| it.published)
                 && self.plan.remaining.is_none()
-                && crate::suspect::suspect_change(self.selected.reader.manifests(), &self.selected.snapshot).is_none()
+                && crate::read::suspect::suspect_change(self.selected.reader.manifests(), &self.selected.snapshot)
+                    .is_none()
             {
                 let snapshot = &self.selected.snapshot;
                 let watch = Watch { restore: self.plan.id, source: &self.plan.source, ids: &snapshot.ids };
@@ -421,7 +422,7 @@ impl<'a> FullRestore<'a> {
         }
         let saved = (self.takes_safety_copy && operation == Operation::Restore).then_some(self.plan.id);
         let outcome = safety_snapshot::with_journal(self.client, saved, |own| {
-            self.with_job(&progress, |job| restore_journaled(job, Journals { own, undone: &[] }))
+            self.with_job(&progress, |job| restore(job, Journals { own, undone: &[] }))
         })?;
         let mut outcome = outcome.attempt(|| format!("the restore into {} failed", self.plan.target))?;
         outcome

@@ -4,15 +4,15 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_backup::backup::safety_snapshot::{SafetySnapshot, SavedFor};
-use strongroom_backup::cache::SnapshotCache;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::erasure::Reading;
-use strongroom_backup::partial::PartialError;
-use strongroom_backup::profile::Recovery;
-use strongroom_backup::replay::{Layered, Patched};
-use strongroom_backup::restore::{RestoreError, RestoreJob, overwrites, plan, plan_deletions, restore_journaled};
-use strongroom_backup::view::SnapshotView;
+use strongroom_backup::capture::backup::safety_snapshot::{SafetySnapshot, SavedFor};
+use strongroom_backup::repair::partial::PartialError;
+use strongroom_backup::snapshot::cache::SnapshotCache;
+use strongroom_backup::snapshot::erasure::Reading;
+use strongroom_backup::snapshot::profile::Recovery;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::replay::{Layered, Patched};
+use strongroom_backup::snapshot::restore::{RestoreError, RestoreJob, overwrites, plan, plan_deletions, restore};
+use strongroom_backup::snapshot::view::SnapshotView;
 use strongroom_connector::journal::{JournalEntry, Journals};
 use strongroom_connector::source::Finding;
 use strongroom_connector::target::{OnDifference, RestoreOptions};
@@ -28,11 +28,11 @@ use super::audit::{self, Ended, Watch};
 use super::full::{self, Restored};
 use super::safety_snapshot::{self, SafetyPlan};
 use crate::Client;
-use crate::access::approvals::LiveRestore;
-use crate::coordinator::Coordinator;
+use crate::govern::access::approvals::LiveRestore;
+use crate::installation::coordinator::Coordinator;
 use crate::installation::host::{ScratchSpace, copies};
-use crate::observer::Operation;
-use crate::reader::SelectedSnapshot;
+use crate::installation::observer::Operation;
+use crate::read::reader::SelectedSnapshot;
 
 /// What the undo of a full restore would do.
 #[derive(Serialize, schemars::JsonSchema)]
@@ -89,7 +89,7 @@ impl<'a> FullUndo<'a> {
         if options.on_difference == OnDifference::Report {
             options.on_difference = OnDifference::Accept;
         }
-        let erased = match crate::erasure::for_undo(client, &source, snapshot)? {
+        let erased = match crate::govern::erasure::for_undo(client, &source, snapshot)? {
             Some(eraser) => eraser.apply(&copy.view().attempt(what)?, Reading::default()).attempt(what)?,
             None => Patched::new(copy.body.clone()),
         };
@@ -160,7 +160,7 @@ impl<'a> FullUndo<'a> {
         let progress = Arc::new(Progress::expecting(plan.records.saturating_mul(2)));
         let tracker = client.track(Operation::Restore, format!("restoring into {}", plan.target), &progress);
         let outcome = safety_snapshot::with_journal(client, self.takes_safety_copy.then_some(id), |own| {
-            self.with_job(&progress, |job| restore_journaled(job, Journals { own, undone: &self.journal }))
+            self.with_job(&progress, |job| restore(job, Journals { own, undone: &self.journal }))
         });
         drop(tracker);
         let failure = match &outcome {

@@ -9,9 +9,9 @@ use strongroom_model::failure::Failure;
 use strongroom_model::restores::{RESTORE_ACTION, REVIEW_ACTION, ReportRestore, RestoreKind, ReviewRestore};
 
 use crate::Client;
-use crate::coordinator::Coordinator;
-use crate::coordinator::history::{self, Entry, Selection};
-use crate::disclosure::Details;
+use crate::installation::coordinator::Coordinator;
+use crate::installation::coordinator::history::{self, Entry, Selection};
+use crate::read::disclosure::Details;
 
 /// A restore or an undo that has ended. One from before feature level 13 has no details.
 #[derive(Clone, Debug)]

@@ -1,9 +1,9 @@
 //! Reads records from the snapshots after the one that is restored, as evidence of reused keys.
 
-use strongroom_backup::partial::{LaterSnapshots, PartialError, RecordVersions};
+use strongroom_backup::repair::partial::{LaterSnapshots, PartialError, RecordVersions};
 use strongroom_core::manifest::ManifestHead;
 
-use crate::reader::SnapshotReader;
+use crate::read::reader::SnapshotReader;
 
 /// So many of the following snapshots are all read. After them the distance doubles, so that old snapshots stay cheap.
 const CONSECUTIVE: usize = 8;

@@ -1,10 +1,12 @@
 //! Restores classes and records of a snapshot into a database that is in use.
 
+mod compat;
+
 use std::sync::Arc;
 
-use strongroom_backup::changeset::ChangeFilter;
-use strongroom_backup::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
-use strongroom_backup::view::{SnapshotView, ViewError, parse_key};
+use strongroom_backup::repair::changeset::ChangeFilter;
+use strongroom_backup::repair::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
+use strongroom_backup::snapshot::view::{SnapshotView, ViewError, parse_key};
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
@@ -17,10 +19,13 @@ use super::later::Later;
 use super::session::{self, Approve, ConflictRule, PartialReport};
 use super::snapshot_run::SnapshotRun;
 use super::{Destination, target_source};
-use crate::change_filter::FilterRequest;
-use crate::reader::SnapshotReader;
-use crate::upload_route::UploadRoute;
-use crate::{Client, entities, record_names};
+use crate::Client;
+use crate::read::change_filter::FilterRequest;
+use crate::read::reader::SnapshotReader;
+use crate::read::upload_route::UploadRoute;
+use crate::read::{entities, record_names};
+#[doc(hidden)]
+pub use compat::{restore, restore_adapted};
 
 /// The classes and records to restore.
 #[expect(clippy::struct_excessive_bools, reason = "independent options")]
@@ -65,25 +70,6 @@ impl PartialRequest<'_> {
     }
 }
 
-/// Restores classes and records. Returns `None` if the plan was not approved.
-pub fn restore(
-    client: &Client,
-    options: &PartialRequest<'_>,
-    approve: Approve<'_>,
-) -> Result<Option<PartialReport>, Failure> {
-    restore_adapted(client, options, AdaptationRequest::default(), approve)
-}
-
-/// The same for a target that is another version or instance of the application.
-pub fn restore_adapted(
-    client: &Client,
-    options: &PartialRequest<'_>,
-    adaptation: AdaptationRequest<'_>,
-    approve: Approve<'_>,
-) -> Result<Option<PartialReport>, Failure> {
-    restore_narrowed(client, options, adaptation, Narrowing::default(), approve)
-}
-
 /// The options that limit a restore to some fields, or to records with some values.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Narrowing<'a> {
@@ -118,7 +104,10 @@ impl Narrowing<'_> {
     }
 }
 
-/// The same for some fields, or for the records that have some values.
+/// Restores classes and records. Returns `None` if the plan was not approved.
+///
+/// `adaptation` is for a target that is another version or instance of the application. `narrowing` selects some fields,
+/// or the records that have some values.
 pub fn restore_narrowed(
     client: &Client,
     options: &PartialRequest<'_>,
@@ -127,7 +116,7 @@ pub fn restore_narrowed(
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
     let reader = SnapshotReader::open(options.snapshot, client)?;
-    let head = reader.manifests().select(&crate::point::anchor(options.snapshot))?.head();
+    let head = reader.manifests().select(&crate::read::point::anchor(options.snapshot))?.head();
     restore_from(client, &reader, options, adaptation, narrowing, approve)
         .map_err(|failure| Diagnosis::of(client, &reader, head, &failure).advise(failure))
 }
@@ -188,7 +177,7 @@ fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> R
             asked.classes.push(class.name().to_owned());
         }
     }
-    let selected = options.records.iter().map(|wanted| crate::record_selector::resolve_one(view, wanted));
+    let selected = options.records.iter().map(|wanted| crate::read::record_selector::resolve_one(view, wanted));
     for wanted in &selected.collect::<Result<Vec<_>, _>>()?.concat() {
         let (class, key) = record_names::split(view, wanted)?;
         let keys = parse_key(class.schema(), key).map_err(ViewError::from);

@@ -3,21 +3,22 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use strongroom_backup::changeset::changed_fields;
-use strongroom_backup::partial::{
+use strongroom_backup::repair::partial::{
     Action, Asked, Conflict, FromSnapshot, OnConflict, Origin, Plan, PlannedRecord, Policy, make_plan,
 };
-use strongroom_backup::profile::current_profile_of;
+use strongroom_backup::snapshot::profile::current_profile_of;
+use strongroom_backup::snapshot::row_merge::changed_fields;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 
 use super::Destination;
 use super::conflict_labels::sentence;
-use crate::observer::Operation;
-use crate::reader::SelectedSnapshot;
-use crate::record_names::class_failure;
-use crate::vocabulary::{FieldChange, Labels, Named, ShownValue, Vocabulary};
-use crate::{Client, secrets};
+use crate::Client;
+use crate::installation::observer::Operation;
+use crate::read::reader::SelectedSnapshot;
+use crate::read::record_names::class_failure;
+use crate::read::secret_columns;
+use crate::read::vocabulary::{FieldChange, Labels, Named, ShownValue, Vocabulary};
 
 /// One record of a plan.
 #[derive(Clone, Debug)]
@@ -49,7 +50,7 @@ pub fn lines(
     let records = records.into_iter().skip(positions.start).take(positions.len());
     let Some(selected) = names else { return Ok((Labels::default(), records.map(|it| bare(plan, it)).collect())) };
     let view = selected.snapshot.view()?;
-    let vocabulary = Vocabulary::new(&view, secrets::of(&selected.reader, &selected.snapshot)?)?;
+    let vocabulary = Vocabulary::new(&view, secret_columns::of(&selected.reader, &selected.snapshot)?)?;
     let terms: Vec<_> = plan.classes.iter().map(|it| vocabulary.terms(&it.live.schema)).collect();
     let describe = |record: &PlannedRecord| {
         let (triple, mut shown) = (&record.triple, bare(plan, record));
@@ -105,7 +106,7 @@ pub fn live_differences(
     let policy =
         Policy { changed: OnConflict::Overwrite, blocked: OnConflict::Stop, remake: true, overwrite_needed: false };
     let rules = profile.as_ref().map(|it| it.references.clone()).unwrap_or_default();
-    let eraser = crate::erasure::of_snapshot(&selected.reader, &selected.snapshot)?;
+    let eraser = crate::govern::erasure::of_snapshot(&selected.reader, &selected.snapshot)?;
     let request =
         FromSnapshot::new(&view, None, &rules, asked, policy).and_then(|it| it.with_profile(profile.as_ref()));
     let request = request.map(|it| it.with_erasures(eraser.as_deref(), selected.head().sequence));

@@ -1,12 +1,15 @@
 //! Takes back one transaction or the changes between two snapshots, or makes them again, in a database that has been
 //! edited since.
 
+mod compat;
+
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_backup::changeset::{ChangeSet, Collector, KeyChanges, Purpose};
-use strongroom_backup::partial::{Action, Asked, Conflict, FromSnapshot, OnConflict, Plan, Policy};
-use strongroom_backup::view::RecordChange;
+use strongroom_backup::repair::changeset::{ChangeSet, Collector, Purpose};
+use strongroom_backup::repair::partial::{Action, Asked, Conflict, FromSnapshot, OnConflict, Plan, Policy};
+use strongroom_backup::snapshot::key_changes::KeyChanges;
+use strongroom_backup::snapshot::view::RecordChange;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
@@ -24,12 +27,14 @@ use super::later::Later;
 use super::session::{self, Approve, ConflictRule, PartialReport, Subject};
 use super::snapshot_run::SnapshotRun;
 use crate::Client;
-use crate::change_filter::{FilterRequest, collect_between, split_range};
-use crate::incident::selection::{Selection, Span};
-use crate::observer::Operation;
-use crate::reader::journal::SourceJournal;
-use crate::reader::{SnapshotReader, locate};
-use crate::upload_route::UploadRoute;
+use crate::installation::observer::Operation;
+use crate::read::change_filter::{FilterRequest, collect_between, split_range};
+use crate::read::incident::selection::{Selection, Span};
+use crate::read::reader::journal::SourceJournal;
+use crate::read::reader::{SnapshotReader, locate};
+use crate::read::upload_route::UploadRoute;
+#[doc(hidden)]
+pub use compat::require_complete;
 
 /// The changes to revert.
 pub struct RevertRequest<'a> {
@@ -164,7 +169,7 @@ fn open_and_run(
 
 /// The selectors of the points before and after a transaction.
 fn points_around(source: &str, id: &str) -> Result<[String; 2], Failure> {
-    let source = crate::transactions::source_name(source, "--transaction")?;
+    let source = crate::read::transactions::source_name(source, "--transaction")?;
     let id: TransactionId = id.parse().map_err(|error| {
         Failure::because(Code::Usage, "--transaction is not valid", error)
             .advise(format!("Take an id from `strongroom log {}`.", text::quoted(source)))
@@ -249,7 +254,7 @@ fn run(
     UploadRoute::refuse(client, &run.snapshot, "revert", &["--against", &text::short(other.manifest.head().snapshot)])?;
     let (view, profile, wanted) = (run.snapshot.view()?, run.profile.as_ref(), &run.snapshot.manifest);
     let (filter, selected) = match selection {
-        Some(selection) => crate::incident::changes::filter(client, reader, [&run.snapshot, &other], selection)?,
+        Some(selection) => crate::read::incident::changes::filter(client, reader, [&run.snapshot, &other], selection)?,
         None => (request.filter.resolve(&[&other.view()?, &view])?, request.filter.details()),
     };
     let adaptation = AdaptationRequest { values, ignored_columns, new_keys: false };
@@ -319,12 +324,8 @@ fn withhold_deletions(changes: &mut ChangeSet) {
     }
 }
 
-/// Fails if a plan leaves selected changes as they are, unless the user has asked to skip them.
-pub fn require_complete(subject: &Subject, plan: &Plan, on_conflict: Option<ConflictRule>) -> Result<(), Failure> {
-    require_complete_with(subject, plan, on_conflict, &text::quoted(&subject.target))
-}
-
-/// The same, given the shell words that follow `--to` in its advice.
+/// Fails if a plan leaves selected changes as they are, unless the user has asked to skip them. The advice has the given
+/// shell words after `--to`.
 #[doc(hidden)]
 pub fn require_complete_with(
     subject: &Subject,

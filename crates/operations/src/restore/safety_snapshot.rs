@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::backup::safety_snapshot::{SaveJob, SavedFor};
-use strongroom_backup::capture::Progress;
-use strongroom_backup::partial::{Outcome, SafetyVault};
+use strongroom_backup::capture::backup::safety_snapshot::{SaveJob, SavedFor};
+use strongroom_backup::repair::partial::{Outcome, SafetyVault};
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::journal::JournalWriter;
 use strongroom_connector::source::{Finding, Inspection, Severity};
@@ -15,7 +15,7 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use super::Destination;
 use crate::Client;
 use crate::installation::host::{ScratchSpace, copies};
-use crate::observer::Operation;
+use crate::installation::observer::Operation;
 
 /// Runs a restore with the writer of its journal. `restore` is its id, if it has a safety copy.
 pub(super) fn with_journal<T>(

@@ -5,17 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use strongroom_backup::capture::Progress;
-use strongroom_backup::names::NameColumns;
-use strongroom_backup::partial::{
+use strongroom_backup::repair::partial::{
     Carried, Conflict, FieldStates, Job, OnConflict, Outcome, PartialError, Plan, PlannedRecord, RestoreRequest,
     SafetyVault, Settled, Triple, carry_out, make_plan, make_rehearsed_plan, settle,
 };
-use strongroom_backup::profile::Recovery;
-use strongroom_backup::secrets::ClassSecrets;
-use strongroom_backup::view::Fields;
+use strongroom_backup::snapshot::names::NameColumns;
+use strongroom_backup::snapshot::profile::Recovery;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::secrets::ClassSecrets;
+use strongroom_backup::snapshot::view::Fields;
 use strongroom_connector::live::LiveTarget;
-use strongroom_core::digest::{IdFunctions, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId, SourceId};
@@ -29,16 +29,16 @@ use super::Destination;
 use super::advice::{conflict_advice, error_advice, plan_advice, revert_advice, stopping};
 use super::audit::{self, Ended};
 use crate::Client;
-use crate::file_lock::FileLock;
+use crate::installation::file_lock::FileLock;
 use crate::installation::host::SafetyDirectory;
-use crate::observer::Operation;
-use crate::point::RecoveryPoint;
-use crate::reader::SnapshotReader;
+use crate::installation::observer::Operation;
+use crate::read::point::RecoveryPoint;
+use crate::read::reader::SnapshotReader;
 
 /// The safety copies of a room or an operator, with the writers' lock.
 pub(super) struct Vault<'a> {
     copies: SafetyVault<'a>,
-    profile: Profile,
+    profile: CipherSuite,
     /// `None` for read-only use.
     held: Option<FileLock>,
 }
@@ -53,7 +53,7 @@ impl<'a> Vault<'a> {
     }
 
     /// The algorithms in use.
-    pub(super) const fn profile(&self) -> Profile {
+    pub(super) const fn profile(&self) -> CipherSuite {
         self.profile
     }
 

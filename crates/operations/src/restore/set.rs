@@ -4,7 +4,7 @@ use strongroom_model::failure::Failure;
 use strongroom_model::text;
 
 use crate::Client;
-use crate::reader::SelectedSnapshot;
+use crate::read::reader::SelectedSnapshot;
 use crate::restore::after_restore::AfterRestore;
 use crate::restore::freeze::Freeze;
 use crate::restore::full::{self, FullPlan, FullRequest, FullRestore, Restored};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::capture::Progress;
-use strongroom_backup::erasure::Eraser;
-use strongroom_backup::masking::is_masked;
-use strongroom_backup::partial::{Action, Plan, RestoreRequest};
-use strongroom_backup::profile::{current_profile_of, rebuild_steps_of};
+use strongroom_backup::repair::partial::{Action, Plan, RestoreRequest};
+use strongroom_backup::snapshot::erasure::Eraser;
+use strongroom_backup::snapshot::masking::is_masked;
+use strongroom_backup::snapshot::profile::{current_profile_of, rebuild_steps_of};
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::profile::{Profile, RebuildStep};
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -18,10 +18,10 @@ use super::environment::Crossing;
 use super::session::{self, Approve, PartialReport, Run, Subject, Vault};
 use super::versions::VersionComparison;
 use crate::Client;
-use crate::access::approvals::LiveRestore;
-use crate::access::write_limit::Writes;
-use crate::point::RecoveryPoint;
-use crate::reader::SnapshotReader;
+use crate::govern::access::approvals::LiveRestore;
+use crate::govern::access::write_limit::Writes;
+use crate::read::point::RecoveryPoint;
+use crate::read::reader::SnapshotReader;
 
 /// The most bytes of records that a request lists.
 const OUTLINE_BYTES_MAX: usize = 8 << 10;
@@ -77,7 +77,7 @@ impl<'a> SnapshotRun<'a> {
         let crossing = Crossing::check(client, reader, snapshot.manifest.head(), &to)?;
         let profile = current_profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
         let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
-        let eraser = crate::erasure::of_snapshot(reader, &snapshot)?;
+        let eraser = crate::govern::erasure::of_snapshot(reader, &snapshot)?;
         Ok(Self {
             client,
             reader,
@@ -95,7 +95,7 @@ impl<'a> SnapshotRun<'a> {
     /// A warning if the snapshot contains a suspect change.
     pub(super) fn suspicion(&self) -> Option<Finding> {
         let manifests = self.reader.manifests();
-        let message = crate::suspect::warning_for(manifests, &self.snapshot)?;
+        let message = crate::read::suspect::warning_for(manifests, &self.snapshot)?;
         Some(Finding::warning(manifests.name(self.snapshot.manifest.head().source), message))
     }
 
@@ -125,12 +125,13 @@ impl<'a> SnapshotRun<'a> {
         let head = snapshot.manifest.head();
         let vault = Vault::open(client, is_plan_only)?;
         let target = vault.target(*to, client, &snapshot.ids)?;
-        crate::reader::note_erasures(client, snapshot);
+        crate::read::reader::note_erasures(client, snapshot);
         if is_masked(&snapshot.body) {
             client.warn(super::MASKED);
         }
-        for it in
-            strongroom_backup::caveats::of_snapshot(&snapshot.body).iter().filter(|it| it.severity != Severity::Info)
+        for it in strongroom_backup::snapshot::caveats::of_snapshot(&snapshot.body)
+            .iter()
+            .filter(|it| it.severity != Severity::Info)
         {
             client.warn(text::shown(&format!("{}: {}", it.subject, it.message)));
         }
@@ -156,7 +157,7 @@ impl<'a> SnapshotRun<'a> {
                 complete: head.complete,
                 undoes: None,
                 rebuild_steps: self.rebuild_steps.clone(),
-                profile: crate::secrets::of(reader, snapshot)?.extend(self.profile.clone()),
+                profile: crate::read::secret_columns::of(reader, snapshot)?.extend(self.profile.clone()),
             },
         };
         run.run(&|subject, plan| {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::Value;
-use strongroom_backup::changeset::changed_fields;
-use strongroom_backup::partial::{Action, Conflict, Plan};
-use strongroom_backup::view::FieldValue;
+use strongroom_backup::repair::partial::{Action, Conflict, Plan};
+use strongroom_backup::snapshot::row_merge::changed_fields;
+use strongroom_backup::snapshot::view::FieldValue;
 
 use super::Subject;
 

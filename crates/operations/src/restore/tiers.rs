@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use strongroom_backup::partial::{Action, Asked, Batches, FromSnapshot, OnConflict, Policy, deferred_classes};
-use strongroom_backup::profile::profile_of;
-use strongroom_backup::view::SnapshotView;
+use strongroom_backup::repair::partial::{Action, Asked, Batches, FromSnapshot, OnConflict, Policy, deferred_classes};
+use strongroom_backup::snapshot::profile::profile_of;
+use strongroom_backup::snapshot::view::SnapshotView;
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::Finding;
 use strongroom_core::error::Code;
@@ -19,8 +19,8 @@ use strongroom_repository::store::DepotStore;
 use super::snapshot_run::SnapshotRun;
 use super::{Approve, Destination, PartialReport};
 use crate::Client;
-use crate::point::RecoveryPoint;
-use crate::reader::SnapshotReader;
+use crate::read::point::RecoveryPoint;
+use crate::read::reader::SnapshotReader;
 
 /// Whatever the target has, or no longer has a place for, is later work and wins.
 const POLICY: Policy =

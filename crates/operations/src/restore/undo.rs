@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_backup::partial::{FromSafetyCopy, OnConflict, Outcome, PartialError, Policy};
+use strongroom_backup::repair::partial::{FromSafetyCopy, OnConflict, Outcome, PartialError, Policy};
 use strongroom_core::digest::{IdFunctions, IdKey};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -72,7 +72,7 @@ pub fn undo(
         Ok(_) => {}
         Err(error) => client.warn(format!("{error}: whether it took effect is unknown, and undoing it is safe")),
     }
-    let eraser = crate::erasure::for_undo(client, &copy.source, copy.snapshot)?;
+    let eraser = crate::govern::erasure::for_undo(client, &copy.source, copy.snapshot)?;
     if let Some(eraser) = &eraser {
         eraser.apply_to_copy(&mut copy).attempt(what)?;
     }

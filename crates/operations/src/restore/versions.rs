@@ -6,8 +6,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use strongroom_backup::profile::profile_of;
-use strongroom_backup::view::ViewError;
+use strongroom_backup::snapshot::profile::profile_of;
+use strongroom_backup::snapshot::view::ViewError;
 use strongroom_connector::live::{Intent, LiveTarget};
 use strongroom_connector::source::SourceError;
 use strongroom_connector::value_text::{FieldValue, inline_value};
@@ -19,8 +19,9 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_repository::decryptor::OpenSnapshot;
 
-use crate::coordinator::Coordinator;
-use crate::{Client, guards};
+use crate::Client;
+use crate::installation::coordinator::Coordinator;
+use crate::installation::guards;
 
 /// The products whose versions release 0.2.0 did not compare. For them, the refusal is a guard.
 const GUARDED_PRODUCTS: [&str; 2] = ["Marquez", "OpenMetadata"];

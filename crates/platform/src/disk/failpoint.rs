@@ -275,7 +275,9 @@ impl Injector {
         match fault {
             Fault::Kill => DiskError::Killed,
             Fault::NoSpace => DiskError::NoSpace { path: path.into() },
-            Fault::Eio | Fault::SyncFails if op.is_sync() => self.poison.record_failure(Path::new(path), Errno::IO.into()),
+            Fault::Eio | Fault::SyncFails if op.is_sync() => {
+                self.poison.record_failure(Path::new(path), Errno::IO.into())
+            }
             Fault::Eio | Fault::SyncFails | Fault::TornWrite => eio(op, path),
         }
     }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::seal::{KeyFileError, KeyService, KeyServiceError, MasterKey, PassphraseCost, ServiceKind};
 use thiserror::Error;
@@ -39,7 +39,7 @@ impl KeyFile {
     pub fn create(
         disk: &Arc<dyn Disk>,
         path: &str,
-        profile: Profile,
+        profile: CipherSuite,
         passphrase: Option<(&[u8], PassphraseCost)>,
         entropy: Arc<dyn Entropy>,
     ) -> Result<Self, OpenKeyFileError> {
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn opens_a_keyring_that_it_wrapped_and_no_other() {
-        for profile in [Profile::Blake3, Profile::Fips] {
+        for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
             let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
             let passphrase = Some((&b"open sesame"[..], PassphraseCost::for_tests(profile)));
             let made = KeyFile::create(&disk, "room.key", profile, passphrase, entropy(1)).unwrap();
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn never_overwrites_a_key() {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-        let make = || KeyFile::create(&disk, "room.key", Profile::Blake3, None, entropy(1));
+        let make = || KeyFile::create(&disk, "room.key", CipherSuite::Blake3, None, entropy(1));
         make().unwrap();
         assert!(matches!(make(), Err(OpenKeyFileError::Disk(DiskError::AlreadyExists { .. }))));
     }

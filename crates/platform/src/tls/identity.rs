@@ -36,6 +36,10 @@ use super::request::{PendingIdentity, RequestError};
 use super::spiffe::{Role, SpiffeId};
 use super::validity::Validity;
 
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::CertificateStatus as Standing;
+
 /// How long after expiry a certificate may still be used to request a renewal.
 pub const RENEWAL_GRACE: Duration = Duration::from_hours(7 * 24);
 
@@ -128,7 +132,7 @@ impl CertificateChain {
 
 /// The status of an identity's certificate at a given time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Standing {
+pub enum CertificateStatus {
     /// The certificate is not yet valid, and should be renewed in case it was issued while a clock was ahead. If the
     /// local clock is behind instead, the renewal service reports that.
     NotYet,
@@ -225,17 +229,17 @@ impl Identity {
 
     /// Whether the certificate is due for renewal at `now`.
     pub fn renewal_due(&self, now: WallTime) -> bool {
-        self.standing(now) != Standing::Fresh
+        self.standing(now) != CertificateStatus::Fresh
     }
 
     /// The status of the certificate at `now`.
-    pub fn standing(&self, now: WallTime) -> Standing {
+    pub fn standing(&self, now: WallTime) -> CertificateStatus {
         match self.parsed.validity.since_end(now) {
-            Some(past) if past > RENEWAL_GRACE => Standing::Expired,
-            Some(_) => Standing::InGrace,
-            None if now < self.parsed.validity.not_before() => Standing::NotYet,
-            None if now >= self.renewal_at() => Standing::RenewalDue,
-            None => Standing::Fresh,
+            Some(past) if past > RENEWAL_GRACE => CertificateStatus::Expired,
+            Some(_) => CertificateStatus::InGrace,
+            None if now < self.parsed.validity.not_before() => CertificateStatus::NotYet,
+            None if now >= self.renewal_at() => CertificateStatus::RenewalDue,
+            None => CertificateStatus::Fresh,
         }
     }
 

@@ -11,7 +11,7 @@
 //! id is matched here, because webpki does not look at URIs. webpki also ignores a trust anchor's path length, so the
 //! number of certificates is checked here: one leaf and one issuer.
 //!
-//! If a leaf need not be currently valid ([`When`]), the chain is verified as of the leaf's last second. Its issuer is
+//! If a leaf need not be currently valid ([`ValidityRule`]), the chain is verified as of the leaf's last second. Its issuer is
 //! valid then too, because no leaf outlives its issuer. This is allowed in only three cases: for renewals and between
 //! coordinator members, both within the grace period, and for time queries.
 
@@ -29,7 +29,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 
 pub use bundle::{BundleError, ROOTS_MAX, TrustBundle, TrustBundles};
-pub use peer::{Expect, PeerIdentity, PeerRefused, When};
+pub use peer::{Expect, PeerIdentity, PeerRefused, ValidityRule};
 
 use super::denylist::DenyWatch;
 use super::spiffe::Role;
@@ -62,6 +62,10 @@ macro_rules! tls13_signatures {
     };
 }
 pub(super) use tls13_signatures;
+
+// Aliases for programs written against an earlier release.
+#[doc(hidden)]
+pub use self::ValidityRule as When;
 
 /// The peer's side of the connection, which determines the key usage that its certificate must allow.
 #[derive(Clone, Copy, Debug)]
@@ -110,10 +114,12 @@ impl PeerVerifier {
     fn as_of(&self, peer: &PeerIdentity, now: UnixTime) -> UnixTime {
         let at = wall(now);
         let may_be_outside_validity = match self.expect.when {
-            When::Now => false,
-            When::NowOrAsMember => peer.id.role == Role::Coordinator && !peer.has_expired_for(self.expect.grace, at),
-            When::InGrace => !peer.has_expired_for(self.expect.grace, at),
-            When::Ever => true,
+            ValidityRule::Now => false,
+            ValidityRule::NowOrAsMember => {
+                peer.id.role == Role::Coordinator && !peer.has_expired_for(self.expect.grace, at)
+            }
+            ValidityRule::InGrace => !peer.has_expired_for(self.expect.grace, at),
+            ValidityRule::Ever => true,
         };
         if may_be_outside_validity && !peer.validity.holds_at(at) { peer.validity.last_unix() } else { now }
     }

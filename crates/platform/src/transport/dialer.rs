@@ -17,7 +17,7 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::{Connection, HANDSHAKE_TIMEOUT, Way, quic, configure_tcp, unauthenticated};
+use super::{Connection, HANDSHAKE_TIMEOUT, TransportKind, configure_tcp, quic, unauthenticated};
 use crate::clock::{Clock, MonotonicTime, pause};
 use crate::tls::PeerIdentity;
 use crate::tls::config::SERVER_NAME;
@@ -116,7 +116,7 @@ impl Dialer {
             }
         };
         let connection = with_timeout(connecting).await?;
-        if connection.way == Way::Tcp {
+        if connection.way == TransportKind::Tcp {
             tracing::info!(%to, "QUIC does not come through; this connection goes over TCP");
             self.note_blocked(network);
         }
@@ -143,7 +143,7 @@ impl Dialer {
         let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let peer = PeerIdentity::of_connection(shown).map_err(unauthenticated)?;
         let (incoming, outgoing) = tokio::io::split(stream);
-        Ok(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) })
+        Ok(Connection { peer, way: TransportKind::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) })
     }
 
     pub(super) fn is_blocked(&self, network: (IpAddr, SocketAddr)) -> bool {

@@ -18,8 +18,8 @@ use tokio_rustls::TlsAcceptor;
 use super::handshakes::{Admission, HANDSHAKES_MAX, Handshakes};
 use super::origin::Origin;
 use super::quic::ResetSecret;
-use super::seats::Slots;
-use super::{Connection, HANDSHAKE_TIMEOUT, Way, quic, configure_tcp, unauthenticated};
+use super::slots::Slots;
+use super::{Connection, HANDSHAKE_TIMEOUT, TransportKind, configure_tcp, quic, unauthenticated};
 use crate::clock::{Clock, pause};
 use crate::tls::{PeerIdentity, Role};
 
@@ -152,6 +152,8 @@ async fn handshake_tcp(stream: TcpStream, tls: TlsAcceptor, slots: Slots) -> io:
     // The kernel manages and budgets a TCP connection's window.
     let slot = slots.take(&peer, 0)?;
     let (incoming, outgoing) = tokio::io::split(stream);
-    Ok(slot
-        .attach_to(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) }, None))
+    Ok(slot.attach_to(
+        Connection { peer, way: TransportKind::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) },
+        None,
+    ))
 }

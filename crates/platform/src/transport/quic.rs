@@ -25,8 +25,8 @@ use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-use super::seats::WINDOW_BYTES_MIN;
-use super::{KEEP_ALIVE_INTERVAL, Connection, Incoming, IDLE_TIMEOUT, WINDOW_BYTES, Way, unauthenticated};
+use super::slots::WINDOW_BYTES_MIN;
+use super::{Connection, IDLE_TIMEOUT, Incoming, KEEP_ALIVE_INTERVAL, TransportKind, WINDOW_BYTES, unauthenticated};
 use crate::tls::PeerIdentity;
 
 /// The requested socket buffer size: about 30 ms at 1 Gbit/s.
@@ -190,7 +190,7 @@ pub(super) fn peer(of: &quinn::Connection) -> io::Result<PeerIdentity> {
 pub(super) fn connection(peer: PeerIdentity, (send, receive): (SendStream, RecvStream)) -> Connection {
     Connection {
         peer,
-        way: Way::Quic,
+        way: TransportKind::Quic,
         incoming: Box::new(receive),
         outgoing: Box::new(StreamWriter { stream: send, end: ShutdownState::Open }),
     }

@@ -43,7 +43,7 @@ async fn without_udp(to: SocketAddr) -> SocketAddr {
 }
 
 /// Sends a large message, checks its echo, and returns the transport that was used.
-async fn echo(world: &World, dialer: &Dialer, at: &mut Listener, address: SocketAddr) -> Way {
+async fn echo(world: &World, dialer: &Dialer, at: &mut Listener, address: SocketAddr) -> TransportKind {
     let said: Vec<u8> = (0..3_000_000_u32).map(|byte| byte.to_be_bytes()[3]).collect();
     let speak = async {
         let Connection { peer, way, mut incoming, mut outgoing } = dialer.dial(&address.to_string()).await.unwrap();
@@ -74,7 +74,7 @@ async fn bytes_go_both_ways_over_quic() {
     let world = World::new();
     let (dialer, mut at) = (dialer(&world, Role::Agent), listener(&world).await);
     let address = at.address();
-    assert_eq!(echo(&world, &dialer, &mut at, address).await, Way::Quic);
+    assert_eq!(echo(&world, &dialer, &mut at, address).await, TransportKind::Quic);
 }
 
 #[tokio::test]
@@ -82,9 +82,9 @@ async fn the_dialer_falls_back_to_tcp_and_remembers_it_for_a_while() {
     let world = World::new();
     let (dialer, mut at) = (dialer(&world, Role::Agent), listener(&world).await);
     let address = without_udp(at.address()).await;
-    assert_eq!(echo(&world, &dialer, &mut at, address).await, Way::Tcp);
+    assert_eq!(echo(&world, &dialer, &mut at, address).await, TransportKind::Tcp);
     assert!(dialer.is_blocked((address.ip(), address)));
-    assert_eq!(echo(&world, &dialer, &mut at, address).await, Way::Tcp);
+    assert_eq!(echo(&world, &dialer, &mut at, address).await, TransportKind::Tcp);
     world.clock.advance(Duration::from_mins(10));
     assert!(!dialer.is_blocked((address.ip(), address)));
 }
@@ -119,7 +119,7 @@ async fn stalled_handshakes_do_not_block_other_clients() {
     // After a while, stalled handshakes can be evicted even by the same origin.
     world.clock.advance(Duration::from_secs(5));
     let address = at.address();
-    assert_eq!(echo(&world, &dialer, &mut at, address).await, Way::Quic);
+    assert_eq!(echo(&world, &dialer, &mut at, address).await, TransportKind::Quic);
     drop(silent);
 }
 
@@ -141,7 +141,7 @@ async fn a_pipe_in_memory_has_two_ends() {
     agent.outgoing.write_all(b"pack").await.unwrap();
     let mut heard = [0; 4];
     depot.incoming.read_exact(&mut heard).await.unwrap();
-    assert_eq!((&heard, depot.way), (b"pack", Way::Memory));
+    assert_eq!((&heard, depot.way), (b"pack", TransportKind::Memory));
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_restarted_depot_resets_its_old_connections() {
         open.outgoing.write_all(b"hello").await.unwrap();
         open
     });
-    assert_eq!(open.way, Way::Quic);
+    assert_eq!(open.way, TransportKind::Quic);
     let held = first.block_on(listener.accept());
     // Simulate a crash: the server sends nothing more.
     first.shutdown_timeout(IDLE_TIMEOUT / 3);
@@ -200,7 +200,8 @@ async fn large_datagrams_are_used_with_jumbo_frames_even_under_load() {
     let mut at = listener(&world).await;
     let client = quic::client(world.client(world.identity(Role::Agent, 1), world.expect(Role::Depot))).unwrap();
     for (mtu, is_long) in [(1_500, false), (9_000, true)] {
-        let (client, endpoint) = (quic::for_route(client.clone(), mtu, false), quic::client_endpoint(ANY_LOOPBACK_PORT).unwrap());
+        let (client, endpoint) =
+            (quic::for_route(client.clone(), mtu, false), quic::client_endpoint(ANY_LOOPBACK_PORT).unwrap());
         let connection = endpoint.connect_with(client, at.address(), "depot").unwrap().await.unwrap();
         let (mut say, _hear) = connection.open_bi().await.unwrap();
         say.write_u8(1).await.unwrap();
@@ -251,15 +252,18 @@ async fn slow_a_handshake_flood_uses_bounded_memory_and_blocks_no_agent() {
     const FLOOD: u16 = 10_000;
     let world = World::new();
     let (dialer, mut at) = (dialer(&world, Role::Agent), listener(&world).await);
-    let unauthorised = quic::client(world.client(world.identity(Role::Operator, 1), world.expect(Role::Depot))).unwrap();
+    let unauthorised =
+        quic::client(world.client(world.identity(Role::Operator, 1), world.expect(Role::Depot))).unwrap();
     let (address, before, mut asked_again) = (at.address(), peak_memory_mib(), 0);
     for number in 0..FLOOD {
         let [high, low] = number.to_be_bytes();
-        asked_again += u16::from(start_and_abandon_handshake(unauthorised.clone(), Ipv4Addr::new(127, 1 + high, low, 1), address).await);
+        asked_again += u16::from(
+            start_and_abandon_handshake(unauthorised.clone(), Ipv4Addr::new(127, 1 + high, low, 1), address).await,
+        );
     }
     let grown = peak_memory_mib() - before;
     println!("{FLOOD} handshakes took {grown} MiB, {asked_again} had to come again");
     assert!(grown < 128 && asked_again > FLOOD / 2);
     world.clock.advance(Duration::from_secs(5));
-    assert_eq!(echo(&world, &dialer, &mut at, address).await, Way::Quic);
+    assert_eq!(echo(&world, &dialer, &mut at, address).await, TransportKind::Quic);
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use strongroom_model::evidence::{DisclosureKind, NAME_ACTION, field};
-use strongroom_operations::coordinator::history::Entry;
-use strongroom_operations::policy::format;
+use strongroom_operations::govern::policy::format;
+use strongroom_operations::installation::coordinator::history::Entry;
 use strongroom_operations::restore::history::Review;
 
 use super::cells;

@@ -2,7 +2,7 @@
 
 use strongroom_core::time::WallTime;
 use strongroom_model::text;
-use strongroom_operations::policy::format;
+use strongroom_operations::govern::policy::format;
 
 use crate::{Cell, Value};
 

@@ -1,8 +1,8 @@
 //! Measures the age of a source's newest recovery point against the RPO that applied at each moment.
 
 use strongroom_core::time::WallTime;
-use strongroom_operations::coordinator::rows;
-use strongroom_operations::status::model::Overview;
+use strongroom_operations::installation::coordinator::rows;
+use strongroom_operations::protect::status::model::Overview;
 use strongroom_retention::elapsed_ms;
 use strongroom_retention::journal::{BREACH_ACTION, Span};
 

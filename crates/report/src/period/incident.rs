@@ -6,8 +6,9 @@ use strongroom_model::failure::Failure;
 use strongroom_model::runs::RunOutcome;
 use strongroom_model::text;
 use strongroom_operations::Client;
-use strongroom_operations::diff::{DiffRequest, diff};
-use strongroom_operations::suspect::{self, Assessment, SuspectChange};
+use strongroom_operations::read::change_filter::FilterRequest;
+use strongroom_operations::read::diff::{DiffRequest, diff};
+use strongroom_operations::read::suspect::{self, Assessment, SuspectChange};
 use strongroom_proto::operators::v1::SnapshotRow;
 use strongroom_retention::guard::{Guard, Now, Pause, Size};
 
@@ -196,6 +197,7 @@ fn losses(
     let differences = match diff(
         client,
         &DiffRequest { before: &before.snapshot, after: &after.snapshot, class: None, records: false },
+        &FilterRequest::default(),
     ) {
         Err(failure) if failure.code() == Code::Interrupted => return Err(failure),
         Err(failure) => {
@@ -204,7 +206,7 @@ fn losses(
         Ok(differences) => differences,
     };
     let [from, to] = [before, after].map(|it| format!("{} ({})", text::short(&it.snapshot), text::time(taken(it))));
-    let profile = strongroom_operations::profiles::of_snapshot(client, &after.snapshot)?.unwrap_or_default();
+    let profile = strongroom_operations::read::profiles::of_snapshot(client, &after.snapshot)?.unwrap_or_default();
     let has_owners = profile.records.iter().any(|rule| rule.owner.is_some());
     let columns: Vec<_> = columns.into_iter().chain(has_owners.then_some(("owner", "owner"))).collect();
     let note = format!(

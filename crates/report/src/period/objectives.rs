@@ -3,8 +3,8 @@
 use strongroom_core::time::WallTime;
 use strongroom_model::drills::{DRILL_ACTION, ReportDrill};
 use strongroom_model::runs::RunOutcome;
-use strongroom_operations::coordinator::history::Entry;
-use strongroom_operations::status::drills::DrillSeen;
+use strongroom_operations::installation::coordinator::history::Entry;
+use strongroom_operations::protect::status::drills::DrillSeen;
 use strongroom_retention::journal::BREACH_ACTION;
 
 use super::evidence::{Evidence, row};
@@ -184,7 +184,7 @@ fn steps(label: &'static str, mark: Mark, values: impl Iterator<Item = (Period, 
 
 /// All sources but those of imported dumps.
 fn with_objectives(evidence: &Evidence) -> impl Iterator<Item = &Source> {
-    evidence.sources.iter().filter(|it| !it.policy().is_some_and(strongroom_core::contract::Contract::is_imported))
+    evidence.sources.iter().filter(|it| !it.policy().is_some_and(strongroom_core::contract::BackupPolicy::is_imported))
 }
 
 /// The charts of all sources' RPO and RTO, those nearest to their limits first.

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::time::WallTime;
 use strongroom_model::evidence::{CATALOG_ACTION, CatalogState};
 use strongroom_model::runs::{RUN_RESULT_ACTION, RunOutcome, RunResult};
-use strongroom_operations::coordinator::history::Entry;
-use strongroom_operations::retention::Subject;
+use strongroom_operations::govern::retention::Subject;
+use strongroom_operations::installation::coordinator::history::Entry;
 use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
 use strongroom_retention::{Sequences, rules};
 
@@ -23,7 +23,7 @@ pub(super) struct Source {
     /// Its events up to the period's end, in the log's order. Of those long before it, only the ones that are not routine.
     pub(super) events: Vec<Entry>,
     /// Its former policies, each with the event that replaced it.
-    pub(super) former_policies: Vec<(Entry, Contract)>,
+    pub(super) former_policies: Vec<(Entry, BackupPolicy)>,
     pub(super) period: Period,
     /// Whether the period ended before the report was requested.
     pub(super) is_closed: bool,
@@ -44,17 +44,17 @@ impl Source {
     }
 
     /// Its policy at the period's end.
-    pub(super) fn policy(&self) -> Option<&Contract> {
+    pub(super) fn policy(&self) -> Option<&BackupPolicy> {
         self.policy_at(if self.is_closed { self.period.to } else { WallTime(i64::MAX) })
     }
 
-    pub(super) fn policy_at(&self, time: WallTime) -> Option<&Contract> {
+    pub(super) fn policy_at(&self, time: WallTime) -> Option<&BackupPolicy> {
         let former = self.former_policies.iter().find(|(replaced, _)| replaced.time > time);
         former.map(|(_, policy)| policy).or(self.retention.state.policy.as_ref())
     }
 
     /// All of its policies, each with the time in which it applied.
-    pub(super) fn policies(&self) -> Vec<(Period, &Contract)> {
+    pub(super) fn policies(&self) -> Vec<(Period, &BackupPolicy)> {
         let former = self.former_policies.iter().map(|(replaced, policy)| (replaced.time, policy));
         let (mut policies, mut from) = (Vec::new(), self.registered().unwrap_or(WallTime(0)));
         for (to, policy) in former.chain(self.retention.state.policy.iter().map(|it| (WallTime(i64::MAX), it))) {

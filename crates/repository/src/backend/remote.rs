@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use strongroom_core::error::Code;
-use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question, ReaderPlace};
+use strongroom_core::fetch::{FetchRequest, FetchResponse, LISTED_MAX, Part, ReaderPlace};
 use strongroom_core::id::{DepotId, DomainId, PackId, SourceId};
 use strongroom_core::upload::{DATA_BYTES_MAX, FrameHead};
 use strongroom_host::DepotDialer;
@@ -130,38 +130,38 @@ impl RemoteBackend {
 impl DepotConnection {
     async fn open(remote: &Remote) -> Result<Self, RemoteError> {
         if let Some(place) = remote.place {
-            match Self::open_with(remote, Question::OpenIn(remote.source, place)).await {
+            match Self::open_with(remote, FetchRequest::OpenIn(remote.source, place)).await {
                 // A depot of release 0.1.0 does not support this request.
                 Err(RemoteError::Refused { code: Code::Internal, .. }) => {}
                 opened => return opened,
             }
         }
-        Self::open_with(remote, Question::Open(remote.source)).await
+        Self::open_with(remote, FetchRequest::Open(remote.source)).await
     }
 
-    async fn open_with(remote: &Remote, first: Question) -> Result<Self, RemoteError> {
+    async fn open_with(remote: &Remote, first: FetchRequest) -> Result<Self, RemoteError> {
         let Connection { incoming, outgoing, .. } = remote.way.dial().await.map_err(RemoteError::Unreachable)?;
         let mut connection = Self { incoming, outgoing };
         match connection.request(first).await? {
-            Answer::Ready => Ok(connection),
+            FetchResponse::Ready => Ok(connection),
             _ => Err(RemoteError::Senseless("it did not confirm read access")),
         }
     }
 
-    async fn request(&mut self, question: Question) -> Result<Answer, RemoteError> {
+    async fn request(&mut self, question: FetchRequest) -> Result<FetchResponse, RemoteError> {
         send(&mut self.outgoing, &encode(question)).await?;
         receive(&mut self.incoming).await
     }
 
     /// Returns a file's length and a range of its bytes, or `None` if it does not exist.
     async fn read(&mut self, part: Part, offset: u64, bytes: u32) -> Result<Option<(u64, Vec<u8>)>, RemoteError> {
-        send(&mut self.outgoing, &encode(Question::Read { part, offset, bytes })).await?;
+        send(&mut self.outgoing, &encode(FetchRequest::Read { part, offset, bytes })).await?;
         receive_range(&mut self.incoming, offset, bytes).await
     }
 
     /// Sends all requests without waiting for the responses, which come in the same order.
     async fn read_pipelined(&mut self, requests: &[ReadRequest]) -> Result<Vec<Option<Vec<u8>>>, RemoteError> {
-        let range = |part, offset, bytes| (encode(Question::Read { part, offset, bytes }), (offset, bytes));
+        let range = |part, offset, bytes| (encode(FetchRequest::Read { part, offset, bytes }), (offset, bytes));
         let encoded = requests.iter().map(|request| match *request {
             ReadRequest::Manifest(stored) => range(Part::Manifest(stored.sequence), 0, PREFETCHED_MANIFEST_BYTES_MAX),
             ReadRequest::PackRange { pack, offset, len } => range(Part::Pack(pack), offset, len),
@@ -190,7 +190,7 @@ impl DepotConnection {
 
     /// One page of segments. An older depot has none, and would close the connection on this request.
     async fn list_segments(&mut self, after: SegmentName) -> Result<Vec<StoredSegment>, RemoteError> {
-        if self.request(Question::Manifests { from: SUPPORT_PROBE }).await? != Answer::Ready {
+        if self.request(FetchRequest::Manifests { from: SUPPORT_PROBE }).await? != FetchResponse::Ready {
             return Ok(Vec::new());
         }
         send(&mut self.outgoing, &SegmentFrame::List(after).to_bytes()).await?;
@@ -209,7 +209,7 @@ fn segment_limit(bytes: u64) -> u32 {
     u32::try_from(bytes.min(SEGMENT_BYTES_MAX)).unwrap_or(u32::MAX)
 }
 
-fn encode(question: Question) -> Vec<u8> {
+fn encode(question: FetchRequest) -> Vec<u8> {
     let mut bytes = Vec::new();
     question.encode(&mut bytes);
     bytes
@@ -220,7 +220,7 @@ async fn send(outgoing: &mut Outgoing, frames: &[u8]) -> Result<(), RemoteError>
     outgoing.flush().await.map_err(RemoteError::Unreachable)
 }
 
-async fn receive(incoming: &mut Incoming) -> Result<Answer, RemoteError> {
+async fn receive(incoming: &mut Incoming) -> Result<FetchResponse, RemoteError> {
     let (head, content) = receive_frame(incoming).await?;
     decode(head, content)
 }
@@ -231,9 +231,9 @@ async fn receive_frame(incoming: &mut Incoming) -> Result<(FrameHead, Vec<u8>), 
     frame.ok_or_else(|| RemoteError::Unreachable(io::ErrorKind::UnexpectedEof.into()))
 }
 
-fn decode(head: FrameHead, content: Vec<u8>) -> Result<Answer, RemoteError> {
-    match Answer::decode(head, content) {
-        Ok(Answer::Refused { code, message, .. }) => {
+fn decode(head: FrameHead, content: Vec<u8>) -> Result<FetchResponse, RemoteError> {
+    match FetchResponse::decode(head, content) {
+        Ok(FetchResponse::Refused { code, message, .. }) => {
             Err(RemoteError::Refused { code: Code::of_number(code).unwrap_or(Code::DepotRefused), message })
         }
         Ok(answer) => Ok(answer),
@@ -241,15 +241,15 @@ fn decode(head: FrameHead, content: Vec<u8>) -> Result<Answer, RemoteError> {
     }
 }
 
-/// Receives the response to [`Question::Read`].
+/// Receives the response to [`FetchRequest::Read`].
 async fn receive_range(
     incoming: &mut Incoming,
     offset: u64,
     bytes: u32,
 ) -> Result<Option<(u64, Vec<u8>)>, RemoteError> {
     let len = match receive(incoming).await? {
-        Answer::Found(Some(len)) => len,
-        Answer::Found(None) => return Ok(None),
+        FetchResponse::Found(Some(len)) => len,
+        FetchResponse::Found(None) => return Ok(None),
         _ => return Err(RemoteError::Senseless("it did not report a file's length")),
     };
     let wanted = usize::try_from(len.saturating_sub(offset).min(bytes.into())).unwrap_or(usize::MAX);
@@ -257,7 +257,7 @@ async fn receive_range(
     while read.len() < wanted {
         match receive(incoming).await? {
             // Every frame but the last must be full, so that a depot can't stall the reader with tiny frames.
-            Answer::Piece(piece) if piece.len() == DATA_BYTES_MAX.min(wanted - read.len()) => {
+            FetchResponse::Piece(piece) if piece.len() == DATA_BYTES_MAX.min(wanted - read.len()) => {
                 read.extend_from_slice(&piece);
             }
             _ => return Err(RemoteError::Senseless("it sent a different byte range than requested")),
@@ -330,8 +330,8 @@ impl Remote {
     /// Fetches all pages of a listing.
     fn list<T: Copy + PartialOrd>(
         &self,
-        question: impl Fn(Option<T>) -> Question,
-        items: impl Fn(Answer) -> Option<Vec<T>>,
+        question: impl Fn(Option<T>) -> FetchRequest,
+        items: impl Fn(FetchResponse) -> Option<Vec<T>>,
     ) -> Result<Vec<T>, BackendError> {
         let mut all: Vec<T> = Vec::new();
         for _ in 0..LISTS_MAX {
@@ -394,8 +394,8 @@ impl RepositoryReader for RemoteBackend {
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
         let packs = self.0.list(
-            |last: Option<(PackId, u64)>| Question::Packs { after: last.map(|(pack, _)| pack) },
-            |answer| if let Answer::Packs(packs) = answer { Some(packs) } else { None },
+            |last: Option<(PackId, u64)>| FetchRequest::Packs { after: last.map(|(pack, _)| pack) },
+            |answer| if let FetchResponse::Packs(packs) = answer { Some(packs) } else { None },
         )?;
         let items = packs.into_iter().map(|(pack, bytes)| StoredPack { pack, bytes }).collect();
         Ok(Listing { items, foreign: Vec::new() })
@@ -411,8 +411,8 @@ impl RepositoryReader for RemoteBackend {
 
     fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
         let places = self.0.list(
-            |last: Option<u64>| Question::Manifests { from: last.map_or(0, |last| last.saturating_add(1)) },
-            |answer| if let Answer::Manifests(places) = answer { Some(places) } else { None },
+            |last: Option<u64>| FetchRequest::Manifests { from: last.map_or(0, |last| last.saturating_add(1)) },
+            |answer| if let FetchResponse::Manifests(places) = answer { Some(places) } else { None },
         )?;
         let items = places.into_iter().map(|sequence| StoredManifest { source: self.0.source, sequence }).collect();
         Ok(Listing { items, foreign: Vec::new() })

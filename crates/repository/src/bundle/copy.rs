@@ -2,10 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
-use strongroom_backup::capture::Progress;
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::manifest::PackRef;
-use strongroom_core::upload::{PackCheck, Unfit};
+use strongroom_core::upload::{PackCheck, PackCheckError};
 use strongroom_model::failure::{Attempt as _, Failure};
 
 use crate::Depot;
@@ -21,7 +21,7 @@ pub fn copy_pack(
 ) -> Result<(), Failure> {
     let what = || format!("can't read the pack {pack}");
     let damaged = |why: &str| Failure::new(Code::Damaged, format!("the pack {pack} is damaged: {why}"));
-    let unfit = |unfit: Unfit| damaged(unfit.what());
+    let unfit = |unfit: PackCheckError| damaged(unfit.what());
     let file = from.backend().open_pack(pack).attempt(what)?;
     let (mut check, mut buffer, mut offset) = (PackCheck::new(pack, None, bytes).map_err(unfit)?, Vec::new(), 0);
     while offset < bytes {

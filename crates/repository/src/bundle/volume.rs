@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::MerkleRoot;
 use strongroom_core::merkle::{MerkleHasher, labelled_hash};
 use strongroom_core::time::WallTime;
@@ -29,7 +29,7 @@ const OVERHEAD_BYTES: u64 = HEADER_BYTES as u64 + CHECKSUM_BYTES;
 const MAGIC: &[u8; 8] = b"SRBUNDLE";
 const VERSION: u32 = 1;
 /// Checksums use SHA-256, which every build may use.
-const HASH: Profile = Profile::Fips;
+const HASH: CipherSuite = CipherSuite::Fips;
 const READ_BYTES: u64 = 1 << 20;
 
 /// Identifies a bundle. Later bundles sort after earlier ones.

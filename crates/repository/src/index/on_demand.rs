@@ -64,7 +64,7 @@ impl OnDemand {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_core::digest::Profile;
+    use strongroom_core::digest::CipherSuite;
     use strongroom_core::manifest::{Predecessor, UnverifiedManifest};
     use strongroom_platform::disk::SimDisk;
 
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn only_the_packs_of_a_snapshot_are_read_and_a_failed_read_is_repeated() {
-        let domain = Domain::new(Profile::Blake3, 1);
+        let domain = Domain::new(CipherSuite::Blake3, 1);
         let depot = domain.depot(Arc::new(SimDisk::from_seed(1))).unwrap();
         let packs: Vec<_> = (0..20).map(|seed| domain.put_pack(&depot, &bodies(seed, 2, 100)).unwrap()).collect();
         let manifest = UnverifiedManifest::parse(&domain.manifest(1, None, &[&packs[7]]).bytes).unwrap();
@@ -83,7 +83,7 @@ mod tests {
         let on_demand = OnDemand::new(Arc::clone(depot.backend()), Arc::clone(&index));
         let indexed = || index.packs().unwrap().iter().map(|it| it.pack).collect::<Vec<_>>();
 
-        let other_keys = Domain::new(Profile::Blake3, 2).keys();
+        let other_keys = Domain::new(CipherSuite::Blake3, 2).keys();
         on_demand.add(Some(&needed), &other_keys).unwrap();
         assert!(indexed().is_empty());
         on_demand.add(Some(&needed), &domain.keys()).unwrap();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::seal::HostKey;
 use strongroom_platform::disk::SimDisk;
 
@@ -12,7 +12,7 @@ use crate::reader::PackFileError;
 use crate::testing::{Domain, bodies, chunk_id};
 
 fn setting() -> (Domain, Depot) {
-    let domain = Domain::new(Profile::Blake3, 1);
+    let domain = Domain::new(CipherSuite::Blake3, 1);
     let depot = domain.depot(Arc::new(SimDisk::from_seed(1))).unwrap();
     (domain, depot)
 }
@@ -88,7 +88,7 @@ fn a_pack_under_another_key_keeps_none_from_being_entered() {
     let (domain, depot) = setting();
     domain.put_pack(&depot, &bodies(1, 2, 100)).unwrap();
     let index = Index::in_memory().unwrap();
-    let stranger = HostKey::new(Profile::Blake3, [1; 32]);
+    let stranger = HostKey::new(CipherSuite::Blake3, [1; 32]);
     let caught_up = index.catch_up(depot.backend().as_ref(), &stranger).unwrap();
     assert!(matches!(caught_up.unreadable[..], [(_, PackFileError::Pack(PackError::WrongKey { .. }))]));
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::manifest::ManifestDraft;
 use strongroom_platform::disk::SimDisk;
 
@@ -22,7 +22,7 @@ struct History {
 
 impl History {
     fn new(count: u64) -> Self {
-        let domain = Domain::new(Profile::Blake3, 1);
+        let domain = Domain::new(CipherSuite::Blake3, 1);
         let depot = domain.depot(Arc::new(SimDisk::from_seed(1))).unwrap();
         let mut history = Self { domain, depot, entries: Vec::new() };
         for sequence in 1..=count {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::thread;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::ChunkId;
 use strongroom_platform::disk::SimDisk;
 
@@ -20,7 +20,7 @@ struct Setting {
 }
 
 impl Setting {
-    fn new(profile: Profile) -> Self {
+    fn new(profile: CipherSuite) -> Self {
         let (domain, disk) = (Domain::new(profile, 1), SimDisk::from_seed(1));
         let depot = domain.depot(Arc::new(disk.clone())).unwrap();
         Self { domain, disk, depot, index: Arc::new(Index::in_memory().unwrap()) }
@@ -49,7 +49,7 @@ fn fetch(reader: &Reader, id: &ObjectId) -> Result<Vec<u8>, ReadError> {
 
 #[test]
 fn a_cold_object_costs_one_read_and_a_warm_one_none() {
-    for profile in [Profile::Blake3, Profile::Fips] {
+    for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
         let setting = Setting::new(profile);
         let all = bodies(1, 100, 3_000);
         setting.put(&all);
@@ -68,7 +68,7 @@ fn a_cold_object_costs_one_read_and_a_warm_one_none() {
 
 #[test]
 fn a_hint_that_two_objects_share_is_no_id() {
-    let setting = Setting::new(Profile::Blake3);
+    let setting = Setting::new(CipherSuite::Blake3);
     let all = bodies(1, 2, 100);
     setting.put(&all);
     let reader = setting.reader(CACHE_BYTES_DEFAULT);
@@ -82,7 +82,7 @@ fn a_hint_that_two_objects_share_is_no_id() {
 
 #[test]
 fn a_damaged_copy_does_not_hide_a_good_one() {
-    let setting = Setting::new(Profile::Blake3);
+    let setting = Setting::new(CipherSuite::Blake3);
     let all = bodies(1, 5, 100);
     setting.put(&all);
     let newest = setting.put(&all);
@@ -98,7 +98,7 @@ fn a_damaged_copy_does_not_hide_a_good_one() {
 
 #[test]
 fn serves_many_threads_from_a_small_cache() {
-    let setting = Setting::new(Profile::Blake3);
+    let setting = Setting::new(CipherSuite::Blake3);
     let all = bodies(1, 400, 3_000);
     setting.put(&all);
     let reader = setting.reader(300_000);

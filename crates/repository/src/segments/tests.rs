@@ -1,6 +1,6 @@
 //! Chains with missing, corrupt and forged segments.
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::seal::SigningKey;
 use strongroom_platform::disk::SimDisk;
 
@@ -18,9 +18,9 @@ fn depot_with(files: &[&(SegmentName, Vec<u8>)]) -> Arc<dyn Backend> {
 
 #[test]
 fn a_bad_segment_ends_the_chain_unless_another_depot_has_it() {
-    let domain = Domain::new(Profile::Blake3, 1);
-    let signing = SigningKey::from_seed(Profile::Blake3, &[8; 32]).unwrap();
-    let forger = Domain { signing, ..Domain::new(Profile::Blake3, 1) };
+    let domain = Domain::new(CipherSuite::Blake3, 1);
+    let signing = SigningKey::from_seed(CipherSuite::Blake3, &[8; 32]).unwrap();
+    let forger = Domain { signing, ..Domain::new(CipherSuite::Blake3, 1) };
     let (chain, keys) = (domain.segments(1, 3), domain.keys());
     let (name, mut flipped) = chain[1].clone();
     flipped[400] ^= 1;

@@ -2,7 +2,7 @@
 
 use strongroom_core::blob::{BlobObject, Splitter, encode_blob};
 use strongroom_core::codec::put_varint;
-use strongroom_core::digest::{IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdKey};
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest};
 use strongroom_core::pack::SealedPack;
 use strongroom_platform::disk::SimDisk;
@@ -20,9 +20,9 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let domain = Domain::new(Profile::Blake3, 1);
+        let domain = Domain::new(CipherSuite::Blake3, 1);
         let depot = domain.depot(Arc::new(SimDisk::from_seed(1))).unwrap();
-        Self { domain, depot, ids: IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32])) }
+        Self { domain, depot, ids: IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([1; 32])) }
     }
 
     fn put(&self, objects: &[BlobObject<'_>]) -> SealedPack {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use strongroom_core::id::{MerkleRoot, PackId};
 use strongroom_core::manifest::PackRef;
-use strongroom_core::upload::{PackCheck, Unfit};
+use strongroom_core::upload::{PackCheck, PackCheckError};
 
 use super::Finding;
 use crate::backend::{BackendError, RepositoryReader};
@@ -54,7 +54,7 @@ pub fn scrub_pack(
     let source = backend.open_pack(pack)?;
     source.forget();
     let bytes = source.bytes()?;
-    let damaged = |unfit: Unfit| Ok(Some(Finding::DamagedPack { pack, what: unfit.what() }));
+    let damaged = |unfit: PackCheckError| Ok(Some(Finding::DamagedPack { pack, what: unfit.what() }));
     let mut check = match PackCheck::new(pack, None, bytes) {
         Ok(check) => check,
         Err(unfit) => return damaged(unfit),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::manifest::PackRef;
 use strongroom_core::pack::SealedPack;
 use strongroom_platform::disk::{Disk as _, SimDisk};
@@ -19,7 +19,7 @@ struct Setting {
 
 impl Setting {
     /// Two manifests over three packs.
-    fn new(profile: Profile) -> Self {
+    fn new(profile: CipherSuite) -> Self {
         let (domain, disk) = (Domain::new(profile, 1), SimDisk::from_seed(1));
         let depot = domain.depot(Arc::new(disk.clone())).unwrap();
         let packs: Vec<SealedPack> =
@@ -50,7 +50,7 @@ impl Setting {
 
 #[test]
 fn a_whole_depot_has_no_findings() {
-    for profile in [Profile::Blake3, Profile::Fips] {
+    for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
         let setting = Setting::new(profile);
         let report = setting.verify();
         assert_eq!(report.findings, []);
@@ -61,7 +61,7 @@ fn a_whole_depot_has_no_findings() {
 
 #[test]
 fn an_orphan_is_named_and_is_no_fault() {
-    let setting = Setting::new(Profile::Blake3);
+    let setting = Setting::new(CipherSuite::Blake3);
     let orphan = setting.domain.put_pack(&setting.depot, &bodies(9, 1, 10)).unwrap();
     let report = setting.verify();
     assert_eq!(report.findings, [Finding::OrphanPack { pack: orphan.pack, bytes: orphan.bytes }]);
@@ -70,7 +70,7 @@ fn an_orphan_is_named_and_is_no_fault() {
 
 #[test]
 fn a_lost_pack_is_missed() {
-    let setting = Setting::new(Profile::Blake3);
+    let setting = Setting::new(CipherSuite::Blake3);
     setting.disk.remove(&setting.path(0)).unwrap();
     let report = setting.verify();
     assert!(!report.is_ok());
@@ -79,7 +79,7 @@ fn a_lost_pack_is_missed() {
 
 #[test]
 fn a_scrub_finds_every_flipped_byte_without_a_key() {
-    let setting = Setting::new(Profile::Blake3);
+    let setting = Setting::new(CipherSuite::Blake3);
     for byte in 0..setting.packs[1].bytes {
         setting.disk.flip_bit(&setting.path(1), byte * 8 + byte % 8).unwrap();
         let found = setting.scrub();
@@ -91,7 +91,7 @@ fn a_scrub_finds_every_flipped_byte_without_a_key() {
 
 #[test]
 fn a_pack_that_was_exchanged_is_found_by_the_heads() {
-    let setting = Setting::new(Profile::Blake3);
+    let setting = Setting::new(CipherSuite::Blake3);
     let other = setting.domain.depot(Arc::new(SimDisk::from_seed(2))).unwrap();
     let replacement = setting.domain.put_pack(&other, &bodies(1, 3, 700)).unwrap();
     let bytes = other.backend().read_pack(replacement.pack, 0, usize::try_from(replacement.bytes).unwrap()).unwrap();
@@ -104,7 +104,7 @@ fn a_pack_that_was_exchanged_is_found_by_the_heads() {
 
 #[test]
 fn gaps_forgeries_and_strangers_in_a_chain_are_found() {
-    let setting = Setting::new(Profile::Blake3);
+    let setting = Setting::new(CipherSuite::Blake3);
     let manifests = |sequence: u64| format!("manifests/{SOURCE}/{sequence:020}.manifest");
     setting.disk.flip_bit(&manifests(2), 8 * 300).unwrap();
     assert!(matches!(setting.verify().findings[..], [Finding::BadManifest { sequence: 2, .. }, ..]));

@@ -8,7 +8,7 @@ use strongroom_host::health::Page;
 
 use super::holdings::Holdings;
 use crate::daemon::scrubbing::Progress;
-use crate::server::Done;
+use crate::server::ServerCounters;
 
 /// The depot's state at one moment.
 #[derive(Clone, Debug, Default)]
@@ -20,13 +20,13 @@ pub(super) struct DepotMetrics {
     /// Free bytes on the volume, if known.
     pub(super) free_bytes: Option<u64>,
     /// The server's counters.
-    pub(super) done: Done,
+    pub(super) done: ServerCounters,
 }
 
 impl DepotMetrics {
     pub(super) fn to_page(&self) -> Page {
         let mut page = Page::default();
-        let Done { connections, uploads, bytes, packs, receipts, refusals, challenges } = &self.done;
+        let ServerCounters { connections, uploads, bytes, packs, receipts, refusals, challenges } = &self.done;
         if let Some(held) = self.held {
             page.put("strongroom_depot_bytes", "Total size of all files at the last count.", held.bytes);
             page.put("strongroom_depot_packs", "Packs at the last count.", held.packs);
@@ -79,7 +79,7 @@ mod tests {
         let text = DepotMetrics::default().to_page().to_text();
         assert!(!text.contains("strongroom_depot_bytes ") && !text.contains("strongroom_depot_free_bytes"), "{text}");
         let held = Some(Holdings { bytes: 30, packs: 2 });
-        let done = Done { refusals: [(6, 3)].into(), ..Done::default() };
+        let done = ServerCounters { refusals: [(6, 3)].into(), ..Done::default() };
         let text = DepotMetrics { held, done, free_bytes: Some(0), ..DepotMetrics::default() }.to_page().to_text();
         for line in ["depot_bytes 30", "depot_packs 2", "depot_free_bytes 0", "depot_refusals_total{code=\"SR0006\"} 3"]
         {

@@ -6,7 +6,7 @@ use strongroom_core::id::SourceId;
 use strongroom_host::segments::SegmentName;
 use strongroom_retention::Sequences;
 
-use crate::server::{ExtendedSourceOrder, Refusal, Upkeep};
+use crate::server::{ExtendedSourceOrder, Maintenance, Refusal};
 
 /// The slice that contains all segments, because spreading them over slices would cost a listing for each slice.
 pub(super) const SLICE: u8 = u8::MAX;
@@ -31,7 +31,7 @@ impl JournalScrub {
 
     /// Scrubs all chains if a full pass is due, and otherwise only the damaged ones. Returns the number of repaired
     /// segments.
-    pub(super) async fn run(&mut self, upkeep: &Upkeep) -> u64 {
+    pub(super) async fn run(&mut self, upkeep: &Maintenance) -> u64 {
         if !self.is_pending() {
             return 0;
         }
@@ -67,7 +67,7 @@ fn bases_of(names: &BTreeSet<SegmentName>) -> Sequences {
 
 /// Updates `damaged`, and returns the number of repaired segments.
 async fn scrub(
-    Upkeep { server, group, neighbours, .. }: &Upkeep,
+    Maintenance { server, group, neighbours, .. }: &Maintenance,
     ordered: &ExtendedSourceOrder,
     bases: Sequences,
     damaged: &mut BTreeSet<SegmentName>,

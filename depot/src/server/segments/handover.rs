@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DepotId, SnapshotId, SourceId};
 use strongroom_core::merkle::labelled_hash;
 use strongroom_host::segments::{SegmentName, StoredSegment};
@@ -24,7 +24,7 @@ pub(in crate::server) const ACKNOWLEDGEMENT: u64 = u64::MAX;
 
 /// Returns the segment name that acknowledges a listing. A replica sends it as the start of another listing, which is
 /// empty.
-pub(super) fn acknowledgement(profile: Profile, listed: &[StoredSegment]) -> SegmentName {
+pub(super) fn acknowledgement(profile: CipherSuite, listed: &[StoredSegment]) -> SegmentName {
     let names: String = listed.iter().map(|it| it.name.file_name()).collect();
     let hash = labelled_hash(profile, "segment listing", names.as_bytes());
     let base = SnapshotId(hash.first_chunk().copied().unwrap_or_default());
@@ -63,7 +63,7 @@ impl Handovers {
     pub(in crate::server) fn is_complete(
         &self,
         copy: Collector<'_>,
-        profile: Profile,
+        profile: CipherSuite,
         newest: u64,
     ) -> Result<bool, BackendError> {
         let (source, backend) = (copy.source, copy.depot.backend());

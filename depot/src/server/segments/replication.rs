@@ -21,7 +21,7 @@ use tokio::runtime::Handle;
 use super::SegmentStore;
 use super::handover::acknowledgement;
 use crate::Depot;
-use crate::server::{Charge, ExtendedSourceOrder, Refusal, Server, beside, is_transient};
+use crate::server::{Assignment, ExtendedSourceOrder, Refusal, Server, beside, is_transient};
 
 /// Whether a read error is an outage, and so no evidence that the file is damaged.
 const fn is_outage(code: Code) -> bool {
@@ -32,7 +32,7 @@ impl Server {
     /// Copies the segments after `bases` that are missing here or `corrupt`. Returns the peers that could not be read.
     pub(crate) async fn replicate_segments(
         &self,
-        charge: &Charge,
+        charge: &Assignment,
         peers: Vec<(DepotId, Depot)>,
         bases: Sequences,
         corrupt: BTreeSet<SegmentName>,

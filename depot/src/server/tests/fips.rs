@@ -5,14 +5,16 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_depot_of_either_profile_accepts_a_source_of_either_profile() {
-    for (source, depot) in
-        [(Profile::Fips, Profile::Fips), (Profile::Fips, Profile::Blake3), (Profile::Blake3, Profile::Fips)]
-    {
+    for (source, depot) in [
+        (CipherSuite::Fips, CipherSuite::Fips),
+        (CipherSuite::Fips, CipherSuite::Blake3),
+        (CipherSuite::Blake3, CipherSuite::Fips),
+    ] {
         let mut world = World::of_profile(source, 1, 1_000);
         world.receipt_profile = depot;
         let daemon = Daemon::open(&settings(None));
         let shipping = world.shipping(1, false);
-        shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+        shipping.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
         shipping.close();
         carry(&shipping, dial(&daemon.serve(&world), 1)).await.0.unwrap();
         world.assert_intact_at(&daemon.repositories.find(SOURCE, Domain::id(), source).unwrap().unwrap());

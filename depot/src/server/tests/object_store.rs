@@ -1,7 +1,7 @@
 //! The server, the scrub and discovery with a depot whose repositories are in a bucket of `SeaweedFS`.
 
 use strongroom_host::Home;
-use strongroom_host::program::Ending as _;
+use strongroom_host::program::ExitError as _;
 use strongroom_platform::clock::SystemClock;
 use strongroom_retention::Sequences;
 use strongroom_retention::order::{ExtendedOrder, Order};
@@ -91,7 +91,7 @@ impl Daemon {
     }
 
     pub(super) fn depot(&self, source: SourceId) -> Option<Depot> {
-        self.repositories.find(source, Domain::id(), Profile::Blake3).unwrap()
+        self.repositories.find(source, Domain::id(), CipherSuite::Blake3).unwrap()
     }
 
     /// Scrubs the slices that hold the test source's files.
@@ -110,7 +110,7 @@ impl Daemon {
 /// Uploads the packs, the manifest and a keyring.
 pub(super) async fn upload(world: &World, server: &Arc<Server>, epoch: u64) {
     let shipping = world.shipping(epoch, true);
-    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    shipping.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(server, 1)).await.0.unwrap();
     upload_keyring(server, &keyring(&world.cluster.signer), epoch + 1).await.unwrap();
@@ -137,7 +137,7 @@ async fn slow_an_interrupted_upload_reaches_the_bucket_and_is_replicated_and_dis
 
     let second = Daemon::open(&settings(Some(bucket.url("q"))));
     let filled = second.serve(&world).fill(world.charge(), vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap();
-    assert_eq!(filled, Filled { snapshots: 1, bytes: world.bytes() });
+    assert_eq!(filled, Replicated { snapshots: 1, bytes: world.bytes() });
     world.assert_intact_at(&second.depot(SOURCE).unwrap());
 
     let path = format!("p/{}/{SOURCE}", Domain::id());
@@ -204,7 +204,7 @@ async fn slow_a_new_manifest_extends_the_retention_of_the_older_packs_that_it_ne
     let spool = Spool { objects: BTreeMap::from([(Object::Manifest(2), second.bytes)]), read: AtomicU64::new(0) };
     let shipping =
         Shipping::new(Opening { source: SOURCE, upload: UploadId([5; 16]), epoch: 5, base: 1 }, Arc::new(spool));
-    shipping.add(Load::Manifest(2), bytes);
+    shipping.add(UploadItem::Manifest(2), bytes);
     shipping.close();
     let daemon = locking(30);
     carry(&shipping, dial(&daemon.serve(&world), 1)).await.0.unwrap();
@@ -217,8 +217,8 @@ fn slow_the_locks_of_segments_are_renewed_unless_they_are_absorbed_or_forgotten(
     let Some(bucket) = Bucket::start("server::object_store::the_locks_of_segments", LOCKED) else { return };
     let locking =
         |days: u32| Daemon::open(&settings(Some(format!("{}&lock=compliance&lock_days={days}", bucket.url("p")))));
-    let (domain, daemon) = (Domain::new(Profile::Blake3, 1), locking(1));
-    let (depot, mut previous) = (daemon.repositories.of(SOURCE, Domain::id(), Profile::Blake3).unwrap(), None);
+    let (domain, daemon) = (Domain::new(CipherSuite::Blake3, 1), locking(1));
+    let (depot, mut previous) = (daemon.repositories.of(SOURCE, Domain::id(), CipherSuite::Blake3).unwrap(), None);
     let paths = [1_u8, 2, 3, 4].map(|base| {
         let manifest = domain.manifest(base.into(), previous, &[]);
         previous = Some(manifest.head_hash);

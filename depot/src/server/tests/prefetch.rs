@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_core::id::PackId;
 use strongroom_repository::backend::{ReadRequest, StoredManifest};
 
-use super::{uploaded_world, remote};
+use super::{remote, uploaded_world};
 use crate::testing::SOURCE;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

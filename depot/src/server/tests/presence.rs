@@ -59,7 +59,10 @@ fn a_pack_known_to_be_absent_resumes_from_its_partial_file() {
     world.depot().backend().receive_pack(SOURCE, pack, 0).unwrap().write(&vec![0; 1_500_000]).unwrap();
     let depot = recovered(&world);
     let presence = Presence { backend: depot.backend().as_ref(), source: SOURCE, has_parts: true };
-    assert_eq!(presence.of(&[(pack, MerkleRoot([0; 32])); BULK_LOOKUP_MIN]), vec![Ok(Found::Part(1 << 20)); BULK_LOOKUP_MIN]);
+    assert_eq!(
+        presence.of(&[(pack, MerkleRoot([0; 32])); BULK_LOOKUP_MIN]),
+        vec![Ok(Found::Part(1 << 20)); BULK_LOOKUP_MIN]
+    );
 }
 
 #[test]

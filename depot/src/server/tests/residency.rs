@@ -11,7 +11,7 @@ use strongroom_residency::rules::{Rule, RuleKind};
 use strongroom_residency::{Location, Policy};
 use tokio::runtime::Handle;
 
-use super::{OTHER, PipeDialer, World, uploaded_world, carry, dial, peer, remote};
+use super::{OTHER, PipeDialer, World, carry, dial, peer, remote, uploaded_world};
 use crate::backend::{Backend, RemoteBackend};
 use crate::server::SourcePolicy;
 use crate::testing::SOURCE;

@@ -51,8 +51,8 @@ async fn segments_pass_the_checks_of_packs() {
     let chain = world.domain.segments(1, 2);
     world.limits.source_bytes_max = Some(chain[0].1.len() as u64 + 10);
     let server = world.serve();
-    let signing = SigningKey::from_seed(Profile::Blake3, &[8; 32]).unwrap();
-    let forged = Domain { signing, ..Domain::new(Profile::Blake3, 1) }.segments(1, 1);
+    let signing = SigningKey::from_seed(CipherSuite::Blake3, &[8; 32]).unwrap();
+    let forged = Domain { signing, ..Domain::new(CipherSuite::Blake3, 1) }.segments(1, 1);
     assert_eq!(put(&server, &forged[0]).await, Err(Code::Damaged));
     assert_eq!(connect(&server, 2).await.err().map(|it| it.code()), Some(Code::GroupRefused));
     assert_eq!(put(&server, &chain[0]).await, Ok(()));

@@ -25,7 +25,7 @@ fn keyring_of(world: &World, source: SourceId) -> Keyring {
 
 /// Writes the repository of a room that has backed up one source.
 fn create_room(world: &World, backend: Arc<dyn Backend>) -> Depot {
-    let room = Depot::create(backend, DepotFormat { profile: Profile::Blake3, domain: Domain::id() }).unwrap();
+    let room = Depot::create(backend, DepotFormat { profile: CipherSuite::Blake3, domain: Domain::id() }).unwrap();
     world.domain.put_as(&room, (EARLIER, EARLIER_PACK), &frames(&bodies(1, 1, 100))).unwrap();
     room.backend().put_manifest(EARLIER, 1, b"manifest").unwrap();
     room.put_keyring(&keyring_of(world, EARLIER)).unwrap();
@@ -64,7 +64,7 @@ async fn is_extended_in_place_and_read_by_source(world: &World, room: &Depot, da
     world.assert_intact_at(&replica);
 
     let (stranger, domain) = (SourceId([9; 16]), DomainId([9; 16]));
-    daemon.repositories.of(stranger, domain, Profile::Fips).unwrap();
+    daemon.repositories.of(stranger, domain, CipherSuite::Fips).unwrap();
     let (all, failed) = daemon.repositories.all();
     assert_eq!((all.iter().map(|it| it.source).collect(), failed), (vec![SOURCE, EARLIER, stranger], 0));
     let found = repositories(daemon.directory.path().to_str().unwrap()).unwrap();
@@ -93,7 +93,7 @@ async fn slow_a_rooms_bucket_is_extended_in_place_and_read_by_source() {
 fn concurrent_uploads_lose_no_keys_and_a_contradicting_keyring_is_refused() {
     let world = World::new(1, 1_000);
     let (_directory, room, daemon) = on_directory(&world);
-    let view = |source| daemon.repositories.of(source, Domain::id(), Profile::Blake3).unwrap();
+    let view = |source| daemon.repositories.of(source, Domain::id(), CipherSuite::Blake3).unwrap();
     let uploads: Vec<_> =
         (10..18).map(|byte| SourceId([byte; 16])).map(|it| (view(it), keyring_of(&world, it))).collect();
     std::thread::scope(|scope| {
@@ -107,7 +107,10 @@ fn concurrent_uploads_lose_no_keys_and_a_contradicting_keyring_is_refused() {
     let (id_key, entropy) = (IdKey::from_bytes([9; 32]), SimEntropy::from_seed(9));
     let contradicting = merged.for_source(EARLIER, &id_key, &world.cluster.signer, &entropy).unwrap();
     assert_eq!(store_keyring(&view(EARLIER), &contradicting).unwrap_err().code, Code::GroupRefused);
-    assert_eq!(StoredKeyring::read(&room).unwrap(), Some(StoredKeyring { keyring: merged, files: KeyringState::Intact }));
+    assert_eq!(
+        StoredKeyring::read(&room).unwrap(),
+        Some(StoredKeyring { keyring: merged, files: KeyringState::Intact })
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

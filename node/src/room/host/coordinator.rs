@@ -13,7 +13,7 @@ use strongroom_coordinator::state::Actor;
 use strongroom_core::error::Code;
 use strongroom_host::{EmbeddedCoordinator, Machine, Members, Unanswered, chain_of};
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::file_lock::{self, FileLock};
+use strongroom_operations::installation::file_lock::{self, FileLock};
 use strongroom_platform::clock::pause;
 use strongroom_platform::disk::Disk;
 use strongroom_platform::threads::beside;

@@ -9,7 +9,7 @@ use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
 use strongroom_coordinator::state::catalog::packs::PackDifference;
 use strongroom_coordinator::state::catalog::receipts::RegisterReceipt;
 use strongroom_coordinator::state::catalog::retention::suspects::{ImportFindings, ReportComparison};
-use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
+use strongroom_coordinator::state::catalog::snapshots::{CommitSnapshot, CommittingUpload};
 use strongroom_coordinator::state::catalog::uploads::CloseUpload;
 use strongroom_coordinator::state::cluster::features::EnableFeatures;
 use strongroom_coordinator::state::{Command, query};
@@ -103,8 +103,8 @@ impl RoomCoordinator<'_> {
 
     /// The depot's confirmation of a manifest, as the lost state had it. Only a confirmed snapshot is checked and listed as
     /// damaged.
-    fn confirmation(&self, by: Bringing, sequence: u64, what: &str) -> Result<Command, Failure> {
-        let (Bringing { source, epoch, .. }, settings) = (by, self.room().settings());
+    fn confirmation(&self, by: CommittingUpload, sequence: u64, what: &str) -> Result<Command, Failure> {
+        let (CommittingUpload { source, epoch, .. }, settings) = (by, self.room().settings());
         let (depot, entry) = (settings.parts.depot, manifest_entry(source, sequence));
         let receipt = Receipt::over(settings.profile, depot, source, epoch, &[entry]);
         let signature = Signature::new(&receipt.sign(&self.room().depot_key()?).attempt(|| what)?);

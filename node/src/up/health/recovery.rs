@@ -10,8 +10,8 @@ use strongroom_host::health::Page;
 use strongroom_model::failure::Failure;
 use strongroom_model::restores::{RESTORE_ACTION, ReportRestore, RestoreKind};
 use strongroom_operations::Client;
-use strongroom_operations::coordinator::{Coordinator, history};
-use strongroom_operations::status::drills::DrillSeen;
+use strongroom_operations::installation::coordinator::{Coordinator, history};
+use strongroom_operations::protect::status::drills::DrillSeen;
 
 /// Well below the timeout of a scrape, so that the roles' metrics arrive without a quorum too.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,7 +1,7 @@
 //! Compares the checker with the naive checker on thousands of small random histories.
 
+use super::generator::{Coin, Object, PlainList, SeededRng, Workload, mutate, record, run};
 use super::naive;
-use super::world::{Coin, SeededRng, Object, PlainList, Workload, record, run, mutate};
 use crate::oracle::checker::call::Call;
 use crate::oracle::checker::shrink::shrink;
 use crate::oracle::checker::{Steps, Verdict, check, parts};

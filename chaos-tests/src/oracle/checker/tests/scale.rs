@@ -2,7 +2,7 @@
 //!
 //! The bounds are about twice the measured values. A search step takes about a microsecond in an unoptimised build.
 
-use super::world::{SeededRng, Object, PlainList, Workload, record, run, mutate};
+use super::generator::{Object, PlainList, SeededRng, Workload, mutate, record, run};
 use crate::oracle::checker::{Steps, Verdict, check};
 use crate::oracle::spec::{AppendList, Claim, Counter, Register, Spec};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_coordinator::state::cluster::forced_bootstrap::RefoundedFrom;
+use strongroom_coordinator::state::cluster::forced_bootstrap::ForcedBootstrapOrigin;
 use strongroom_node::recovery::report::{Shown, ShownSurvivor, Unread};
 
 use crate::app::App;
@@ -14,8 +14,8 @@ pub(super) fn show(shown: &Shown, app: &App) {
     what_is_left(shown, app);
     let plan = &shown.plan;
     let from = match plan.from {
-        RefoundedFrom::Survivor(member) => format!("the log of member {member}"),
-        RefoundedFrom::Backup(member) => format!("the backup written by member {member}"),
+        ForcedBootstrapOrigin::Survivor(member) => format!("the log of member {member}"),
+        ForcedBootstrapOrigin::Backup(member) => format!("the backup written by member {member}"),
     };
     output.heading("Plan");
     output.result(format!("Cluster {} would start epoch {} from {from}.", plan.cluster, plan.epoch));

@@ -57,7 +57,7 @@ fn a_revoked_key_reads_nothing_new_and_a_key_in_a_safe_everything() {
 mod slow {
     use std::sync::Arc;
 
-    use strongroom_operations::keys::domain::read_keyring;
+    use strongroom_operations::govern::keys::domain::read_keyring;
     use strongroom_platform::disk::RealDisk;
     use strongroom_platform::keys::KeyFile;
     use strongroom_platform::rng::SystemEntropy;

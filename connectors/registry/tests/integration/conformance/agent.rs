@@ -3,15 +3,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_backup::backup::safety_snapshot::{SafetySnapshot, SafetySnapshots, SaveJob, SavedFor};
-use strongroom_backup::backup::{BackupJob, BackupOutcome, backup, compare};
-use strongroom_backup::capture::{ClassOutcome, Progress, SpillArea};
-use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, restore};
-use strongroom_backup::upload::Encryption;
-use strongroom_backup::view::{ObjectStore, SnapshotView};
+use strongroom_backup::backup::backup;
+use strongroom_backup::capture::backup::safety_snapshot::{SafetySnapshot, SafetySnapshots, SaveJob, SavedFor};
+use strongroom_backup::capture::backup::{BackupJob, BackupOutcome, compare};
+use strongroom_backup::capture::upload::Encryption;
+use strongroom_backup::restore::restore;
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::restore::{RestoreJob, RestoreOutcome, plan};
+use strongroom_backup::snapshot::spill::SpillArea;
+use strongroom_backup::snapshot::tree_builder::ClassOutcome;
+use strongroom_backup::snapshot::view::{ObjectStore, SnapshotView};
 use strongroom_connector::source::{Finding, Source};
 use strongroom_connector::target::{RestoreOptions, Target};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::id::{DomainId, RestoreId, SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestBody, Predecessor, UnverifiedManifest};
 use strongroom_core::seal::{EpochNumber, EpochPrivateKey, HostKey, Scope, SigningKey};
@@ -19,9 +23,9 @@ use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{Disk, RealDisk};
 use strongroom_platform::rng::SystemEntropy;
 
-use crate::engine::depot::{MemoryDepot, Opened};
+use strongroom_testkit::engine::depot::{MemoryDepot, Opened};
 
-const PROFILE: Profile = Profile::Blake3;
+const PROFILE: CipherSuite = CipherSuite::Blake3;
 
 /// Lanes of every capture and load.
 pub(crate) const LANES: usize = 2;
@@ -54,7 +58,7 @@ impl Agent {
             entropy: &SystemEntropy,
         };
         run(&BackupJob {
-            new_chain: strongroom_backup::backup::NewChain::Never,
+            new_chain: strongroom_backup::capture::chain::NewChain::Never,
             name: "source",
             source,
             ids: &ids(),

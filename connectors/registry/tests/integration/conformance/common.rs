@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_backup::capture::Progress;
-use strongroom_backup::source_test::{check_schemas, check_source};
+use strongroom_backup::capture::source_test::{check_schemas, check_source};
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_connector::checks::{CheckStatus, Checks, Outcome};
 use strongroom_connector::source::{RowWriter, SourceClass, SourceError};
 use strongroom_core::error::Code;

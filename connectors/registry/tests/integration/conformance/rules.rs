@@ -1,6 +1,6 @@
 //! The four rules of `docs/design/adding-a-connector.md`. For sources behind an API, see `cli/tests/cli/api/rules.rs`.
 
-use strongroom_backup::restore::claim;
+use strongroom_backup::snapshot::restore::claim;
 use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, Severity};
 

@@ -7,7 +7,7 @@ use strongroom_connector::source::{
 };
 use strongroom_connector::target::{FeedRecord, Load, LoadPlan, RestoreOptions, Target};
 use strongroom_connector_files::{FilesLocation, FilesSource, FilesTarget};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::record::{Cells, ClassSchema, DynamicValue, Encoded};
 
 pub(crate) const TOKEN: &str = "token";
@@ -55,7 +55,7 @@ impl Place {
 }
 
 pub(crate) fn ids() -> IdFunctions {
-    IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]))
+    IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]))
 }
 
 /// One record: key, canonical form and large values.

@@ -7,7 +7,7 @@ use strongroom_connector_files::FilesSource;
 use strongroom_testkit::noise::noise;
 use strongroom_testkit::wait;
 
-use crate::differential::Differential;
+use strongroom_testkit::engine::differential::Differential;
 
 #[test]
 fn unchanged_files_are_skipped_and_every_kind_of_change_is_found() {

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::scan::Scan;
+use strongroom_backup::capture::scan::Scan;
 use strongroom_connector_mysql::{MysqlOptions, MysqlSource};
 use strongroom_testkit::mysql::{Server, installations};
 
-use crate::differential::Differential;
+use strongroom_testkit::engine::differential::Differential;
 
 const TABLES: &str = "CREATE TABLE t (id int PRIMARY KEY, v int, doc json); CREATE TABLE twin LIKE t;
     INSERT INTO t VALUES (1, 0, JSON_OBJECT('a', 1, 'b', REPEAT('x', 900))), (2, 0, NULL);

@@ -1,10 +1,10 @@
 //! Seeded workloads, in which every increment by binlog must equal a full scan of the same view.
 
-use strongroom_backup::scan::Scan;
+use strongroom_backup::capture::scan::Scan;
 use strongroom_connector_mysql::{MysqlOptions, MysqlSource};
 use strongroom_testkit::mysql::{Server, installations};
 
-use crate::differential::Differential;
+use strongroom_testkit::engine::differential::Differential;
 
 /// What happens in the middle of a round, in turn.
 const DISRUPTIONS: [&str; 8] = [

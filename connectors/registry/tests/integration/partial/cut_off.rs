@@ -4,16 +4,16 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use rusqlite::Connection;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::partial::{
+use strongroom_backup::repair::partial::{
     Carried, FromSafetyCopy, Job, OnConflict, Outcome, PartialError, PartialStep, Policy, SafetyVault, carry_out,
     make_plan, settle,
 };
+use strongroom_backup::snapshot::progress::Progress;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector_postgres::{PostgresLive, PostgresOptions, PostgresSource};
 use strongroom_connector_sqlite::{SqliteLive, SqliteLocation, SqliteSource};
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::seal::HostKey;
 use strongroom_platform::clock::SystemClock;
@@ -100,7 +100,7 @@ impl Scene<'_> {
                 (self.reset)();
                 let sim = SimDisk::from_seed(1);
                 let failing = FailpointDisk::failing(Arc::new(sim.clone()), at, fault);
-                let host = HostKey::new(Profile::Blake3, [1; 32]);
+                let host = HostKey::new(CipherSuite::Blake3, [1; 32]);
                 let opened = SafetyVault::open(Arc::new(failing), "restores", host, &SystemEntropy);
                 let ended = opened.and_then(|vault| self.run(&vault, usize::MAX, &Cell::new(0)));
                 sim.crash();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::partial::{Outcome, PartialError, SafetyCopy, settle};
+use strongroom_backup::repair::partial::{Outcome, PartialError, SafetyCopy, settle};
 use strongroom_connector::live::{Fate, Intent, LiveSession, LiveTarget as _, TransactionMark};
 use strongroom_connector_postgres::{PostgresLive, PostgresOptions, PostgresSource};
 use strongroom_core::id::RestoreId;

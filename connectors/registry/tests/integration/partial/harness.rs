@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::partial::{SafetyCopy, SafetyVault, SavedRecord};
+use strongroom_backup::repair::partial::{SafetyCopy, SafetyVault, SavedRecord};
 use strongroom_connector::row::Row;
 use strongroom_connector::source::{CaptureOptions, RowWriter, Source};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::record::{ClassSchema, Encoded};
 use strongroom_core::seal::HostKey;
@@ -13,7 +13,7 @@ use strongroom_platform::disk::Disk;
 use strongroom_platform::rng::SystemEntropy;
 
 pub(crate) fn ids() -> IdFunctions {
-    IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]))
+    IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]))
 }
 
 /// All rows of a source: class, key, key as text, row.
@@ -61,5 +61,5 @@ pub(crate) fn copy(from: &Rows, to: &Rows, place: String) -> SafetyCopy {
 }
 
 pub(crate) fn vault(disk: &Arc<dyn Disk>) -> SafetyVault<'static> {
-    SafetyVault::open(Arc::clone(disk), "restores", HostKey::new(Profile::Blake3, [1; 32]), &SystemEntropy).unwrap()
+    SafetyVault::open(Arc::clone(disk), "restores", HostKey::new(CipherSuite::Blake3, [1; 32]), &SystemEntropy).unwrap()
 }

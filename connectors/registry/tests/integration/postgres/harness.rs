@@ -10,7 +10,7 @@ use strongroom_connector::source::{
 };
 use strongroom_connector::target::{FeedRecord, LoadPlan, RestoreOptions, Target};
 use strongroom_connector_postgres::{PostgresOptions, PostgresSource, PostgresTarget};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::record::{Cells, ClassSchema, Codec};
 use strongroom_testkit::postgres::Cluster;
 
@@ -65,7 +65,7 @@ impl Capture {
 }
 
 pub(crate) fn ids() -> IdFunctions {
-    IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]))
+    IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]))
 }
 
 pub(crate) fn options() -> CaptureOptions {

@@ -2,11 +2,11 @@
 //!
 //! A seed fixes the order of events and each writer's statements; their interleaving is the server's.
 
-use strongroom_backup::scan::Scan;
+use strongroom_backup::capture::scan::Scan;
 use strongroom_connector_postgres::{PostgresOptions, PostgresSource};
 use strongroom_testkit::postgres::{Cluster, Holder, clusters};
 
-use crate::differential::Differential;
+use strongroom_testkit::engine::differential::Differential;
 
 /// Rows of the table `constant`. An increment that reads fewer has skipped it.
 const CONSTANT_ROWS: u64 = 2000;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_backup::integrity::Report;
+use strongroom_backup::snapshot::integrity::Report;
 use strongroom_testkit::corpora::{nautobot, netbox};
 use strongroom_testkit::postgres::clusters;
 
@@ -53,7 +53,7 @@ const NAUTOBOT: &str = r#"{
 
 /// How many violations a report counts of a rule by a reference.
 fn counted(report: &Report, code: &str, class: &str, reference: &str) -> u64 {
-    let fits = |broken: &&strongroom_backup::integrity::Broken| {
+    let fits = |broken: &&strongroom_backup::snapshot::integrity::Broken| {
         broken.rule.code() == code && broken.class == format!("public.{class}") && broken.reference == reference
     };
     report.broken.iter().filter(fits).map(|broken| broken.new.unwrap_or(broken.count)).sum()

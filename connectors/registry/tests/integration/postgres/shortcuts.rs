@@ -1,12 +1,12 @@
 //! Which tables an increment reads by row version, and the reasons that it gives for the others.
 
-use strongroom_backup::scan::Scan;
+use strongroom_backup::capture::scan::Scan;
 use strongroom_connector::source::Source;
 use strongroom_core::error::Code;
 use strongroom_testkit::postgres::clusters;
 
-use crate::differential::Differential;
 use crate::postgres::harness::{options, source};
+use strongroom_testkit::engine::differential::Differential;
 
 const DOUBTFUL: &str = "CREATE TABLE named AS SELECT; CREATE VIEW old AS SELECT;
     CREATE DOMAIN names AS regclass[]; CREATE TYPE wrapper AS (inside names); CREATE TYPE span AS RANGE (subtype = regclass);

@@ -1,11 +1,12 @@
 //! Profiles over generated tables: what is kept, and what comes and goes between snapshots.
 
-use strongroom_backup::profile::{ProfileChoice, ProfiledSource, parse_profile};
+use strongroom_backup::capture::profiled_source::ProfiledSource;
+use strongroom_backup::snapshot::profile::{ProfileChoice, parse_profile};
 use strongroom_connector::source::Severity;
 
-use crate::engine::host::Host;
-use crate::engine::table::{Table, Tables};
 use crate::profiles::round::left_out;
+use strongroom_testkit::engine::host::Host;
+use strongroom_testkit::engine::table::{Table, Tables};
 
 fn choice(rules: &str) -> ProfileChoice {
     let text = format!("name = \"mine\"\nproduct = \"Mine\"\n{rules}");

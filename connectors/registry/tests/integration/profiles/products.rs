@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_backup::profile::{ProfileChoice, known_profile};
+use strongroom_backup::snapshot::profile::{ProfileChoice, known_profile};
 use strongroom_connector::source::{CaptureOptions, Finding, Severity, Source as _};
 use strongroom_core::manifest::ClassTags;
 use strongroom_core::profile::{is_pattern, unqualified};
 use strongroom_testkit::corpora::{nautobot, netbox};
 use strongroom_testkit::postgres::{Cluster, clusters};
 
-use crate::engine::host::Host;
 use crate::profiles::round::{about, bring_back, judge, left_out, open, plain, profiled, recovery, tags};
+use strongroom_testkit::engine::host::Host;
 
 /// Columns that the profiles name and that the corpora's versions do not have, with the versions that do.
 const LATER_COLUMNS: [(&str, &str); 2] = [("users_token", "plaintext"), ("users_token", "hmac_digest")];

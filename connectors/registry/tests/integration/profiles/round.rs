@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::backup::BackupOutcome;
-use strongroom_backup::capture::{Progress, SpillArea};
-use strongroom_backup::profile::{ProfileChoice, ProfiledSource, Recovery, profile_of};
-use strongroom_backup::restore::{RestoreJob, RestoreOutcome, Verification, VerificationJob, restore, verdict};
-use strongroom_backup::view::SnapshotView;
+use strongroom_backup::capture::backup::BackupOutcome;
+use strongroom_backup::capture::profiled_source::ProfiledSource;
+use strongroom_backup::restore::restore;
+use strongroom_backup::snapshot::profile::{ProfileChoice, Recovery, profile_of};
+use strongroom_backup::snapshot::progress::Progress;
+use strongroom_backup::snapshot::restore::{RestoreJob, RestoreOutcome, Verification, VerificationJob, verdict};
+use strongroom_backup::snapshot::spill::SpillArea;
+use strongroom_backup::snapshot::view::SnapshotView;
 use strongroom_connector::source::{CaptureOptions, ConsistentView, Finding, Source};
 use strongroom_connector::target::RestoreOptions;
 use strongroom_connector_postgres::{PostgresOptions, PostgresSource, PostgresTarget};
@@ -14,8 +17,8 @@ use strongroom_core::manifest::{ClassTags, ManifestBody};
 use strongroom_core::profile::Profile;
 use strongroom_platform::rng::SystemEntropy;
 
-use crate::engine::depot::Opened;
-use crate::engine::host::Host;
+use strongroom_testkit::engine::depot::Opened;
+use strongroom_testkit::engine::host::Host;
 
 pub(crate) fn plain(url: &str) -> PostgresSource {
     PostgresSource::new(url, PostgresOptions::default()).unwrap()

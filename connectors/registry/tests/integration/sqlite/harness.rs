@@ -9,7 +9,7 @@ use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, RowWriter, Source, SourceMetadata,
 };
 use strongroom_connector_sqlite::{SqliteLocation, SqliteSource};
-use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::digest::{CipherSuite, IdFunctions, IdKey};
 use strongroom_core::record::{Cells, ClassSchema, Codec, DynamicValue};
 use strongroom_platform::clock::SystemClock;
 
@@ -44,7 +44,7 @@ impl Place {
 }
 
 pub(crate) fn ids() -> IdFunctions {
-    IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([7; 32]))
+    IdFunctions::new(CipherSuite::Blake3, &IdKey::from_bytes([7; 32]))
 }
 
 pub(crate) fn source(path: &Path) -> SqliteSource {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use rusqlite::Connection;
-use strongroom_backup::integrity::{Baseline, Naming, Report, Rule};
+use strongroom_backup::snapshot::integrity::{Baseline, Naming, Report, Rule};
 
 use crate::references::{check, lines, rules};
 use crate::sqlite::harness::source;

@@ -47,7 +47,7 @@ fn what_is_missing_is_what_the_database_says_is_missing() {
     };
     let broken = check(&source(&path), &rules, &names, Some(&whole.baseline));
     let found = |class: &str, reference: &str, target: &str| {
-        let fits = |broken: &&strongroom_backup::integrity::Broken| {
+        let fits = |broken: &&strongroom_backup::snapshot::integrity::Broken| {
             broken.class == class && broken.reference.starts_with(reference) && broken.target.as_deref() == Some(target)
         };
         broken.broken.iter().find(fits).map_or(0, |broken| broken.count)

@@ -11,7 +11,7 @@ use super::{Malformed, id, words};
 use crate::state::Command;
 use crate::state::base::bytes::PublicKey;
 use crate::state::base::text::SourceName;
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::registry::sources;
 use crate::state::registry::sources::SourceFacts;
 
@@ -45,8 +45,8 @@ fn facts(it: &WireFacts) -> Result<SourceFacts, Malformed> {
     })
 }
 
-fn contract(bytes: &[u8]) -> Result<ContractDocument, Malformed> {
-    ContractDocument::decode(bytes).map_err(|_| "the backup policy is malformed or too long")
+fn contract(bytes: &[u8]) -> Result<BackupPolicyDocument, Malformed> {
+    BackupPolicyDocument::decode(bytes).map_err(|_| "the backup policy is malformed or too long")
 }
 
 /// The tags in the order of their bits.

@@ -20,9 +20,9 @@ use strongroom_proto::operators::v1::{
 use tonic::Request;
 
 use crate::id::MemberId;
-use crate::member::{Answer, Founding, Member, MemberConfig, MemberIdentity};
+use crate::member::{Answer, Member, MemberConfig, MemberIdentity, MemberOrigin};
 use crate::policy::Policy;
-use crate::raft::Role as Standing;
+use crate::raft::Role as RaftRole;
 use crate::server::api::OperatorService;
 use crate::server::engine::{Engine, subject_of};
 use crate::server::peers::Links;
@@ -52,7 +52,7 @@ impl Installation {
     /// Starts a leader whose state holds only the member itself, its region and its jurisdiction.
     pub(in crate::server) async fn start() -> Self {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(1));
-        let identity = Member::create(&disk, Founding::Group, &MemberConfig::LAN, &SystemEntropy).unwrap();
+        let identity = Member::create(&disk, MemberOrigin::Group, &MemberConfig::LAN, &SystemEntropy).unwrap();
         let member = Member::open(&disk, MemberConfig::LAN, &SystemEntropy).unwrap();
         let runtime = tokio::runtime::Handle::current();
         let links = Arc::new(Links::new(identity.member, nobody(), Arc::clone(&disk), runtime));
@@ -66,7 +66,7 @@ impl Installation {
             }
         });
         let mut standing = engine.watch();
-        let led = standing.wait_for(|standing| standing.role == Standing::Leader);
+        let led = standing.wait_for(|standing| standing.role == RaftRole::Leader);
         tokio::time::timeout(DEADLINE, led).await.expect("it leads in time").unwrap();
         let service = OperatorService::new(engine.clone());
         let installation = Self { service, engine, disk, identity, issuer: issuer(), sequence: 0 };

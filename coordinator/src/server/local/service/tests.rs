@@ -45,7 +45,7 @@ fn open(disk: &Arc<dyn Disk>) -> LocalMember {
     LocalMember::open(disk, clock(), &SimEntropy::from_seed(1), Actor::System).unwrap()
 }
 
-async fn serve(disk: &Arc<dyn Disk>, caller: &str) -> (LocalService, Client<LocalDoor>) {
+async fn serve(disk: &Arc<dyn Disk>, caller: &str) -> (LocalService, Client<LocalConnector>) {
     let service = LocalService::start(open(disk), Arc::clone(disk), clock(), caller.parse().unwrap()).await.unwrap();
     let client = Client::new(service.door(), vec![LOCAL_ADDRESS.to_owned()], [7; 16]);
     (service, client)

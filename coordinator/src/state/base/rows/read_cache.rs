@@ -63,7 +63,10 @@ mod tests {
             };
             cache.with_value(&number.to_be_bytes(), read, |value| value.map(<[u8]>::len)).unwrap()
         };
-        assert_eq!((cached_len(&cache, 0, VALUE_BYTES_MAX + 1), cached_len(&cache, 0, 1)), (Some(VALUE_BYTES_MAX + 1), Some(1)));
+        assert_eq!(
+            (cached_len(&cache, 0, VALUE_BYTES_MAX + 1), cached_len(&cache, 0, 1)),
+            (Some(VALUE_BYTES_MAX + 1), Some(1))
+        );
         assert_eq!((cached_len(&cache, 0, 2), reads.get()), (Some(1), 2));
         for number in 1..=ROWS_MAX {
             cached_len(&cache, number, 1);

@@ -2,7 +2,7 @@
 //!
 //! The key with which the depot joined must have signed exactly these packs.
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::{DepotId, MerkleRoot, PackId, SourceId};
 use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::VerifyingKey;
@@ -16,7 +16,7 @@ pub struct ReceiptSigner<'a> {
     /// The depot.
     pub depot: DepotId,
     /// The cipher suite of its key.
-    pub profile: Profile,
+    pub profile: CipherSuite,
     /// Its key.
     pub key: &'a VerifyingKey,
 }

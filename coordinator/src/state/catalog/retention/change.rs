@@ -21,7 +21,7 @@ use super::{
 };
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::catalog::heads::Heads;
 use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
 use crate::state::registry::contracts::Journals;
@@ -106,7 +106,7 @@ impl Effect for ChangeRetention {
         let source = self.source;
         let policy_version = cx.change.get::<Sources>(&source)?.map(|row| row.terms_version);
         if policy_version.is_none() {
-            cx.need::<RetiredSources>(&source, Thing::Source)?;
+            cx.need::<RetiredSources>(&source, ResourceKind::Source)?;
         }
         let now = tracking::now(cx, self.is_stopped_room)?;
         let settings = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default();
@@ -157,7 +157,7 @@ impl RetentionUpdate {
     fn apply(&mut self, cx: &mut Context<'_>, change: &Change) -> Result<(), Fault> {
         match change {
             Change::Activate { is_new } => {
-                require(!is_new || self.expiry.newest == 0, Refusal::Changed(Thing::Source))?;
+                require(!is_new || self.expiry.newest == 0, Refusal::Changed(ResourceKind::Source))?;
                 self.tracking.is_active = true;
                 self.tracking.has_default_quota |= is_new;
                 tracking::index(cx, self.source, &mut self.tracking, BATCH_MAX)?;
@@ -175,15 +175,15 @@ impl RetentionUpdate {
             }
             Change::ReleaseHold { id, .. } => {
                 let mut holds = cx.change.get::<Holds>(&self.source)?.unwrap_or_default();
-                require(holds.extract_if(.., |hold| hold.id == *id).count() > 0, Refusal::Missing(Thing::Hold))?;
+                require(holds.extract_if(.., |hold| hold.id == *id).count() > 0, Refusal::Missing(ResourceKind::Hold))?;
                 cx.put::<Holds>(&self.source, &holds)?;
             }
             Change::Collect => self.collect(cx)?,
             Change::Erase => self.erase(cx)?,
             Change::CorrectTimes(times) => {
-                require(times.len() <= BATCH_MAX, Refusal::TooMany(Thing::Snapshot))?;
+                require(times.len() <= BATCH_MAX, Refusal::TooMany(ResourceKind::Snapshot))?;
                 for (sequence, time) in times {
-                    require((1..=self.expiry.newest).contains(sequence), Refusal::Missing(Thing::Snapshot))?;
+                    require((1..=self.expiry.newest).contains(sequence), Refusal::Missing(ResourceKind::Snapshot))?;
                     cx.put::<SnapshotTimes>(&(self.source, *sequence), time)?;
                 }
             }
@@ -225,10 +225,10 @@ impl RetentionUpdate {
         policy_version: Option<u32>,
     ) -> Result<(), Fault> {
         let Expiry { now, newest, .. } = self.expiry;
-        require(sequences.count() <= BATCH_MAX as u64, Refusal::TooMany(Thing::Snapshot))?;
-        require(sequences.without(&Sequences::range(1, newest)).is_empty(), Refusal::Missing(Thing::Snapshot))?;
+        require(sequences.count() <= BATCH_MAX as u64, Refusal::TooMany(ResourceKind::Snapshot))?;
+        require(sequences.without(&Sequences::range(1, newest)).is_empty(), Refusal::Missing(ResourceKind::Snapshot))?;
         if let Some(version) = policy_version {
-            require(self.tracking.is_active && version == self.policy_version, Refusal::Changed(Thing::Source))?;
+            require(self.tracking.is_active && version == self.policy_version, Refusal::Changed(ResourceKind::Source))?;
             require(self.tracking.guard.pause(now).is_none(), Refusal::DeletionPaused)?;
         }
         require(self.covered(cx, sequences, &holds(&cx.change, self.source)?)?.is_empty(), Refusal::Held)?;
@@ -244,11 +244,11 @@ impl RetentionUpdate {
 
     fn add_hold(&mut self, cx: &mut Context<'_>, hold: Hold) -> Result<(), Fault> {
         let mut holds = cx.change.get::<Holds>(&self.source)?.unwrap_or_default();
-        require(holds.iter().all(|other| other.id != hold.id), Refusal::Exists(Thing::Hold))?;
-        require(holds.len() < HOLDS_MAX, Refusal::TooMany(Thing::Hold))?;
-        require(self.deletions.erased.is_none(), Refusal::Retired(Thing::Source))?;
+        require(holds.iter().all(|other| other.id != hold.id), Refusal::Exists(ResourceKind::Hold))?;
+        require(holds.len() < HOLDS_MAX, Refusal::TooMany(ResourceKind::Hold))?;
+        require(self.deletions.erased.is_none(), Refusal::Retired(ResourceKind::Source))?;
         if let Scope::Snapshot(sequence) = hold.scope {
-            require((1..=self.expiry.newest).contains(&sequence), Refusal::Missing(Thing::Snapshot))?;
+            require((1..=self.expiry.newest).contains(&sequence), Refusal::Missing(ResourceKind::Snapshot))?;
             require(!self.deletions.expired.contains(sequence), Refusal::Expired)?;
         }
         let covered = self.covered(cx, &self.deletions.in_trash(), std::slice::from_ref(&hold))?;

@@ -8,7 +8,7 @@ use strongroom_retention::order::Report;
 use super::{Forgotten, Reports, Tracked, holds, snapshot_at};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::catalog::copies::{CopyCheck, PACK_COPIES_MAX, PackCopies};
 use crate::state::catalog::damage::damaged_in;
 use crate::state::catalog::holdings;
@@ -46,8 +46,8 @@ impl Effect for ReportCollection {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Depots>(&self.depot, Thing::Depot)?;
-        cx.need::<Tracked>(&self.source, Thing::Source)?;
+        cx.need::<Depots>(&self.depot, ResourceKind::Depot)?;
+        cx.need::<Tracked>(&self.source, ResourceKind::Source)?;
         let mut reports = cx.change.get::<Reports>(&self.source)?.unwrap_or_default();
         reports.retain(|(depot, ..)| *depot != self.depot);
         reports.push((self.depot, self.report.clone(), cx.wall));
@@ -85,8 +85,9 @@ impl Effect for ReleaseCopies {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        require(self.last.saturating_sub(self.first) < RELEASED_MAX, Refusal::TooMany(Thing::Snapshot))?;
-        let mut check = CopyCheck::new(cx, self.source, &cx.need::<Sources>(&self.source, Thing::Source)?.terms)?;
+        require(self.last.saturating_sub(self.first) < RELEASED_MAX, Refusal::TooMany(ResourceKind::Snapshot))?;
+        let mut check =
+            CopyCheck::new(cx, self.source, &cx.need::<Sources>(&self.source, ResourceKind::Source)?.terms)?;
         // A hold preserves snapshots, but not their copies in a forbidden location.
         let is_forbidden = residency::is_active(&cx.change)? && !check.allows(cx, self.depot)?;
         require(is_forbidden || holds(&cx.change, self.source)?.is_empty(), Refusal::Held)?;
@@ -97,7 +98,7 @@ impl Effect for ReleaseCopies {
         let collected = cx.change.get::<Forgotten>(&self.source)?.unwrap_or_default().collected;
         for sequence in self.first..=self.last {
             let Some((snapshot, _)) = snapshot_at(&cx.change, self.source, sequence)? else {
-                require(collected.contains(sequence), Refusal::Missing(Thing::Snapshot))?;
+                require(collected.contains(sequence), Refusal::Missing(ResourceKind::Snapshot))?;
                 continue;
             };
             // A depot confirms a manifest only when it has all packs that the snapshot needs.

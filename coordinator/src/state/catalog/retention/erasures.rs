@@ -8,7 +8,7 @@ use strongroom_retention::erasures::{ErasureEntry, ErasureList, LIST_BYTES_MAX};
 use super::{Forgotten, RetentionSettings, Tracked, holds, tracking};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Lookup, Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::registry::settings::announce;
@@ -79,7 +79,7 @@ impl Effect for ImportErasure {
 
 fn store(cx: &mut Context<'_>, source: SourceId, entry: ErasureEntry) -> ApplyResult {
     if cx.change.get::<Sources>(&source)?.is_none() {
-        cx.need::<RetiredSources>(&source, Thing::Source)?;
+        cx.need::<RetiredSources>(&source, ResourceKind::Source)?;
     }
     let mut list = read(&cx.change, source)?;
     list.put(entry);

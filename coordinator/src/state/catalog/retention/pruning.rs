@@ -20,12 +20,12 @@ use super::{
 };
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::{PACK_COPIES_MAX, PackCopies};
 use crate::state::catalog::heads::{
-    HeadRow, Heads, JudgedUnder, SnapshotFacts, SnapshotRow, Snapshots, SourceSnapshots,
+    HeadRow, Heads, RuleVersions, SnapshotFacts, SnapshotRow, Snapshots, SourceSnapshots,
 };
 use crate::state::catalog::packs::{PACKS_PER_COMMIT_MAX, Packs};
 use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
@@ -203,7 +203,7 @@ impl Effect for SkipCollected {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let source = cx.need::<Sources>(&self.source, Thing::Source)?;
+        let source = cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let known = newest(&cx.change, self.source)?;
         if self.last <= known {
             // Another depot has already reported this range.
@@ -215,10 +215,10 @@ impl Effect for SkipCollected {
             self.collect_predecessor(cx, known)?;
         }
         let snapshot = SnapshotId(self.head.0.first_chunk().copied().unwrap_or_default());
-        cx.need_none::<Snapshots>(&snapshot, Thing::Snapshot)?;
+        cx.need_none::<Snapshots>(&snapshot, ResourceKind::Snapshot)?;
         self.mark_collected(cx, known + 1)?;
         let before = cx.change.get::<Heads>(&self.source)?;
-        let judged = before.map_or_else(|| JudgedUnder::now(cx, &source), |it| Ok(it.judged))?;
+        let judged = before.map_or_else(|| RuleVersions::now(cx, &source), |it| Ok(it.judged))?;
         let row = self.placeholder(cx);
         cx.put::<Heads>(&self.source, &HeadRow::after(before, snapshot, &row.facts, judged))?;
         cx.put::<Snapshots>(&snapshot, &row)?;

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 use strongroom_access::approval::shortens;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::BackupPolicy;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
@@ -39,8 +39,8 @@ pub struct Shortening {
 pub(in crate::state) fn note(
     cx: &mut Context<'_>,
     source: SourceId,
-    before: &Contract,
-    after: &Contract,
+    before: &BackupPolicy,
+    after: &BackupPolicy,
 ) -> Result<(), Fault> {
     let is_shorter = shortens(&before.retention, &after.retention) || after.shortens_tag_rules(before);
     let newest = newest(&cx.change, source)?;

@@ -16,7 +16,7 @@ use strongroom_retention::suspects::{
 use super::{Findings, Forgotten, SEARCHED_MAX, SnapshotTags, Tracked, Tracking, newest, snapshot_at, tracking};
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Lookup, Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::registry::sources::Sources;
@@ -135,8 +135,11 @@ impl Effect for ReportComparison {
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
         let Self { source, report } = self;
-        cx.need::<Sources>(source, Thing::Source)?;
-        require(report.open.len().max(report.repaired.len()) <= SEQUENCES_MAX, Refusal::TooMany(Thing::Snapshot))?;
+        cx.need::<Sources>(source, ResourceKind::Source)?;
+        require(
+            report.open.len().max(report.repaired.len()) <= SEQUENCES_MAX,
+            Refusal::TooMany(ResourceKind::Snapshot),
+        )?;
         match snapshot_at(&cx.change, *source, report.sequence)? {
             None => cx.put::<PendingComparisons>(source, report)?,
             Some((committed, _)) if committed == report.snapshot => {
@@ -158,8 +161,8 @@ impl Effect for AcceptSnapshot {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let mut findings = cx.need::<Findings>(&self.source, Thing::Snapshot)?;
-        require(findings.accept(self.sequence), Refusal::Changed(Thing::Snapshot))?;
+        let mut findings = cx.need::<Findings>(&self.source, ResourceKind::Snapshot)?;
+        require(findings.accept(self.sequence), Refusal::Changed(ResourceKind::Snapshot))?;
         cx.put::<Findings>(&self.source, &findings)?;
         end_pause(cx, self.source, &Sequences::range(self.sequence, self.sequence))?;
         Ok(Answer::Applied)
@@ -176,7 +179,7 @@ impl Effect for WatchRestore {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need::<Sources>(&self.source, Thing::Source)?;
+        cx.need::<Sources>(&self.source, ResourceKind::Source)?;
         let after = newest(&cx.change, self.source)?;
         let mut restores = cx.change.get::<WatchedRestores>(&self.source)?.unwrap_or_default();
         restores.retain(|it| it.restore != self.restore && it.is_current(after, cx.wall));

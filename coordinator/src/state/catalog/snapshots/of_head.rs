@@ -12,7 +12,7 @@ use crate::state::catalog::packs::{AddedPack, PackDifference};
 
 /// The upload that commits a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Bringing {
+pub struct CommittingUpload {
     /// The source.
     pub source: SourceId,
     /// The upload.
@@ -24,8 +24,8 @@ pub struct Bringing {
 impl CommitSnapshot {
     /// Builds the commit for a manifest head. `manifest_bytes` is the size of the whole manifest, and `cut_age_ms` is
     /// the snapshot's age.
-    pub fn of_head(head: &ManifestHead, manifest_bytes: u64, by: Bringing, cut_age_ms: u64) -> Self {
-        let Bringing { source, upload, epoch } = by;
+    pub fn of_head(head: &ManifestHead, manifest_bytes: u64, by: CommittingUpload, cut_age_ms: u64) -> Self {
+        let CommittingUpload { source, upload, epoch } = by;
         let (snapshot, facts, packs) = (head.snapshot, facts(head, manifest_bytes), packs(head));
         Self { source, upload, epoch, snapshot, facts, packs, cut_age_ms }
     }

@@ -7,7 +7,7 @@ use strongroom_core::id::TokenId;
 
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
-use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind, require};
 use crate::state::base::tables::tables;
 
 /// Maximum number of open tokens.
@@ -28,7 +28,7 @@ pub(super) fn opened(cx: &mut Context<'_>, expires_ms: u64, token: TokenId) -> R
         cx.change.remove::<TokenEnds>(&end);
         cx.count_down(Counter::TokensOpen)?;
     }
-    require(cx.count(Counter::TokensOpen)? < TOKENS_OPEN_MAX, Refusal::TooMany(Thing::Token))?;
+    require(cx.count(Counter::TokensOpen)? < TOKENS_OPEN_MAX, Refusal::TooMany(ResourceKind::Token))?;
     cx.count_up(Counter::TokensOpen)?;
     cx.put::<TokenEnds>(&(expires_ms, token), &())
 }

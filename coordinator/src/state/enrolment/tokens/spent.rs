@@ -17,7 +17,7 @@ use strongroom_core::id::TokenId;
 
 use super::{JoinRole, KeyDigest, TokenRow, TokenState, Tokens};
 use crate::state::base::context::Context;
-use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Fault, Refusal, ResourceKind, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::text::Subject;
 use crate::state::identity::holders::{CERTIFICATES_PER_DAY_MAX, all_revoked_at};
@@ -105,12 +105,12 @@ pub(crate) fn count_token_certificate(
     key: &KeyDigest,
     subject: &Subject,
 ) -> Result<(), Fault> {
-    let row = cx.need::<Tokens>(&token, Thing::Token)?;
+    let row = cx.need::<Tokens>(&token, ResourceKind::Token)?;
     let TokenState::Spent(spent) = row.state else { return Err(Refusal::TokenClosed.into()) };
     require(BearerDigest::of_subject(key, subject) == Some(spent.by), Refusal::TokenMismatch)?;
     spent.retry_refusal(cx.now_ms).map_or(Ok(()), Err)?;
     require(all_revoked_at(&cx.change, subject)? <= spent.log_index, Refusal::TokenClosed)?;
-    require(spent.certificates < CERTIFICATES_OF_A_TOKEN_MAX, Refusal::TooMany(Thing::Certificate))?;
+    require(spent.certificates < CERTIFICATES_OF_A_TOKEN_MAX, Refusal::TooMany(ResourceKind::Certificate))?;
     let state = TokenState::Spent(Spent { certificates: spent.certificates.saturating_add(1), ..spent });
     cx.put::<Tokens>(&token, &TokenRow { state, ..row })
 }
@@ -139,5 +139,5 @@ pub fn unanswerable(
         return Ok(Some(Refusal::TokenClosed));
     }
     let is_used_up = spent.certificates >= CERTIFICATES_OF_A_TOKEN_MAX;
-    Ok(is_used_up.then_some(Refusal::TooMany(Thing::Certificate)))
+    Ok(is_used_up.then_some(Refusal::TooMany(ResourceKind::Certificate)))
 }

@@ -14,7 +14,7 @@ use super::{
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
-use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, Thing, require};
+use crate::state::base::outcome::{Answer, ApplyResult, Fault, Refusal, ResourceKind, require};
 use crate::state::catalog::heads::Snapshots;
 use crate::state::catalog::retention::tracking;
 use crate::state::registry::contracts::Contracts;
@@ -85,7 +85,7 @@ impl Effect for QueueRun {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        cx.need_none::<Runs>(&self.run, Thing::Run)?;
+        cx.need_none::<Runs>(&self.run, ResourceKind::Run)?;
         let mut schedule = schedule_of(cx, &self.plan.source)?;
         let host_group = require_due(cx, &self.plan, &schedule)?;
         require(schedule.queued.is_none(), Refusal::Busy)?;
@@ -121,7 +121,10 @@ impl Effect for StartRun {
         }
         let mut row = match cx.change.get::<Runs>(&self.run)? {
             Some(row) => {
-                require(self.plan.starts_queued(&row.plan) && row.state == RunState::Queued, Refusal::Exists(Thing::Run))?;
+                require(
+                    self.plan.starts_queued(&row.plan) && row.state == RunState::Queued,
+                    Refusal::Exists(ResourceKind::Run),
+                )?;
                 cx.count_down(Counter::RunsQueued)?;
                 schedule.queued = None;
                 row
@@ -156,8 +159,8 @@ impl Effect for ReportRun {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let mut row = cx.need::<Runs>(&self.run, Thing::Run)?;
-        require(row.is_running(), Refusal::Changed(Thing::Run))?;
+        let mut row = cx.need::<Runs>(&self.run, ResourceKind::Run)?;
+        require(row.is_running(), Refusal::Changed(ResourceKind::Run))?;
         row.bytes = row.bytes.max(self.bytes);
         row.records = row.records.max(self.records);
         cx.put::<Runs>(&self.run, &row)?;
@@ -175,17 +178,17 @@ impl Effect for FinishRun {
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> ApplyResult {
-        let mut row = cx.need::<Runs>(&self.run, Thing::Run)?;
+        let mut row = cx.need::<Runs>(&self.run, ResourceKind::Run)?;
         if let RunState::Finished(before) = row.state {
             // A retry must report the same outcome.
-            require(is_same(before, self.outcome), Refusal::Changed(Thing::Run))?;
+            require(is_same(before, self.outcome), Refusal::Changed(ResourceKind::Run))?;
             return Ok(Answer::Applied);
         }
         let mut schedule = schedule_of(cx, &row.source)?;
         let outcome = match row.state {
             RunState::Queued => {
                 let is_no_success = matches!(self.outcome, RunOutcome::Failed { .. } | RunOutcome::Abandoned);
-                require(is_no_success, Refusal::Changed(Thing::Run))?;
+                require(is_no_success, Refusal::Changed(ResourceKind::Run))?;
                 schedule.queued = None;
                 cx.count_down(Counter::RunsQueued)?;
                 self.outcome
@@ -228,15 +231,20 @@ const fn snapshot_of(outcome: RunOutcome) -> Option<SnapshotId> {
 /// The outcome to record. A run with a snapshot has succeeded if the snapshot is protected, and is otherwise durable.
 fn recorded_outcome(cx: &Context<'_>, run: &RunRow, outcome: RunOutcome) -> Result<RunOutcome, Fault> {
     let Some(snapshot) = snapshot_of(outcome) else { return Ok(outcome) };
-    let row = cx.need::<Snapshots>(&snapshot, Thing::Snapshot)?;
-    require(row.source == run.source, Refusal::Missing(Thing::Snapshot))?;
+    let row = cx.need::<Snapshots>(&snapshot, ResourceKind::Snapshot)?;
+    require(row.source == run.source, Refusal::Missing(ResourceKind::Snapshot))?;
     require(row.facts.is_complete, Refusal::Incomplete)?;
     let is_protected = row.protected_ms.is_some();
     Ok(if is_protected { RunOutcome::Succeeded { snapshot } } else { RunOutcome::Durable { snapshot } })
 }
 
 /// Updates the schedule state with the outcome of a run that was in progress.
-fn update_schedule(cx: &mut Context<'_>, plan: &RunPlan, outcome: RunOutcome, schedule: &mut ScheduleRow) -> Result<(), Fault> {
+fn update_schedule(
+    cx: &mut Context<'_>,
+    plan: &RunPlan,
+    outcome: RunOutcome,
+    schedule: &mut ScheduleRow,
+) -> Result<(), Fault> {
     let period = (!plan.cause.is_by_hand()).then_some(plan.period);
     match outcome {
         RunOutcome::Succeeded { .. } => {

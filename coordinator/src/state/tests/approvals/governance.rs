@@ -12,13 +12,13 @@ use crate::state::access::{ChangeAccess, query};
 use crate::state::cluster::failover::SetFailover;
 use crate::state::cluster::features::EnableFeatures;
 use crate::state::cluster::guards::SetGuards;
-use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::contracts::BackupPolicyDocument;
 use crate::state::registry::depots::{DepotState, SetDepotState};
 use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator};
 use crate::state::registry::sources::{PauseSource, SetContract};
 use crate::state::schedule::source_lifecycle::RetireSource;
 use crate::state::tests::world::{World, name, receipt, source_id, subject};
-use crate::state::{Actor, Command, Refusal, Thing};
+use crate::state::{Actor, Command, Refusal, ResourceKind};
 
 fn at_level(level: FeatureLevel, has_guards: bool) -> World {
     let mut world = with_operators(settings(true));
@@ -35,7 +35,7 @@ fn guarded() -> World {
 fn policy(changes: &Value) -> Command {
     let mut policy = serde_json::to_value(allow(&["de"]).contract.contract()).unwrap();
     policy.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
-    let contract = ContractDocument::new(serde_json::from_value(policy).unwrap()).unwrap();
+    let contract = BackupPolicyDocument::new(serde_json::from_value(policy).unwrap()).unwrap();
     SetContract { source: source_id(1), contract }.into()
 }
 
@@ -151,7 +151,7 @@ fn a_combined_request_covers_each_of_its_changes_once() {
     assert_eq!(by(&mut world, CY, explain()), Err(Refusal::Forbidden));
     by(&mut world, ADA, explain()).unwrap();
     approve(&mut world, BOB, id).unwrap();
-    assert_eq!(by(&mut world, ADA, explain()), Err(Refusal::Changed(Thing::Request)));
+    assert_eq!(by(&mut world, ADA, explain()), Err(Refusal::Changed(ResourceKind::Request)));
     let other = requested(&mut world, CY, pause(true));
     by(&mut world, CY, ChangeAccess(Change::Reject(other))).unwrap();
     by(&mut world, ADA, pause(true)).unwrap();

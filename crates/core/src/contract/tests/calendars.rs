@@ -7,8 +7,8 @@ use jiff::tz::TimeZone;
 use proptest::prelude::*;
 
 use super::{second, zones};
-use crate::contract::openings::{WindowState, RunWindows, Week};
-use crate::contract::rhythm::{Recurrence, Slots};
+use crate::contract::recurrence::{Recurrence, Slots};
+use crate::contract::run_windows::{RunWindows, Week, WindowState};
 use crate::contract::{Period, TimeOfDay, Weekday, Window, ZoneName, wall_seconds};
 use crate::time::WallTime;
 

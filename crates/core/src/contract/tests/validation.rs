@@ -5,10 +5,10 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::{contract, terms, zones};
-use crate::contract::{Contract, ContractError};
+use crate::contract::{BackupPolicy, BackupPolicyError};
 
 /// The sample policy with some top-level keys replaced.
-fn with(changes: &Value) -> Contract {
+fn with(changes: &Value) -> BackupPolicy {
     let mut value = serde_json::to_value(contract()).unwrap();
     for (key, change) in changes.as_object().unwrap() {
         value[key] = change.clone();
@@ -16,7 +16,7 @@ fn with(changes: &Value) -> Contract {
     serde_json::from_value(value).unwrap()
 }
 
-fn fault(changes: &Value) -> ContractError {
+fn fault(changes: &Value) -> BackupPolicyError {
     with(changes).validate(&TimeZoneDatabase::none()).unwrap_err()
 }
 
@@ -96,12 +96,12 @@ fn never_open_is_distinguished_from_closed_beyond_the_rpo() {
     let night = json!({"from": "22:00", "to": "05:00", "zone": "+01:00"});
     let swallows = json!({"from": "20:00", "to": "05:00", "zone": "+00:00"});
     let changes = json!({"rpo_s": 90_000, "windows": [night], "blackouts": [{"weekly": swallows}]});
-    assert_eq!(fault(&changes), ContractError::NeverOpen);
+    assert_eq!(fault(&changes), BackupPolicyError::NeverOpen);
     let leaves = json!({"from": "20:00", "to": "03:00", "zone": "+00:00"});
     let changes = json!({"rpo_s": 90_000, "windows": [night], "blackouts": [{"weekly": leaves}]});
     assert!(with(&changes).validate(&TimeZoneDatabase::none()).is_ok());
     let changes = json!({"rpo_s": 82_799, "windows": [night], "blackouts": [{"weekly": leaves}]});
-    assert_eq!(fault(&changes), ContractError::ClosedBeyondRpo { closed_s: 82_800, rpo_s: 82_799 });
+    assert_eq!(fault(&changes), BackupPolicyError::ClosedBeyondRpo { closed_s: 82_800, rpo_s: 82_799 });
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn unknown_keys_and_values_are_refused() {
         for (key, change) in changes.as_object().unwrap() {
             value[key] = change.clone();
         }
-        assert!(serde_json::from_value::<Contract>(value).is_err(), "{changes}");
+        assert!(serde_json::from_value::<BackupPolicy>(value).is_err(), "{changes}");
     }
 }
 
@@ -135,7 +135,7 @@ fn a_named_zone_resolves_only_with_zone_data() {
     let is_here = zones_here.get("Europe/Berlin").is_ok();
     assert_eq!(berlin.validate(zones_here).is_ok(), is_here);
     let zone = "Europe/Berlin".parse().unwrap();
-    let unknown = ContractError::UnknownZone { key: "cadence.calendar.zone".to_owned(), zone };
+    let unknown = BackupPolicyError::UnknownZone { key: "cadence.calendar.zone".to_owned(), zone };
     assert_eq!(berlin.validate(&TimeZoneDatabase::none()).unwrap_err(), unknown);
 }
 
@@ -158,10 +158,10 @@ fn the_documentation_examples_are_valid_policies() {
     let blocks: Vec<&str> = page.split("```json\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
     assert!(!blocks.is_empty());
     for block in blocks {
-        let contract: Contract = serde_json::from_str(block).unwrap();
+        let contract: BackupPolicy = serde_json::from_str(block).unwrap();
         let answer = contract.validate(jiff::tz::db());
-        assert!(matches!(answer, Ok(_) | Err(ContractError::UnknownZone { .. })), "{answer:?}");
-        let again: Contract = serde_json::from_value(serde_json::to_value(&contract).unwrap()).unwrap();
+        assert!(matches!(answer, Ok(_) | Err(BackupPolicyError::UnknownZone { .. })), "{answer:?}");
+        let again: BackupPolicy = serde_json::from_value(serde_json::to_value(&contract).unwrap()).unwrap();
         assert_eq!(again, contract);
     }
 }
@@ -178,7 +178,7 @@ fn omitted_keys_have_their_defaults() {
 proptest! {
     #[test]
     fn no_text_makes_reading_or_checking_panic(text in r#"[\[\]{}",:0-9a-zA-Z_+ \-]{0,200}"#) {
-        if let Ok(contract) = serde_json::from_str::<Contract>(&text) {
+        if let Ok(contract) = serde_json::from_str::<BackupPolicy>(&text) {
             let _ = contract.validate(&TimeZoneDatabase::none());
         }
     }

@@ -7,12 +7,12 @@ use crate::record::ColumnId;
 
 use super::GraphBuilder;
 use crate::graph::document::DocumentPath;
+use crate::graph::key_value::{put_text, tuple_text};
 use crate::graph::names::{glob_matches, star};
-use crate::graph::plan::{Condition, Resolution, PlannedReference};
+use crate::graph::plan::{Condition, PlannedReference, Resolution};
 use crate::graph::resolved::Kind;
 use crate::graph::rules::{ANY_CLASS, ConventionalRule, EmbeddedRule, GenericRule, Holds, RuleError};
-use crate::graph::said::{put_text, tuple_text};
-use crate::graph::types::{TypeTarget, TypeMap};
+use crate::graph::types::{TypeMap, TypeTarget};
 
 /// A reference whose slots are not assigned yet.
 struct NewReference<'r> {
@@ -77,7 +77,8 @@ impl GraphBuilder<'_> {
                 self.set(target, &columns)
             });
             let is_any = target.is_none() && reference.class == ANY_CLASS;
-            let resolution = if is_any { self.all_keys_set() } else { set }.map_or(Resolution::Elsewhere, Resolution::Set);
+            let resolution =
+                if is_any { self.all_keys_set() } else { set }.map_or(Resolution::Elsewhere, Resolution::Set);
             let (name, columns, when) = (reference.name, reference.columns, &BTreeMap::new());
             self.add(class, NewReference { kind: Kind::Declared, name, columns, resolution, none: None, when });
         }
@@ -118,7 +119,10 @@ impl GraphBuilder<'_> {
                 let fields = definitions.map(|definitions| definitions.fields.clone()).unwrap_or_default();
                 let unknown = |key_value: &[u8]| TypeTarget::NoClass(format!("type {}", tuple_text(key_value)));
                 let lead = |key_value: &[u8]| types.get(key_value).cloned().unwrap_or_else(|| unknown(key_value));
-                Resolution::Fields(document_path, fields.into_iter().map(|(name, key_value)| (name, lead(&key_value))).collect())
+                Resolution::Fields(
+                    document_path,
+                    fields.into_iter().map(|(name, key_value)| (name, lead(&key_value))).collect(),
+                )
             }
         };
         let mut applied = false;
@@ -130,7 +134,10 @@ impl GraphBuilder<'_> {
             }
             let name = rule.name.clone().unwrap_or_else(|| format!("{}{}", rule.column, rule.path));
             let (columns, resolution) = (vec![column], resolution.clone());
-            self.add(class, NewReference { kind: Kind::Embedded, name, columns, resolution, none: None, when: &rule.when });
+            self.add(
+                class,
+                NewReference { kind: Kind::Embedded, name, columns, resolution, none: None, when: &rule.when },
+            );
         }
         if !applied {
             self.record_unused_rule(format!("embedded: {}, {}", rule.class, rule.column));
@@ -155,7 +162,10 @@ impl GraphBuilder<'_> {
                 let Some(set) = set else { continue };
                 let (name, resolution) = (rule.name.clone().unwrap_or(name), Resolution::Set(set));
                 let (none, when) = (rule.none.as_deref(), &rule.when);
-                self.add(class, NewReference { kind: Kind::Conventional, name, columns: vec![id], resolution, none, when });
+                self.add(
+                    class,
+                    NewReference { kind: Kind::Conventional, name, columns: vec![id], resolution, none, when },
+                );
                 applied = true;
             }
         }

@@ -9,18 +9,18 @@ const CLASSES: usize = 170;
 /// A source with many classes, and the manifests that it has written.
 #[derive(Clone)]
 struct History {
-    profile: Profile,
+    profile: CipherSuite,
     body: ManifestBody,
     bases: ManifestBases,
     manifests: Vec<VerifiedManifest>,
 }
 
 fn hash(bytes: &[u8]) -> [u8; 32] {
-    labelled_hash(Profile::Blake3, "test", bytes)
+    labelled_hash(CipherSuite::Blake3, "test", bytes)
 }
 
 impl History {
-    fn new(profile: Profile) -> Self {
+    fn new(profile: CipherSuite) -> Self {
         let entry = |number: usize| {
             let seed = hash(&number.to_be_bytes());
             let (id, root) = (ClassId(*seed.first_chunk().unwrap()), ClassRoot(hash(&seed)));
@@ -72,7 +72,7 @@ impl History {
 
 #[test]
 fn size_depends_on_the_change_and_not_on_the_length_of_the_history() {
-    let mut history = History::new(Profile::Blake3);
+    let mut history = History::new(CipherSuite::Blake3);
     let (mut bytes, mut depth) = (0, 0);
     for round in 0..80 {
         history.change(round * 2..round * 2 + 2);
@@ -105,28 +105,28 @@ fn a_new_chain_or_outdated_bases_give_a_self_contained_manifest() {
 
 #[test]
 fn a_missing_or_substituted_base_is_named() {
-    let mut history = History::new(Profile::Blake3);
+    let mut history = History::new(CipherSuite::Blake3);
     let mut fork = history.clone();
     fork.write(false);
     history.change(0..20);
     let (second, third) = (history.write(false), history.write(false));
     assert_eq!(history.needs(), [1, 2]);
-    let read = |bytes: &[u8]| verify(bytes, Profile::Blake3, Predecessor::Unchecked).unwrap();
+    let read = |bytes: &[u8]| verify(bytes, CipherSuite::Blake3, Predecessor::Unchecked).unwrap();
     for (earlier, missing) in [(vec![], 2), (fork.manifests, 2), (vec![read(&second)], 1)] {
         let mut manifest = read(&third);
         manifest.link_base(&earlier);
         assert_eq!(manifest.missing_base(), Some(missing));
-        assert_eq!(manifest.open_body(&epoch(Profile::Blake3)).unwrap_err().code(), Code::Damaged);
+        assert_eq!(manifest.open_body(&epoch(CipherSuite::Blake3)).unwrap_err().code(), Code::Damaged);
     }
 }
 
 #[test]
 fn every_changed_byte_is_detected_without_the_base() {
-    let file = History::new(Profile::Blake3).write(false);
+    let file = History::new(CipherSuite::Blake3).write(false);
     for at in 0..file.len() {
         let mut changed = file.clone();
         changed[at] ^= 1;
-        assert!(verify(&changed, Profile::Blake3, Predecessor::Unchecked).is_err(), "byte {at}");
+        assert!(verify(&changed, CipherSuite::Blake3, Predecessor::Unchecked).is_err(), "byte {at}");
     }
 }
 

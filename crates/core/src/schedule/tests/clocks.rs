@@ -8,7 +8,7 @@ use crate::schedule::StartReason;
 const DAY_MS: i64 = 86_400_000;
 
 /// Every day at two in the morning.
-fn nightly() -> Contract {
+fn nightly() -> BackupPolicy {
     contract_with(&json!({"rpo_s": 90_000, "cadence": {"calendar": {"at": ["02:00"]}}}))
 }
 
@@ -100,11 +100,12 @@ fn no_time_and_no_number_makes_planning_panic() {
     let times = [i64::MIN, -1, 0, 1, i64::MAX / 2, i64::MAX];
     let numbers = [0, 1, u64::MAX / 2, u64::MAX];
     for (wall, accrued) in times.iter().flat_map(|wall| numbers.iter().map(move |accrued| (*wall, *accrued))) {
-        let now = Now { accrued: AccruedMs(accrued), wall: WallTime(wall) };
+        let now = Now { accrued: ClusterTimeMs(accrued), wall: WallTime(wall) };
         for (number, contract) in numbers.iter().flat_map(|number| [(*number, contract()), (*number, nightly())]) {
-            for state in [RunState::Running, RunState::Succeeded, RunState::Failed { ended: AccruedMs(number) }] {
-                let last_run = LastRun { period: Period(number), attempt: u32::MAX, started: AccruedMs(number), state };
-                let not_before = Some(AccruedMs(number));
+            for state in [RunState::Running, RunState::Succeeded, RunState::Failed { ended: ClusterTimeMs(number) }] {
+                let last_run =
+                    LastRun { period: Period(number), attempt: u32::MAX, started: ClusterTimeMs(number), state };
+                let not_before = Some(ClusterTimeMs(number));
                 let view = SourceView { last_run: Some(last_run), not_before, ..fresh(1, &contract) };
                 let plan = plan_one(&view, now);
                 assert!(plan.start.iter().all(|start| start.period >= last_run.period));

@@ -3,44 +3,44 @@
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::world::Dice;
+use super::world::SeededRng;
 use super::*;
-use crate::schedule::{Because, Refusal, RunRequest, explain};
+use crate::schedule::{Refusal, RunRequest, ScheduleReason, explain};
 
 #[test]
 fn each_state_has_its_reason() {
     let night = json!({"rpo_s": 90_000, "windows": [{"from": "20:00", "to": "10:00"}]});
     let mut view = backed_up(1, &contract_with(&night), "2027-06-02T11:00:00Z");
     let because = |view: &SourceView| explain(view, noon()).because;
-    assert_eq!(because(&view), Because::OutsideWindows);
+    assert_eq!(because(&view), ScheduleReason::OutsideWindows);
     let evening = WallTime(second("2027-06-02T20:00:00Z") * 1_000_000);
     assert_eq!(explain(&view, noon()).next_start, Some(evening));
     view.request = Some(RunRequest { is_forced: false });
-    assert!(matches!(because(&view), Because::Ready(_)));
+    assert!(matches!(because(&view), ScheduleReason::Ready(_)));
     assert_eq!(explain(&view, noon()).next_start, Some(noon().wall));
-    view.standing = Standing::Disabled;
-    assert_eq!(because(&view), Because::Refused(Refusal::Disabled));
+    view.standing = SourceStatus::Disabled;
+    assert_eq!(because(&view), ScheduleReason::Refused(Refusal::Disabled));
     view.request = None;
-    assert_eq!(because(&view), Because::Disabled);
-    view.standing = Standing::Paused;
-    assert_eq!((because(&view), explain(&view, noon()).next_start), (Because::Paused, None));
+    assert_eq!(because(&view), ScheduleReason::Disabled);
+    view.standing = SourceStatus::Paused;
+    assert_eq!((because(&view), explain(&view, noon()).next_start), (ScheduleReason::Paused, None));
     let mut view = backed_up(1, &contract(), "2027-06-02T12:00:00Z");
-    assert_eq!(because(&view), Because::NotDue);
+    assert_eq!(because(&view), ScheduleReason::NotDue);
     let blackout = json!({"blackouts": [{"weekly": {"from": "12:00", "to": "13:00"}}]});
-    assert_eq!(because(&backed_up(1, &contract_with(&blackout), "2027-06-02T11:00:00Z")), Because::Blackout);
+    assert_eq!(because(&backed_up(1, &contract_with(&blackout), "2027-06-02T11:00:00Z")), ScheduleReason::Blackout);
     view.last_run.as_mut().unwrap().state = RunState::Failed { ended: noon().accrued };
-    assert_eq!(because(&view), Because::BackOff);
+    assert_eq!(because(&view), ScheduleReason::BackOff);
     view.last_run.as_mut().unwrap().state = RunState::Running;
-    assert_eq!(because(&view), Because::Running);
+    assert_eq!(because(&view), ScheduleReason::Running);
     let late = explain(&backed_up(1, &contract(), "2027-06-02T02:00:00Z"), noon());
     assert_eq!((late.missed_count, late.debt.unwrap().rpo_debt_s), (9, 6 * 3600));
 }
 
 #[test]
 fn reasons_are_sentences() {
-    let refused = Because::Refused(Refusal::AlreadyRunning).to_string();
+    let refused = ScheduleReason::Refused(Refusal::AlreadyRunning).to_string();
     assert_eq!(refused, "refused: a run of the source is in progress; retry when it has finished");
-    assert_eq!(Because::OutsideWindows.to_string(), "due, but no backup window is open");
+    assert_eq!(ScheduleReason::OutsideWindows.to_string(), "due, but no backup window is open");
 }
 
 proptest! {
@@ -48,12 +48,12 @@ proptest! {
 
     #[test]
     fn a_source_starts_at_the_explained_time(seed: u64) {
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let mut view = dice.view(1);
         let now = later(noon(), dice.below(14 * 24 * HOUR_MS));
         if dice.below(4) > 0 {
             let ago_ms = dice.below(80 * HOUR_MS);
-            let started = AccruedMs(now.accrued.0 - ago_ms);
+            let started = ClusterTimeMs(now.accrued.0 - ago_ms);
             let ended = started.after(dice.below(ago_ms + 1));
             let state = if dice.below(2) == 0 { RunState::Succeeded } else { RunState::Failed { ended } };
             let minute = (now.wall.0 / 1000 - i64::try_from(ago_ms).unwrap()).div_euclid(60_000);

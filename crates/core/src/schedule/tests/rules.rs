@@ -4,7 +4,8 @@ use serde_json::json;
 
 use super::*;
 use crate::schedule::{
-    Debt, Missed, Overrun, QueueReason, Queued, Refusal, RunRequest, STARVING_MS, StartReason, WAKE_MS_MAX, backoff_ms,
+    Missed, OverdueTime, Overrun, QueueReason, Queued, Refusal, RunRequest, STARVING_MS, StartReason, WAKE_MS_MAX,
+    backoff_ms,
 };
 
 #[test]
@@ -13,8 +14,13 @@ fn a_new_source_starts_at_once_and_its_age_counts_from_registration() {
     let plan = plan_one(&view, noon());
     assert_eq!(plan.start.len(), 1);
     assert_eq!((plan.start[0].reason, plan.start[0].attempt), (StartReason::First, 1));
-    let debt =
-        Debt { source: view.source, rpo_debt_s: 500 * 3600 - 14_400, rpo_s: 14_400, failures: 0, is_unprotected: true };
+    let debt = OverdueTime {
+        source: view.source,
+        rpo_debt_s: 500 * 3600 - 14_400,
+        rpo_s: 14_400,
+        failures: 0,
+        is_unprotected: true,
+    };
     assert_eq!(plan.debts, [debt]);
 }
 
@@ -143,11 +149,11 @@ fn a_manual_run_ignores_slots_and_windows_but_not_blackouts() {
     assert_eq!(plan_one(&view, one).refused[0].refusal, Refusal::Blackout { until });
     view.request = Some(RunRequest { is_forced: true });
     assert!(start_of(&view, one).is_some());
-    view.standing = Standing::Paused;
+    view.standing = SourceStatus::Paused;
     assert!(start_of(&view, one).is_some());
-    view.standing = Standing::Disabled;
+    view.standing = SourceStatus::Disabled;
     assert_eq!(plan_one(&view, one).refused[0].refusal, Refusal::Disabled);
-    view.standing = Standing::Active;
+    view.standing = SourceStatus::Active;
     begin(&mut view, start, noon());
     view.request = Some(RunRequest { is_forced: true });
     let plan = plan_one(&view, one);
@@ -170,11 +176,11 @@ fn manual_runs_in_one_minute_have_different_periods() {
 #[test]
 fn paused_and_disabled_sources_wait_and_only_paused_ones_become_overdue() {
     let mut view = backed_up(1, &contract(), "2027-06-01T12:00:00Z");
-    view.standing = Standing::Paused;
+    view.standing = SourceStatus::Paused;
     let plan = plan_one(&view, noon());
     assert!(plan.start.is_empty() && plan.missed.is_empty());
     assert_eq!(plan.debts[0].rpo_debt_s, 20 * 3600);
-    view.standing = Standing::Disabled;
+    view.standing = SourceStatus::Disabled;
     assert!(plan_one(&view, noon()).debts.is_empty());
 }
 
@@ -240,7 +246,7 @@ fn a_starving_source_starts_first() {
     let patient = contract_with(&json!({"rpo_s": 600_000, "priority": 0}));
     let mut starving = backed_up(1, &patient, "2027-06-02T12:00:00Z");
     let run = starving.last_run.as_mut().unwrap();
-    run.started = AccruedMs(noon().accrued.0 - 600_000_000 - STARVING_MS - 1);
+    run.started = ClusterTimeMs(noon().accrued.0 - 600_000_000 - STARVING_MS - 1);
     run.period = Period(1);
     let mut asked = backed_up(2, &contract(), "2027-06-02T11:00:00Z");
     asked.request = Some(RunRequest { is_forced: false });

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::world::{Dice, RunModel, World};
+use super::world::{RunModel, SeededRng, World};
 use super::*;
 use crate::schedule::{RunRequest, STARVING_MS};
 
@@ -12,7 +12,7 @@ const STEP_MS: u64 = 3 * 60_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 fn world(seed: u64) -> World {
-    let mut dice = Dice::new(seed);
+    let mut dice = SeededRng::new(seed);
     let count = 2 + u8::try_from(dice.below(5)).unwrap();
     let views = (1..=count).map(|id| dice.view(id)).collect();
     let runs_max = 1 + u32::try_from(dice.below(3)).unwrap();
@@ -38,8 +38,8 @@ fn disturb(world: &mut World) {
         }
         14 => {
             let at = usize::try_from(dice.below(world.views.len() as u64)).unwrap();
-            let is_active = world.views[at].standing == Standing::Active;
-            world.views[at].standing = if is_active { Standing::Paused } else { Standing::Active };
+            let is_active = world.views[at].standing == SourceStatus::Active;
+            world.views[at].standing = if is_active { SourceStatus::Paused } else { SourceStatus::Active };
         }
         _ => {}
     }
@@ -59,7 +59,7 @@ proptest! {
         }
         world.run_model = RunModel { failure_one_in: 0, run_minutes_max: 20 };
         for view in &mut world.views {
-            view.standing = Standing::Active;
+            view.standing = SourceStatus::Active;
             view.request = None;
         }
         let healed = world.now.accrued;
@@ -78,12 +78,12 @@ proptest! {
 
     #[test]
     fn slow_no_source_starves_however_overdue_the_others_are(seed: u64) {
-        let greedy = |dice: &mut Dice| contract_with(&json!({
+        let greedy = |dice: &mut SeededRng| contract_with(&json!({
             "rpo_s": 60, "cadence": {"every": {"minutes": 1}}, "priority": dice.below(101),
             "retries": {"attempts_max": 20, "backoff_base_s": 10, "backoff_max_s": 10}
         }));
         let modest = contract_with(&json!({"rpo_s": 90_000, "cadence": {"every": {"minutes": 1440}}, "priority": 0}));
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let mut views: Vec<SourceView> = (1..=6).map(|id| fresh(id, &greedy(&mut dice))).collect();
         views.extend((7..=9).map(|id| fresh(id, &modest)));
         for view in &mut views {

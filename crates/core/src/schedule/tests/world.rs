@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::*;
 use crate::contract::tests::is_in;
 use crate::contract::{Blackout, Window};
-pub(super) use crate::entropy::testing::Dice;
+pub(super) use crate::entropy::testing::SeededRng;
 use crate::schedule::{RunRequest, StartReason};
 
-impl Dice {
+impl SeededRng {
     fn time(&mut self) -> String {
         format!("{:02}:{:02}", self.below(24), self.below(60))
     }
@@ -24,7 +24,7 @@ impl Dice {
     }
 
     /// A random policy with the tightest RPO that its schedule and windows allow.
-    pub(super) fn contract(&mut self) -> Contract {
+    pub(super) fn contract(&mut self) -> BackupPolicy {
         let cadence = if self.is_one_in(2) {
             json!({"every": {"minutes": self.pick(&[15, 60, 95, 240, 720])}})
         } else {
@@ -80,23 +80,23 @@ pub(super) struct RunModel {
 
 /// Sources, runs and clocks.
 pub(super) struct World {
-    pub(super) dice: Dice,
+    pub(super) dice: SeededRng,
     pub(super) now: Now,
     pub(super) views: Vec<SourceView>,
     pub(super) caps: Caps,
     pub(super) run_model: RunModel,
     /// The runs in progress: when each ends, and whether it succeeds.
-    ends: BTreeMap<SourceId, (AccruedMs, bool)>,
+    ends: BTreeMap<SourceId, (ClusterTimeMs, bool)>,
     /// The number of starts in each period, and whether one succeeded.
     attempts: BTreeMap<(SourceId, Period), (u32, bool)>,
-    pub(super) starts: BTreeMap<SourceId, Vec<AccruedMs>>,
+    pub(super) starts: BTreeMap<SourceId, Vec<ClusterTimeMs>>,
 }
 
 impl World {
     pub(super) fn new(seed: u64, views: Vec<SourceView>, caps: Caps) -> Self {
         let run_model = RunModel { failure_one_in: 0, run_minutes_max: 20 };
         let (ends, attempts, starts) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Self { dice: Dice::new(seed), now: noon(), views, caps, run_model, ends, attempts, starts }
+        Self { dice: SeededRng::new(seed), now: noon(), views, caps, run_model, ends, attempts, starts }
     }
 
     /// Advances time, and ends the runs that finish.

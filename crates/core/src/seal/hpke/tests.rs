@@ -77,7 +77,7 @@ fn agrees_with_rfc_9180() {
 
 #[test]
 fn decrypts_only_with_the_same_key_info_and_aad() {
-    for profile in [Profile::Blake3, Profile::Fips] {
+    for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
         let entropy = Seeded::new(1);
         let pair = derive_key_pair(profile, &[1; 32]).unwrap();
         let other = derive_key_pair(profile, &[2; 32]).unwrap();

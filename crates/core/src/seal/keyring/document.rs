@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Endorsement, Epoch, Keyring, KeyringError, Signature, Source, Succession, Wrap};
 use crate::codec::Hex;
-use crate::digest::Profile;
+use crate::digest::CipherSuite;
 use crate::id::{DomainId, SourceId};
 use crate::seal::{EpochNumber, EpochPublicKey, ServiceKind, VerifyingKey, hpke};
 
@@ -27,7 +27,7 @@ struct Envelope {
 struct Document {
     format: String,
     version: u64,
-    profile: Profile,
+    profile: CipherSuite,
     domain: DomainId,
     epochs: Vec<EpochDocument>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -167,7 +167,7 @@ impl From<&Epoch> for EpochDocument {
 }
 
 impl EpochDocument {
-    fn read(self, profile: Profile) -> Result<Epoch, KeyringError> {
+    fn read(self, profile: CipherSuite) -> Result<Epoch, KeyringError> {
         let wraps = self.private_key.into_iter().map(|wrap| Wrap {
             service: wrap.service,
             service_id: wrap.service_id,
@@ -196,7 +196,7 @@ impl From<&Source> for SourceDocument {
 }
 
 impl SourceDocument {
-    fn read(self, profile: Profile) -> Result<Source, KeyringError> {
+    fn read(self, profile: CipherSuite) -> Result<Source, KeyringError> {
         let signers = self.signing_keys.into_iter().map(|key| VerifyingKey::new(profile, key.0));
         Ok(Source {
             id: self.source,

@@ -11,7 +11,7 @@ struct TestService(&'static str, HostKey);
 
 impl TestService {
     fn new(id: &'static str, byte: u8) -> Self {
-        Self(id, HostKey::new(Profile::Blake3, [byte; 32]))
+        Self(id, HostKey::new(CipherSuite::Blake3, [byte; 32]))
     }
 
     fn error(&self) -> KeyServiceError {
@@ -37,7 +37,7 @@ impl KeyService for TestService {
     }
 }
 
-fn keyring(profile: Profile, services: &[&TestService]) -> Keyring {
+fn keyring(profile: CipherSuite, services: &[&TestService]) -> Keyring {
     let recoveries: Vec<Recovery<'_>> =
         services.iter().map(|service| Recovery { jurisdiction: "DE", service: *service }).collect();
     Keyring::create(profile, DomainId([1; 16]), &recoveries, &Seeded::new(1)).unwrap()
@@ -45,7 +45,7 @@ fn keyring(profile: Profile, services: &[&TestService]) -> Keyring {
 
 #[test]
 fn only_the_recovery_keys_decrypt_the_id_key() {
-    for profile in [Profile::Blake3, Profile::Fips] {
+    for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
         let (here, there, nobody) = (TestService::new("de", 1), TestService::new("fr", 2), TestService::new("us", 3));
         let mut ring = keyring(profile, &[&here, &there]);
         let source = SourceId([4; 16]);
@@ -66,7 +66,7 @@ fn only_the_recovery_keys_decrypt_the_id_key() {
 #[test]
 fn a_rotation_keeps_old_epochs_readable() {
     let service = TestService::new("de", 1);
-    let mut ring = keyring(Profile::Blake3, &[&service]);
+    let mut ring = keyring(CipherSuite::Blake3, &[&service]);
     let old = ring.newest_epoch().unwrap().clone();
     let new = ring.rotate(&[Recovery { jurisdiction: "DE", service: &service }], &Seeded::new(7)).unwrap();
     assert_ne!(old.id(), new.id());
@@ -81,7 +81,7 @@ fn a_rotation_keeps_old_epochs_readable() {
 #[test]
 fn forged_wraps_and_epochs_do_not_lock_out_the_real_key() {
     let (service, thief) = (TestService::new("de", 1), TestService::new("de", 9));
-    let honest = keyring(Profile::Blake3, &[&service]);
+    let honest = keyring(CipherSuite::Blake3, &[&service]);
     let mut grown = honest.clone();
     grown.rotate(&[Recovery { jurisdiction: "DE", service: &thief }], &Seeded::new(7)).unwrap();
     let false_wrap = grown.epochs[1].wraps[0].clone();
@@ -93,7 +93,7 @@ fn forged_wraps_and_epochs_do_not_lock_out_the_real_key() {
 #[test]
 fn a_wrap_is_bound_to_its_jurisdiction_and_epoch() {
     let service = TestService::new("de", 1);
-    let ring = keyring(Profile::Blake3, &[&service]);
+    let ring = keyring(CipherSuite::Blake3, &[&service]);
     let moved = String::from_utf8(ring.to_json().unwrap()).unwrap().replace("\"DE\"", "\"US\"");
     assert!(Keyring::from_json(moved.as_bytes()).unwrap().open(&service).is_err());
     let moved = String::from_utf8(ring.to_json().unwrap()).unwrap().replace("\"epoch\": 1", "\"epoch\": 2");
@@ -102,7 +102,7 @@ fn a_wrap_is_bound_to_its_jurisdiction_and_epoch() {
 
 #[test]
 fn distinguishes_other_documents_unknown_versions_and_corruption() {
-    let ring = keyring(Profile::Blake3, &[&TestService::new("de", 1)]);
+    let ring = keyring(CipherSuite::Blake3, &[&TestService::new("de", 1)]);
     let json = String::from_utf8(ring.to_json().unwrap()).unwrap();
     assert!(matches!(Keyring::from_json(b"PK\x03\x04"), Err(KeyringError::NotAKeyring)));
     assert!(matches!(Keyring::from_json(b"{\"a\":1}"), Err(KeyringError::NotAKeyring)));
@@ -114,8 +114,8 @@ fn distinguishes_other_documents_unknown_versions_and_corruption() {
 
 #[test]
 fn a_source_is_registered_once() {
-    let mut ring = keyring(Profile::Blake3, &[&TestService::new("de", 1)]);
-    let signer = SigningKey::from_seed(Profile::Blake3, &[5; 32]).unwrap();
+    let mut ring = keyring(CipherSuite::Blake3, &[&TestService::new("de", 1)]);
+    let signer = SigningKey::from_seed(CipherSuite::Blake3, &[5; 32]).unwrap();
     let register = |ring: &mut Keyring| {
         ring.register_source(SourceId([4; 16]), &IdKey::from_bytes([6; 32]), signer.verifying_key(), &Seeded::new(2))
     };
@@ -130,8 +130,8 @@ fn a_source_is_registered_once() {
 #[test]
 fn merging_keeps_everything_of_both_and_refuses_contradictions() {
     let service = TestService::new("de", 1);
-    let base = keyring(Profile::Blake3, &[&service]);
-    let signer = |byte| SigningKey::from_seed(Profile::Blake3, &[byte; 32]).unwrap().verifying_key().clone();
+    let base = keyring(CipherSuite::Blake3, &[&service]);
+    let signer = |byte| SigningKey::from_seed(CipherSuite::Blake3, &[byte; 32]).unwrap().verifying_key().clone();
     let with_source = |source: u8, id_key: u8| {
         base.for_source(SourceId([source; 16]), &IdKey::from_bytes([id_key; 32]), &signer(1), &Seeded::new(2)).unwrap()
     };
@@ -154,12 +154,12 @@ fn merging_keeps_everything_of_both_and_refuses_contradictions() {
 const SOURCE: SourceId = SourceId([4; 16]);
 
 fn signer(byte: u8) -> VerifyingKey {
-    SigningKey::from_seed(Profile::Blake3, &[byte; 32]).unwrap().verifying_key().clone()
+    SigningKey::from_seed(CipherSuite::Blake3, &[byte; 32]).unwrap().verifying_key().clone()
 }
 
 /// An unsigned keyring of `old` with one source, and its signed successor, which only `new` unwraps.
 fn replaced(old: &TestService, new: &TestService) -> (Keyring, Keyring) {
-    let mut unsigned = keyring(Profile::Blake3, &[old]);
+    let mut unsigned = keyring(CipherSuite::Blake3, &[old]);
     unsigned.register_source(SOURCE, &IdKey::from_bytes([6; 32]), &signer(5), &Seeded::new(2)).unwrap();
     let (opened, mut next) = (unsigned.open(old).unwrap(), unsigned.clone());
     next.put_key(&opened, &Recovery { jurisdiction: "FR", service: new }, Some("paris")).unwrap();

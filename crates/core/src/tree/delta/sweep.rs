@@ -12,7 +12,7 @@ use crate::record::{Cell, Cells, ColumnId, KeyError};
 
 use super::Pair;
 use super::operations::{self, Change, Operation};
-use crate::tree::leaf::{LeafBuilder, Leaf, LeafContext};
+use crate::tree::leaf::{Leaf, LeafBuilder, LeafContext};
 
 /// The number of changed records that are sampled to find candidate operations.
 const SAMPLES: usize = 3;

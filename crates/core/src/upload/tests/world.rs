@@ -5,11 +5,13 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{OPENING, decode_to_depot};
-use crate::entropy::testing::Dice;
+use crate::entropy::testing::SeededRng;
 use crate::id::{MerkleRoot, PackId};
 use crate::upload::frame::DATA_BYTES_MAX;
-use crate::upload::receiver::Intake;
-use crate::upload::{Effect, Event, Found, FrameHead, LaneId, Load, News, Next, Object, Receiver, Sender, ToAgent};
+use crate::upload::receiver::TransferId;
+use crate::upload::{
+    Effect, Event, Found, FrameHead, LaneId, Next, Object, Receiver, Sender, SenderEvent, ToAgent, UploadItem,
+};
 
 /// The Merkle root that is assumed for every pack.
 const ROOT: MerkleRoot = MerkleRoot([1; 32]);
@@ -43,7 +45,7 @@ pub(super) struct Stats {
 
 pub(super) struct World {
     seed: u64,
-    dice: Dice,
+    dice: SeededRng,
     contents: BTreeMap<Object, Vec<u8>>,
     to_come: VecDeque<Object>,
     sender: Sender,
@@ -51,18 +53,18 @@ pub(super) struct World {
     lanes: BTreeMap<LaneId, Lane>,
     lanes_opened: u64,
     disk: BTreeMap<Object, Vec<u8>>,
-    intakes: BTreeMap<Intake, (Object, Vec<u8>)>,
+    intakes: BTreeMap<TransferId, (Object, Vec<u8>)>,
     /// Partial packs left by a depot crash or an abandoned transfer.
     parts: BTreeMap<PackId, Vec<u8>>,
     /// The transfers that wait for the disk to make them durable.
-    to_keep: VecDeque<Intake>,
+    to_keep: VecDeque<TransferId>,
     receipts: Vec<PackId>,
     stats: Stats,
 }
 
 impl World {
     pub(super) fn new(seed: u64) -> Self {
-        let mut dice = Dice::new(seed);
+        let mut dice = SeededRng::new(seed);
         let mut contents = BTreeMap::new();
         let mut to_come = VecDeque::new();
         for number in 1..=1 + dice.below(8) {
@@ -128,7 +130,8 @@ impl World {
         let manifests = self.contents.iter().filter(|(object, _)| !matches!(object, Object::Pack(_)));
         let manifests: u64 = manifests.map(|(_, bytes)| bytes.len() as u64).sum();
         let parts = (self.contents.len() * PART_BYTES) as u64;
-        let again = self.stats.breaks * (in_flight + manifests) + self.stats.deaths * (2 * in_flight + manifests + parts);
+        let again =
+            self.stats.breaks * (in_flight + manifests) + self.stats.deaths * (2 * in_flight + manifests + parts);
         assert!(self.stats.sent <= all + again, "seed {}: {:?} for {all} bytes", self.seed, self.stats);
         self.stats
     }
@@ -148,9 +151,9 @@ impl World {
         if let Some(object) = self.to_come.pop_front() {
             let is_in_doubt = self.dice.is_one_in(5);
             let load = match object {
-                Object::Pack(pack) => Load::Pack { pack, root: ROOT, is_in_doubt },
-                Object::Manifest(sequence) => Load::Manifest(sequence),
-                Object::Keyring => Load::Keyring,
+                Object::Pack(pack) => UploadItem::Pack { pack, root: ROOT, is_in_doubt },
+                Object::Manifest(sequence) => UploadItem::Manifest(sequence),
+                Object::Keyring => UploadItem::Keyring,
             };
             self.sender.add(load, self.contents[&object].len() as u64);
         }
@@ -261,7 +264,7 @@ impl World {
     }
 
     /// Abandons a transfer. A partial pack remains, truncated to whole parts and shorter than the received data.
-    fn abandon_transfer(&mut self, intake: Intake) {
+    fn abandon_transfer(&mut self, intake: TransferId) {
         if let Some((Object::Pack(pack), mut bytes)) = self.intakes.remove(&intake) {
             bytes.truncate(bytes.len().saturating_sub(1) / PART_BYTES * PART_BYTES);
             self.parts.insert(pack, bytes);
@@ -286,10 +289,10 @@ impl World {
         let frame = ToAgent::decode(FrameHead::parse(*head).unwrap(), content).unwrap();
         for news in self.sender.hear(id, frame).unwrap_or_else(|error| panic!("seed {}: {error}", self.seed)) {
             match news {
-                News::Receipt(packs, _) => self.receipts.extend(packs),
-                News::Kept(object) => assert!(self.disk.contains_key(&object), "seed {}", self.seed),
-                News::Ready { has_base } => assert!(has_base),
-                News::Refused { message, .. } => panic!("seed {}: {message}", self.seed),
+                SenderEvent::Receipt(packs, _) => self.receipts.extend(packs),
+                SenderEvent::Kept(object) => assert!(self.disk.contains_key(&object), "seed {}", self.seed),
+                SenderEvent::Ready { has_base } => assert!(has_base),
+                SenderEvent::Refused { message, .. } => panic!("seed {}: {message}", self.seed),
             }
         }
     }

@@ -45,7 +45,8 @@ impl Patched {
 
     /// Reads from the visible part of the base file, and fills the rest of `bytes` with zeros.
     fn read_below(&self, changes: &Changes, offset: u64, bytes: &mut [u8]) -> Result<(), DiskError> {
-        let visible_len = usize::try_from(changes.visible_len.saturating_sub(offset)).unwrap_or(usize::MAX).min(bytes.len());
+        let visible_len =
+            usize::try_from(changes.visible_len.saturating_sub(offset)).unwrap_or(usize::MAX).min(bytes.len());
         let (showing, behind) = bytes.split_at_mut(visible_len);
         behind.fill(0);
         match &self.below {

@@ -40,7 +40,9 @@ fn sweep(
     let ops = count_ops(&start(0), scenario);
     assert!(ops >= 5, "create, write, sync, rename, sync of the folder");
     for (at, fault) in (0..ops).flat_map(|at| FAULTS.map(|fault| (at, fault))) {
-        for (unsynced, seed) in CRASH_MODES.into_iter().flat_map(|unsynced| [(unsynced, 1), (unsynced, 2), (unsynced, 3)]) {
+        for (unsynced, seed) in
+            CRASH_MODES.into_iter().flat_map(|unsynced| [(unsynced, 1), (unsynced, 2), (unsynced, 3)])
+        {
             let sim = start(seed);
             let failing = FailpointDisk::failing(shared(&sim), at, fault);
             let outcome = scenario(&(Arc::new(failing) as Arc<dyn Disk>));

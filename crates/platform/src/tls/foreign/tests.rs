@@ -112,7 +112,9 @@ fn old_and_new_certificates_are_accepted_with_tls_1_2_and_1_3() {
     let mut with_ca_flag = by_name.clone();
     with_ca_flag.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     for (version, spoken) in [(&TLS12, ProtocolVersion::TLSv1_2), (&TLS13, ProtocolVersion::TLSv1_3)] {
-        for presented in [acme.sign(&by_name), acme.sign(&with_ca_flag), acme.sign(&common), acme.sign_version_1(&common)] {
+        for presented in
+            [acme.sign(&by_name), acme.sign(&with_ca_flag), acme.sign(&common), acme.sign_version_1(&common)]
+        {
             let key = || KeyPair::from_pem(&presented.1.serialize_pem()).unwrap();
             for proof in [
                 ServerProof::Nothing,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strongroom_core::time::WallTime;
 
-use super::{Identity, RENEWAL_GRACE, Standing, renewals_begin};
+use super::{CertificateStatus, Identity, RENEWAL_GRACE, renewals_begin};
 use crate::rng::SimEntropy;
 use crate::tls::{PendingIdentity, Role, RootAuthority};
 
@@ -61,21 +61,21 @@ fn an_identity_goes_from_not_yet_valid_to_expired() {
     let (first, due, end) = (agent.validity().not_before(), agent.renewal_at(), agent.validity().not_after());
     let second = Duration::from_secs(1);
     let steps = [
-        (WallTime(0), Standing::NotYet),
-        (WallTime(first.0 - 1), Standing::NotYet),
-        (first, Standing::Fresh),
-        (NOW, Standing::Fresh),
-        (WallTime(due.0 - 1), Standing::Fresh),
-        (due, Standing::RenewalDue),
-        (end, Standing::RenewalDue),
-        (after(end, second), Standing::InGrace),
-        (after(end, RENEWAL_GRACE), Standing::InGrace),
-        (after(end, RENEWAL_GRACE + second), Standing::Expired),
-        (WallTime(i64::MAX), Standing::Expired),
+        (WallTime(0), CertificateStatus::NotYet),
+        (WallTime(first.0 - 1), CertificateStatus::NotYet),
+        (first, CertificateStatus::Fresh),
+        (NOW, CertificateStatus::Fresh),
+        (WallTime(due.0 - 1), CertificateStatus::Fresh),
+        (due, CertificateStatus::RenewalDue),
+        (end, CertificateStatus::RenewalDue),
+        (after(end, second), CertificateStatus::InGrace),
+        (after(end, RENEWAL_GRACE), CertificateStatus::InGrace),
+        (after(end, RENEWAL_GRACE + second), CertificateStatus::Expired),
+        (WallTime(i64::MAX), CertificateStatus::Expired),
     ];
     for (at, standing) in steps {
         assert_eq!(agent.standing(at), standing, "{at}");
-        assert_eq!(agent.renewal_due(at), standing != Standing::Fresh, "{at}");
+        assert_eq!(agent.renewal_due(at), standing != CertificateStatus::Fresh, "{at}");
     }
 }
 

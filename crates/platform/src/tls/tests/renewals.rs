@@ -25,7 +25,8 @@ fn peers_that_hold_an_expired_root_certificate_accept_what_its_renewal_signs() {
             .unwrap()
     });
     assert!(
-        run_handshake(world.client(agent, world.expect(Role::Depot)), world.server(depot, world.expect(Role::Agent))).is_ok()
+        run_handshake(world.client(agent, world.expect(Role::Depot)), world.server(depot, world.expect(Role::Agent)))
+            .is_ok()
     );
 
     let once = roots(&world).with_renewed(&root.certificate_pem()).unwrap();

@@ -109,7 +109,11 @@ impl World {
     }
 
     /// Presents a chain to an honest server and then to an honest client, and returns both results.
-    pub(in crate::tls) fn verify_both_ways(&self, presented: &CertifiedKey, expect: &Expect) -> [Result<(), rustls::Error>; 2] {
+    pub(in crate::tls) fn verify_both_ways(
+        &self,
+        presented: &CertifiedKey,
+        expect: &Expect,
+    ) -> [Result<(), rustls::Error>; 2] {
         let presented = Arc::new(SingleCertAndKey::from(presented.clone()));
         let mut client = self.client(self.identity(Role::Agent, 200), self.expect(Role::Depot));
         client.client_auth_cert_resolver = presented.clone();
@@ -174,7 +178,11 @@ impl Forger {
     }
 
     /// Like `sign`, but returns a chain that ends with the forger's own certificate.
-    pub(in crate::tls) fn forge_chain(&self, names: &[SanType], change: impl FnOnce(&mut CertificateParams)) -> CertifiedKey {
+    pub(in crate::tls) fn forge_chain(
+        &self,
+        names: &[SanType],
+        change: impl FnOnce(&mut CertificateParams),
+    ) -> CertifiedKey {
         let (leaf, key) = self.sign(names, change);
         presented(vec![leaf, self.certificate.clone()], &key)
     }

@@ -27,14 +27,14 @@ pub struct Expect {
     /// The peer's id, if only one peer is accepted.
     pub id: Option<SpiffeId>,
     /// When the peer's certificate must be valid.
-    pub when: When,
-    /// How long after expiry a certificate is accepted if [`When`] allows that; [`RENEWAL_GRACE`] by default.
+    pub when: ValidityRule,
+    /// How long after expiry a certificate is accepted if [`ValidityRule`] allows that; [`RENEWAL_GRACE`] by default.
     pub grace: Duration,
 }
 
 /// When a certificate must be valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum When {
+pub enum ValidityRule {
     /// Now.
     Now,
     /// Now. A coordinator member's certificate may also be not yet valid, or have expired at most [`RENEWAL_GRACE`]
@@ -50,32 +50,38 @@ pub enum When {
 impl Expect {
     /// Accepts any peer with one of these roles.
     pub fn roles(trust_domain: TrustDomain, roles: impl IntoIterator<Item = Role>) -> Self {
-        Self { trust_domain, roles: roles.into_iter().collect(), id: None, when: When::Now, grace: RENEWAL_GRACE }
+        Self {
+            trust_domain,
+            roles: roles.into_iter().collect(),
+            id: None,
+            when: ValidityRule::Now,
+            grace: RENEWAL_GRACE,
+        }
     }
 
     /// Accepts only this peer.
     pub fn exactly(id: SpiffeId) -> Self {
         let (trust_domain, roles) = (id.trust_domain.clone(), BTreeSet::from([id.role]));
-        Self { trust_domain, roles, id: Some(id), when: When::Now, grace: RENEWAL_GRACE }
+        Self { trust_domain, roles, id: Some(id), when: ValidityRule::Now, grace: RENEWAL_GRACE }
     }
 
     /// Also accepts coordinator members whose certificate is not yet valid or is in its grace period. For traffic
     /// between members.
     #[must_use]
     pub fn with_grace_for_members(self) -> Self {
-        Self { when: When::NowOrAsMember, ..self }
+        Self { when: ValidityRule::NowOrAsMember, ..self }
     }
 
     /// Also accepts peers whose certificate is not yet valid or is in its grace period. Only for the renewal service.
     #[must_use]
     pub fn with_grace(self) -> Self {
-        Self { when: When::InGrace, ..self }
+        Self { when: ValidityRule::InGrace, ..self }
     }
 
-    /// Accepts peers regardless of their certificates' dates. See [`When::Ever`].
+    /// Accepts peers regardless of their certificates' dates. See [`ValidityRule::Ever`].
     #[must_use]
     pub fn whenever(self) -> Self {
-        Self { when: When::Ever, ..self }
+        Self { when: ValidityRule::Ever, ..self }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use strongroom_core::digest::Profile;
+use strongroom_core::digest::CipherSuite;
 use strongroom_core::id::HeadHash;
 use strongroom_platform::disk::failpoint::{FailpointDisk, Fault};
 use strongroom_platform::disk::{Disk, SimDisk};
@@ -78,13 +78,13 @@ fn backend_keyring(depot: &Depot) -> u8 {
 #[test]
 fn survives_every_fault_at_every_operation() {
     let counting = Arc::new(FailpointDisk::counting(Arc::new(SimDisk::from_seed(1))));
-    scenario(&Domain::new(Profile::Blake3, 1), counting.clone(), &mut Acknowledged::default()).unwrap();
+    scenario(&Domain::new(CipherSuite::Blake3, 1), counting.clone(), &mut Acknowledged::default()).unwrap();
     let operations = counting.log().len();
     assert!(operations > 60, "{operations} operations");
     for fault in [Fault::Kill, Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails] {
         for at in 0..operations {
             let disk = SimDisk::from_seed(at as u64);
-            let domain = Domain::new(Profile::Blake3, 1);
+            let domain = Domain::new(CipherSuite::Blake3, 1);
             let mut done = Acknowledged::default();
             let failing = FailpointDisk::failing(Arc::new(disk.clone()), at, fault);
             let ended = scenario(&domain, Arc::new(failing), &mut done);

@@ -1,9 +1,9 @@
 //! Logins to the console with Active Directory.
 
 use super::{COMPANY, PEOPLE, Samba, populate, rename, replacement, user};
+use crate::console::settings;
+use crate::console::visitor::Visitor;
 use crate::harness::Place;
-use crate::restore_outcomes::console::settings;
-use crate::restore_outcomes::console::visitor::Visitor;
 use crate::up::Running;
 
 const PASSWORD: &str = "Only-4-this-test";

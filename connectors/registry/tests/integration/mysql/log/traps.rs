@@ -10,7 +10,7 @@ use strongroom_testkit::wait;
 
 use super::{Journal, SOURCE, TIMEOUT, changes, follow, log, options, read_until, view};
 use crate::conformance::reading::open;
-use crate::differential::Differential;
+use strongroom_testkit::engine::differential::Differential;
 
 const TABLES: &str = "CREATE TABLE t (id int AUTO_INCREMENT PRIMARY KEY, v int, doc json); CREATE TABLE twin LIKE t;
     INSERT INTO t VALUES (1, 0, JSON_OBJECT('a', 1, 'b', REPEAT('x', 900)));

@@ -8,7 +8,7 @@ fn services() -> [TestService; 4] {
 }
 
 /// An unsigned keyring of all services, and its certified successor.
-fn certified(profile: Profile, services: &[TestService; 4]) -> (Keyring, Keyring) {
+fn certified(profile: CipherSuite, services: &[TestService; 4]) -> (Keyring, Keyring) {
     let (unsigned, entropy) = (keyring(profile, &services.each_ref()), Seeded::new(2));
     let list = unsigned.export_recipients(&services.each_ref().map(|it| it as &dyn KeyService), &entropy).unwrap();
     let (opened, mut next) = (unsigned.open(&services[0]).unwrap(), unsigned.clone());
@@ -30,7 +30,7 @@ fn revoke(ring: &Keyring, holder: &TestService, id: &str, seed: u8) -> Keyring {
 
 #[test]
 fn an_offline_key_reads_all_epochs_and_a_revoked_key_reads_no_later_epoch() {
-    for profile in [Profile::Blake3, Profile::Fips] {
+    for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
         let all = services();
         let ([own, safe, first, second], (unsigned, one)) = (&all, certified(profile, &all));
         let two = revoke(&one, own, "first", 3);
@@ -59,7 +59,7 @@ fn an_offline_key_reads_all_epochs_and_a_revoked_key_reads_no_later_epoch() {
 #[test]
 fn the_new_authority_rejects_what_a_revoked_key_signs() {
     let all = services();
-    let ([own, _, first, _], (_, one)) = (&all, certified(Profile::Blake3, &all));
+    let ([own, _, first, _], (_, one)) = (&all, certified(CipherSuite::Blake3, &all));
     let (two, mut resigned) = (revoke(&one, own, "first", 3), one.clone());
     for _ in 0..5 {
         resigned.sign(&one.open(first).unwrap()).unwrap();
@@ -76,7 +76,7 @@ fn the_new_authority_rejects_what_a_revoked_key_signs() {
 
 #[test]
 fn an_epoch_that_no_key_holder_has_certified_is_refused_even_by_an_unsigned_keyring() {
-    for profile in [Profile::Blake3, Profile::Fips] {
+    for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
         let all = services();
         let (unsigned, entropy) = (certified(profile, &all).0, Seeded::new(8));
         let mut other =

@@ -1,0 +1,109 @@
+//! Actors that send the commands of a real deployment: tokens, operators, backup policies, runs, uploads and heads.
+//!
+//! The actors share some state about each other's progress. Like the register clients, each sends one request at a time
+//! and never treats a timeout as a failure. Their responses are checked by dedicated invariants.
+//!
+//! ```text
+//!   administrator ── sites, source, operators, tokens, denials ──► two joiners per token: only one is admitted
+//!                                │
+//!                                └──► two writers for one source: a new upload fences the other's
+//! ```
+
+mod joiner;
+mod administrator;
+mod writer;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use strongroom_coordinator::state::{Command, Outcome};
+use strongroom_core::id::{HeadHash, PackId};
+
+use crate::invariants::{ActorChecks, InvariantViolation};
+use administrator::Administrator;
+use joiner::Joiner;
+use writer::Writer;
+
+/// State shared by all actors.
+#[derive(Default)]
+pub(super) struct SharedState {
+    /// Whether the agent, the depots and the source are registered.
+    is_installed: bool,
+    /// The number of tokens created for the joiners.
+    tokens: u64,
+    /// The source's newest acknowledged head.
+    chain: Chain,
+}
+
+/// A head and the packs that it needs.
+#[derive(Clone, Default)]
+struct Chain {
+    sequence: u64,
+    head: Option<HeadHash>,
+    packs: BTreeSet<PackId>,
+}
+
+/// A simulated client with a scripted workload.
+trait Actor {
+    /// Returns the next command, or `None` if the actor is idle.
+    fn next(&mut self, shared: &SharedState, checks: &ActorChecks, now_ms: u64) -> Option<Command>;
+
+    /// Handles the outcome of the actor's command.
+    fn on_outcome(
+        &mut self,
+        shared: &mut SharedState,
+        checks: &mut ActorChecks,
+        command: &Command,
+        outcome: &Outcome,
+    ) -> Result<(), InvariantViolation>;
+}
+
+/// All actors of a run.
+pub(super) struct Actors {
+    all: Vec<Box<dyn Actor>>,
+    shared: SharedState,
+    done: BTreeMap<&'static str, u64>,
+}
+
+impl Actors {
+    pub(super) fn new(is_there: bool) -> Self {
+        let mut all: Vec<Box<dyn Actor>> = Vec::new();
+        if is_there {
+            all.push(Box::new(Administrator::default()));
+            all.extend([1, 2].map(|number| Box::new(Joiner::new(number)) as Box<dyn Actor>));
+            all.extend([1, 2].map(|number| Box::new(Writer::new(number)) as Box<dyn Actor>));
+        }
+        Self { all, shared: SharedState::default(), done: BTreeMap::new() }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    /// The successful commands, counted by action.
+    pub(super) fn done(&self) -> BTreeMap<&'static str, u64> {
+        self.done.clone()
+    }
+
+    pub(super) fn next(&mut self, number: usize, checks: &ActorChecks, now_ms: u64) -> Option<Command> {
+        self.all.get_mut(number)?.next(&self.shared, checks, now_ms)
+    }
+
+    pub(super) fn on_outcome(
+        &mut self,
+        number: usize,
+        checks: &mut ActorChecks,
+        command: &Command,
+        outcome: &Outcome,
+    ) -> Result<(), InvariantViolation> {
+        if matches!(outcome, Outcome::Done(_)) {
+            *self.done.entry(command.action()).or_default() += 1;
+        }
+        let Some(actor) = self.all.get_mut(number) else { return Ok(()) };
+        actor.on_outcome(&mut self.shared, checks, command, outcome)
+    }
+}
+
+/// Reports an outcome that a correct cluster never returns for this command.
+fn unexpected(command: &Command, outcome: &Outcome) -> InvariantViolation {
+    InvariantViolation::new("staff", format!("{outcome:?} came of {command:?}"))
+}

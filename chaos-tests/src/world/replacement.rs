@@ -1,0 +1,102 @@
+//! Injects a fault at a chosen disk operation while a member is being replaced.
+//!
+//! ```text
+//!   baseline:   ── bootstrap ─ removal ─ new member ─ learner ─ snapshot ─ voter ──► log of all disk operations
+//!   with fault: ── the same, up to one operation ──X───────────────────────────────► recovered, nothing lost
+//! ```
+//!
+//! Runs with the same seed are identical up to the fault. A sweep therefore covers every point at which a leader, a
+//! follower or the new member can crash during the membership change, without named failpoints.
+
+use std::collections::BTreeMap;
+
+use strongroom_platform::disk::{DiskOp, Fault};
+
+use super::{HostNumber, MS, Nanos, Report, World};
+use crate::invariants::InvariantViolation;
+
+/// The time at which the member is removed. The cluster is fully formed by then.
+const REPLACED_AT: Nanos = 6_000 * MS;
+/// The time allowed for a replacement without faults.
+const REPLACED_WITHIN: Nanos = 20_000 * MS;
+
+/// A modifying disk operation during a membership change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Step {
+    /// The host that owns the disk.
+    pub host: HostNumber,
+    /// The incarnation of the host's process that performs the operation.
+    pub life: u64,
+    /// The index of the operation within that incarnation.
+    pub at: usize,
+    /// The kind of operation.
+    pub op: DiskOp,
+    /// Whether the host is the leader when the change begins.
+    pub is_leader: bool,
+}
+
+impl World {
+    /// Replaces a member, and returns the modifying disk operations performed meanwhile.
+    pub fn steps_of_replacement(mut self, replaced: HostNumber) -> Result<Vec<Step>, InvariantViolation> {
+        for host in &mut self.hosts {
+            host.operation_logs = Some(BTreeMap::new());
+        }
+        self.run_until(REPLACED_AT)?;
+        let leader = self.leader();
+        let before = self.operations();
+        self.begin_replacement(replaced);
+        let deadline = self.now + REPLACED_WITHIN;
+        while self.now < deadline && !self.has_replaced() {
+            self.run_until(self.now + 50 * MS)?;
+        }
+        if !self.has_replaced() {
+            return Err(InvariantViolation::new("liveness", format!("no member was replaced: {}", self.describe())));
+        }
+        let later = self.operations();
+        let of_life = |((host, life), ops): (&(HostNumber, u64), &Vec<DiskOp>)| {
+            let (host, life) = (*host, *life);
+            let known = before.get(&(host, life)).map_or(0, Vec::len);
+            let step =
+                move |(at, op): (usize, &DiskOp)| Step { host, life, at, op: *op, is_leader: leader == Some(host) };
+            ops.iter().enumerate().skip(known).map(step).filter(|step| step.op.is_change()).collect::<Vec<_>>()
+        };
+        Ok(later.iter().flat_map(of_life).collect())
+    }
+
+    /// Replaces a member with a fault injected at `step`. The run then continues normally.
+    pub fn run_struck(mut self, replaced: HostNumber, step: Step, fault: Fault) -> Result<Report, InvariantViolation> {
+        if let Some(host) = self.hosts.get_mut(step.host) {
+            host.planned_faults.insert(step.life, (step.at, fault));
+        }
+        self.run_until(REPLACED_AT)?;
+        self.begin_replacement(replaced);
+        self.play()?;
+        let disk = self.hosts.get(step.host).and_then(|host| host.struck.as_ref());
+        if disk.is_some_and(|disk| disk.has_struck()) {
+            Ok(self.report())
+        } else {
+            Err(InvariantViolation::new("fault", format!("{fault:?} did not strike at {step:?}")))
+        }
+    }
+
+    fn begin_replacement(&mut self, number: HostNumber) {
+        if let Some(host) = self.hosts.get_mut(number) {
+            host.is_retiring = true;
+        }
+    }
+
+    /// Whether all members, including the new one, are voters and no membership change is in progress.
+    fn has_replaced(&self) -> bool {
+        let Some(now) = self.newest_configuration().filter(|now| !now.is_joint() && now.learners.is_empty()) else {
+            return false;
+        };
+        self.hosts.iter().all(|host| !host.is_retiring && host.id.is_some_and(|id| now.voters.contains(&id)))
+    }
+
+    /// Returns the disk operations of each incarnation of each host.
+    fn operations(&self) -> BTreeMap<(HostNumber, u64), Vec<DiskOp>> {
+        let hosts = self.hosts.iter().enumerate();
+        let lives = hosts.flat_map(|(number, host)| host.operation_logs.iter().flatten().map(move |it| (number, it)));
+        lives.map(|(number, (life, disk))| ((number, *life), disk.log().iter().map(|it| it.op).collect())).collect()
+    }
+}

@@ -1,0 +1,170 @@
+//! Detects and handles corruption of a member's state.
+//!
+//! ```text
+//! a row fails its checksum when it is read ─────┐
+//! redb finds its file corrupt ──────────────────┼─► quarantine: the member stops, and the others still have the state
+//! a scan of the rows does not match the digest ─┘
+//! ```
+//!
+//! A corrupt state is never used further, sent to a peer or reopened in a crash loop. An incremental integrity scan
+//! finds corruption in rows that are never read. An error of the environment (a permission, a full disk, a transient
+//! I/O error) is not corruption, and stops the member without quarantine.
+//!
+//! **A corrupt copy** does not prove that the state is corrupt, since the copy alone may be. It triggers a full scan
+//! without pauses. If the scan finds nothing, the next copy decides, because redb caches pages and the scan may never
+//! have read the file.
+//!
+//! **A sole voter** is not quarantined for corruption that it can work around, since no other replica exists. It logs
+//! the corruption once, stops scanning, sends no snapshots and promotes no learner. It also rejects any request that
+//! needs a corrupt row, because that log entry would make every start fail.
+
+use std::sync::Arc;
+
+use super::event::Outbox;
+use super::job::{CountJob, Job};
+use super::open_error::is_environment_error;
+use super::{Core, Member, MemberError};
+use crate::state::Unreadable;
+use crate::store::{Counted, StoreError};
+
+/// The pause between two scans, as a multiple of the pause between steps. At one step a second that is a minute, so
+/// that small states are not read constantly.
+const IDLE_FACTOR: u32 = 60;
+
+/// How much faster a member's first scan runs. Corruption from downtime is then found within minutes, even in millions
+/// of rows; until then it can hide a row from readers.
+const FIRST_SCAN_SPEEDUP: u32 = 20;
+
+/// The progress of the integrity scan since the member was opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ScanPhase {
+    /// The first scan is running.
+    First,
+    /// A later scan is running.
+    Repeat,
+    /// A scan has finished, and the next has not started.
+    Idle,
+}
+
+/// What is known about the integrity of the state's rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Integrity {
+    /// No corruption is known.
+    #[default]
+    Intact,
+    /// A copy was corrupt. `is_counted` is set once the resulting scan has started.
+    Suspect { is_counted: bool },
+    /// A copy was corrupt, but the resulting scan found nothing.
+    Rescanned,
+    /// The rows are corrupt, and no other voter has a replica.
+    Corrupt,
+}
+
+/// Whether an error means that the state's file is corrupt.
+pub(super) fn is_damage(error: &MemberError) -> bool {
+    match error {
+        MemberError::Rotten => true,
+        MemberError::Store(StoreError::NoSpace) => false,
+        MemberError::Store(_) | MemberError::Unreadable(Unreadable::Base(_)) => !is_environment_error(error),
+        // An intact row that can't be decoded was written by another version.
+        _ => false,
+    }
+}
+
+impl Member {
+    /// Starts the next step of the integrity scan if it is due.
+    pub(super) fn scan_rows_if_due(&mut self, out: &mut dyn Outbox) {
+        self.count_ticks = self.count_ticks.saturating_add(1);
+        let pause = match self.scan_phase {
+            ScanPhase::First => self.config.count_ticks / FIRST_SCAN_SPEEDUP,
+            ScanPhase::Repeat => self.config.count_ticks,
+            ScanPhase::Idle => self.config.count_ticks.saturating_mul(IDLE_FACTOR),
+        };
+        let is_due = match self.core.integrity {
+            Integrity::Intact | Integrity::Rescanned => self.count_ticks >= pause,
+            Integrity::Suspect { .. } => true,
+            // Scan again once there is another voter, which may have intact rows.
+            Integrity::Corrupt => self.count_ticks >= self.config.count_ticks && !self.core.is_sole_voter(),
+        };
+        if self.core.is_scanning || !is_due {
+            return;
+        }
+        if self.scan_phase == ScanPhase::Idle {
+            self.scan_phase = ScanPhase::Repeat;
+        }
+        (self.core.is_scanning, self.count_ticks) = (true, 0);
+        let core = &mut self.core;
+        let is_restart = core.integrity == Integrity::Suspect { is_counted: false };
+        if is_restart {
+            core.integrity = Integrity::Suspect { is_counted: true };
+        }
+        let (store, lock) = (Arc::clone(&core.store), core.lock.clone());
+        out.work(Job::Count(CountJob { store, generation: core.generation, is_restart, lock }));
+    }
+
+    pub(super) fn counted(
+        &mut self,
+        generation: u64,
+        result: Result<Option<Counted>, Unreadable>,
+    ) -> Result<(), MemberError> {
+        self.core.is_scanning = false;
+        if generation != self.core.generation {
+            return Ok(());
+        }
+        match result.map_err(MemberError::from) {
+            Ok(None) => Ok(()),
+            Ok(Some(counted)) if counted.is_right() => {
+                self.scan_phase = ScanPhase::Idle;
+                self.core.integrity = match self.core.integrity {
+                    // A scan that started before the corrupt copy does not clear the suspicion.
+                    doubted @ Integrity::Suspect { is_counted: false } => doubted,
+                    Integrity::Suspect { is_counted: true } | Integrity::Rescanned => Integrity::Rescanned,
+                    Integrity::Intact | Integrity::Corrupt => Integrity::Intact,
+                };
+                Ok(())
+            }
+            Ok(Some(_)) => self.core.handle_corruption(MemberError::Rotten),
+            Err(error) if is_damage(&error) => self.core.handle_corruption(error),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Core {
+    /// Handles corrupt rows: quarantines the member, unless it is the sole voter.
+    fn handle_corruption(&mut self, error: MemberError) -> Result<(), MemberError> {
+        if !self.is_sole_voter() {
+            return Err(self.quarantine(error));
+        }
+        if self.integrity != Integrity::Corrupt {
+            tracing::error!(
+                %error,
+                until_restart = true,
+                "rows of this member's state are corrupt, and no other member has them: recover the \
+                 cluster from a backup"
+            );
+            self.integrity = Integrity::Corrupt;
+        }
+        Ok(())
+    }
+
+    /// Records whether a copy of the rows was intact.
+    pub(super) fn record_copy_result(&mut self, is_sound: bool) -> Result<(), MemberError> {
+        self.integrity = match self.integrity {
+            Integrity::Rescanned if !is_sound => return self.handle_corruption(MemberError::Rotten),
+            Integrity::Rescanned => Integrity::Intact,
+            Integrity::Intact if !is_sound => Integrity::Suspect { is_counted: false },
+            integrity => integrity,
+        };
+        Ok(())
+    }
+
+    /// Quarantines the member if a fatal error is corruption and it is not the sole voter. Returns the error to report.
+    pub(super) fn quarantine_if_corrupt(&self, error: MemberError) -> MemberError {
+        if is_damage(&error) && !self.is_sole_voter() { self.quarantine(error) } else { error }
+    }
+
+    pub(super) fn is_sole_voter(&self) -> bool {
+        self.machine.configuration().has_no_voter_but(self.identity.member)
+    }
+}

@@ -1,0 +1,333 @@
+//! Applies the members' regions on the leader: the cross-region commit rule, and the preferred leader region.
+//!
+//! The rules are cached, and reread only when they or the members change. The rule in force is that of the applied
+//! state. Therefore, when regions matter, a new leader accepts no proposals and serves no reads until it has applied
+//! all entries committed before its term. Reads also wait until everything they would see is replicated across regions,
+//! because a leader that did not know the rule yet may have committed entries by a simple majority.
+//!
+//! **Turning the rule off** (a *waiver*) can't wait for unreachable regions. The command is proposed even if the
+//! leader's backlog is full. It takes effect as soon as *a majority has stored the command itself*, and also covers all
+//! pending entries before it. This is safe, and does no more than the operator requested:
+//!
+//! - Earlier pending entries commit together with the command, never before it. So an entry stored in only one region
+//!   is not acknowledged until a majority has the command that allows it, which no election can then lose. If the
+//!   leader fails before that, nothing has been committed.
+//! - The command is honoured only if it can't be rejected when it is applied: [`foretold`](crate::state::pending_rule)
+//!   evaluates the pending commands before it. A rejected command is never in effect, not even briefly.
+//! - A leader uses the commands in its own log, whoever proposed them. A new leader finds its predecessor's, committed
+//!   or not, and continues from there. Such a command may take effect late, like any request answered *unknown*.
+//!   Committing it needs an entry of the new leader's own term, as Raft requires (Ongaro §3.6.2).
+//! - Elections need a majority under any rule, so they never lose an entry that a majority has committed.
+//!
+//! Nothing here is persisted: after a crash, all of it is derived from the log and the applied state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
+
+use strongroom_platform::mutant::{self, Mutant};
+
+use super::preference::View;
+use super::{Member, MemberError, Outbox, is_up_to_date};
+use crate::id::{LogIndex, MemberId, Term};
+use crate::raft::{Group, RegionNumbers, Role};
+use crate::state::base::text::Name;
+use crate::state::cluster::rules::{CommitRule, RulesRow, SetCommitRule, rules};
+use crate::state::pending_rule::{Waiting, turned_off};
+use crate::state::registry::members::Members;
+use crate::state::{Command, Configuration, Machine, Request, Unreadable};
+
+/// The leader's cache of the region rules and the members' regions.
+#[derive(Default)]
+pub(super) struct RegionRules {
+    /// The state's generation and change counter at the time the rules were read.
+    read: Option<(u64, u64)>,
+    rules: RulesRow,
+    regions: BTreeMap<MemberId, Name>,
+    /// The leader term to which the following fields apply.
+    leader_term: Option<Term>,
+    /// Unapplied requests that affect the commit rule. `None` if they are not all known.
+    waiting: Option<BTreeMap<LogIndex, Waiting>>,
+    /// The index of an unapplied entry that is certain to turn the rule off.
+    waiver: Option<LogIndex>,
+    /// Whether `waiver` must be recomputed.
+    is_stale: bool,
+    /// The term and regions last passed to the Raft node.
+    last_set: Option<(Term, Option<RegionNumbers>)>,
+}
+
+impl RegionRules {
+    /// On a leader, updates Raft's commit rule from the state and the unapplied commands. Returns whether it changed.
+    pub(super) fn update(
+        &mut self,
+        group: &mut Group,
+        machine: &mut Machine,
+        generation: u64,
+    ) -> Result<bool, Unreadable> {
+        let now = (generation, machine.rows().group_changes());
+        if self.read != Some(now) {
+            self.read_rows(machine)?;
+            (self.read, self.is_stale) = (Some(now), true);
+        }
+        let standing = group.standing();
+        if standing.role != Role::Leader {
+            (self.leader_term, self.waiting, self.waiver, self.last_set) = (None, None, None, None);
+            return Ok(false);
+        }
+        if self.leader_term != Some(standing.term) {
+            self.read_log(group, machine.position().index);
+            (self.leader_term, self.waiver, self.is_stale) = (Some(standing.term), None, true);
+        }
+        self.find_waiver(machine)?;
+        let is_waived = self.waiver.is_some_and(|at| is_stored_by_majority(group, at));
+        let wanted = (standing.term, self.wanted(machine.configuration(), is_waived));
+        if self.last_set.as_ref() == Some(&wanted) {
+            return Ok(false);
+        }
+        tracing::info!(regions = ?wanted.1, "commit rule set");
+        group.commit_across(wanted.1.as_ref());
+        self.last_set = Some(wanted);
+        Ok(true)
+    }
+
+    /// Whether Raft is set to commit across regions.
+    fn is_in_force(&self) -> bool {
+        self.last_set.as_ref().is_some_and(|(_, regions)| regions.is_some())
+    }
+
+    /// Whether a command may turn the rule off.
+    pub(super) const fn may_waive(command: &Command) -> bool {
+        matches!(command, Command::SetCommitRule(SetCommitRule { rule: CommitRule::AnyMajority, .. }))
+    }
+
+    /// Whether a request, appended next, would be the first entry that is certain to turn the rule off. Such a request
+    /// is proposed regardless of the backlog, and there is never more than one.
+    pub(super) fn would_waive(
+        &self,
+        group: &Group,
+        machine: &mut Machine,
+        request: &Request,
+    ) -> Result<bool, Unreadable> {
+        let Some(waiting) = self.waiting.as_ref().filter(|_| self.is_in_force() && self.waiver.is_none()) else {
+            return Ok(false);
+        };
+        let next = group.standing().last.next();
+        let with_it: BTreeMap<LogIndex, Waiting> =
+            waiting.clone().into_iter().chain(Waiting::of(request).map(|it| (next, it))).collect();
+        Ok(turned_off(machine, &with_it)? == Some(next))
+    }
+
+    /// Records a proposed request.
+    pub(super) fn proposed(&mut self, index: LogIndex, waiting: Option<Waiting>) {
+        if let (Some(all), Some(waiting)) = (&mut self.waiting, waiting) {
+            all.insert(index, waiting);
+            self.is_stale = true;
+        }
+    }
+
+    /// Whether a proposal made now could commit under an outdated rule, or a read could see such an entry.
+    pub(super) fn must_wait(&self, group: &Group, configuration: &Configuration) -> bool {
+        let regions_matter = self.regions_of(configuration).len() > 1 || group.has_pending_change();
+        regions_matter && !group.has_applied_own_term()
+    }
+
+    /// Returns the inputs to the choice of leader, or `None` if no region is preferred.
+    pub(super) fn view<'a>(&'a self, configuration: &'a Configuration, me: MemberId) -> Option<View<'a>> {
+        if self.rules.preferred.is_empty() {
+            return None;
+        }
+        Some(View { me, voters: &configuration.voters, regions: &self.regions, preferred: &self.rules.preferred })
+    }
+
+    /// Collects the log entries after `applied` that affect the rule.
+    fn read_log(&mut self, group: &Group, applied: LogIndex) {
+        let mut waiting = BTreeMap::new();
+        let is_whole = group.requests_behind(applied, |index, bytes| {
+            waiting.extend(Waiting::read(bytes).map(|it| (index, it)));
+        });
+        self.waiting = is_whole.then_some(waiting);
+    }
+
+    fn find_waiver(&mut self, machine: &mut Machine) -> Result<(), Unreadable> {
+        let Some(waiting) = &mut self.waiting else { return Ok(()) };
+        let applied = machine.position().index;
+        while waiting.first_entry().is_some_and(|first| *first.key() <= applied) {
+            waiting.pop_first();
+            self.is_stale = true;
+        }
+        if std::mem::take(&mut self.is_stale) {
+            self.waiver = if mutant::is_active(Mutant::WaiverUnforeseen) {
+                first_waiver_unchecked(waiting)
+            } else {
+                turned_off(machine, waiting)?
+            };
+        }
+        Ok(())
+    }
+
+    fn read_rows(&mut self, machine: &Machine) -> Result<(), Unreadable> {
+        self.rules = rules(machine.rows())?;
+        self.regions.clear();
+        for member in machine.configuration().members() {
+            let details = machine.rows().get::<Members>(&member)?.and_then(|row| row.details);
+            self.regions.extend(details.map(|details| (member, details.region)));
+        }
+        Ok(())
+    }
+
+    /// Returns the regions to commit across, or `None` if any majority is enough.
+    fn wanted(&self, configuration: &Configuration, is_waived: bool) -> Option<RegionNumbers> {
+        let regions = self.regions_of(configuration);
+        if self.rules.commit.rule == CommitRule::AnyMajority || is_waived || regions.len() < 2 {
+            return None;
+        }
+        let numbers: BTreeMap<&Name, NonZeroU64> = regions.into_iter().zip((1..).filter_map(NonZeroU64::new)).collect();
+        let number = |(member, region): (&MemberId, &Name)| Some((*member, *numbers.get(region)?));
+        Some(self.regions.iter().filter_map(number).collect())
+    }
+
+    /// Returns the regions that have voters.
+    fn regions_of(&self, configuration: &Configuration) -> BTreeSet<&Name> {
+        let voters = configuration.voters.union(&configuration.voters_outgoing);
+        voters.filter_map(|voter| self.regions.get(voter)).collect()
+    }
+}
+
+/// Whether a majority has stored the waiver at `at`, so that it can take effect.
+fn is_stored_by_majority(group: &mut Group, at: LogIndex) -> bool {
+    mutant::is_active(Mutant::WaiverBeforeMajority) || group.majority_has(at)
+}
+
+/// Returns the first command to turn the rule off, even if it would be rejected. Used only by a mutant.
+fn first_waiver_unchecked(waiting: &BTreeMap<LogIndex, Waiting>) -> Option<LogIndex> {
+    let is_off = |it: &Waiting| matches!(it, Waiting::Rule { order, .. } if order.rule == CommitRule::AnyMajority);
+    waiting.iter().find(|(_, it)| is_off(it)).map(|(index, _)| *index)
+}
+
+impl Member {
+    /// Updates Raft's commit rule from the state. Returns whether it changed, in which case Raft may have more work.
+    pub(super) fn update_commit_rule(&mut self) -> Result<bool, MemberError> {
+        Ok(self.region_rules.update(&mut self.group, &mut self.core.machine, self.core.generation)?)
+    }
+
+    /// Whether a request is the waiver that turns the rule off.
+    pub(super) fn is_waiver(&mut self, request: &Request) -> Result<bool, MemberError> {
+        if !RegionRules::may_waive(&request.command) {
+            return Ok(false);
+        }
+        // This member may have become the leader since the last Ready iteration.
+        self.update_commit_rule()?;
+        Ok(self.region_rules.would_waive(&self.group, &mut self.core.machine, request)?)
+    }
+
+    /// Whether reads must wait for the rule to be known, or for the data to be replicated across regions.
+    pub(super) fn reads_must_wait(&mut self) -> bool {
+        let configuration = self.core.machine.configuration();
+        if self.group.standing().role != Role::Leader {
+            // A member that is not the leader rejects reads immediately.
+            return false;
+        }
+        self.region_rules.must_wait(&self.group, configuration) || !self.group.lies_across()
+    }
+
+    /// Sends a read-index request for the queued reads. Returns whether it did.
+    pub(super) fn request_read_index(&mut self, out: &mut dyn Outbox) -> bool {
+        self.core.reads.ask(&mut self.group, self.core.identity.boot, out)
+    }
+
+    /// Whether this member is the leader and must learn the current rule before it accepts proposals.
+    pub(super) fn proposals_must_wait(&self) -> bool {
+        let is_leader = self.group.standing().role == Role::Leader;
+        is_leader && self.region_rules.must_wait(&self.group, self.core.machine.configuration())
+    }
+
+    /// Transfers leadership if a voter in a more preferred region has been eligible for long enough.
+    pub(super) fn tick_preference(&mut self) {
+        let standing = self.group.standing();
+        let configuration = self.core.machine.configuration();
+        let view = self.region_rules.view(configuration, self.core.identity.member);
+        let wait_ticks = self.config.preference_ticks;
+        if let (Some(leader), Some(view)) = (standing.leader, &view) {
+            self.preference.watch(leader, view, wait_ticks);
+        }
+        let is_settled = !configuration.is_joint() && !self.group.has_pending_change();
+        let Some(view) = view.filter(|_| is_settled && standing.role == Role::Leader) else {
+            self.preference.reset();
+            return;
+        };
+        let ready: BTreeSet<MemberId> = self
+            .group
+            .progress()
+            .iter()
+            .filter(|it| is_up_to_date(it, standing.committed))
+            .map(|it| it.member)
+            .collect();
+        if let Some(to) = self.preference.tick(standing.term, Some(&view), &ready, wait_ticks) {
+            tracing::info!(%to, "leadership is handed over to a region that is preferred");
+            // A failed transfer is not an error: it is retried after another minimum tenure.
+            self.group.transfer(to).ok();
+        }
+    }
+
+    /// Whether this member is the leader and currently commits across regions.
+    pub fn agrees_across_regions(&self) -> bool {
+        self.region_rules.is_in_force()
+    }
+
+    /// Number of attempts to transfer leadership to a preferred region since the member was opened.
+    pub const fn hand_overs(&self) -> u64 {
+        self.preference.count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(number: u64) -> MemberId {
+        MemberId::from_number(number).unwrap()
+    }
+
+    fn region_rules(regions: &[&str]) -> (RegionRules, Configuration) {
+        let regions: BTreeMap<MemberId, Name> =
+            (1..).zip(regions).map(|(number, region)| (id(number), Name::new(region).unwrap())).collect();
+        let configuration = Configuration { voters: regions.keys().copied().collect(), ..Configuration::default() };
+        (RegionRules { regions, ..RegionRules::default() }, configuration)
+    }
+
+    #[test]
+    fn voters_in_one_region_commit_by_any_majority() {
+        let (region_rules, configuration) = region_rules(&["north", "north", "north"]);
+        assert_eq!(region_rules.wanted(&configuration, false), None);
+    }
+
+    #[test]
+    fn voters_in_several_regions_commit_across_them_by_default() {
+        let (mut region_rules, configuration) = region_rules(&["north", "north", "south"]);
+        let wanted = region_rules.wanted(&configuration, false).unwrap();
+        assert_eq!(wanted[&id(1)], wanted[&id(2)]);
+        assert_ne!(wanted[&id(1)], wanted[&id(3)]);
+        assert_eq!(region_rules.wanted(&configuration, true), None);
+        region_rules.rules.commit.rule = CommitRule::AnyMajority;
+        assert_eq!(region_rules.wanted(&configuration, false), None);
+    }
+
+    #[test]
+    fn outgoing_voters_count_during_a_joint_configuration() {
+        let (region_rules, all) = region_rules(&["north", "north", "south"]);
+        let leaving = Configuration {
+            voters: [id(1), id(2)].into(),
+            voters_outgoing: all.voters.clone(),
+            ..Configuration::default()
+        };
+        assert!(region_rules.wanted(&leaving, false).is_some());
+        let left = Configuration { voters_outgoing: BTreeSet::new(), ..leaving };
+        assert!(region_rules.wanted(&left, false).is_none());
+    }
+
+    #[test]
+    fn voter_with_unknown_region_counts_for_no_region() {
+        let (region_rules, mut configuration) = region_rules(&["north", "south"]);
+        configuration.voters.insert(id(9));
+        assert!(!region_rules.wanted(&configuration, false).unwrap().contains_key(&id(9)));
+    }
+}

@@ -1,0 +1,53 @@
+//! One scheduled application of a source's retention. The leader runs it periodically, and a stopped room after a backup.
+
+use jiff::tz::TimeZoneDatabase;
+use strongroom_retention::change::Change;
+use strongroom_retention::rules::Entry;
+use strongroom_retention::state::SourceState;
+use strongroom_retention::tags::KnownTags;
+
+use super::{history, known_tags, needs_pruning};
+use crate::state::base::rows::{Rows, Unreadable};
+
+/// Reads a source's history one page at a time, so that the leader can serve requests in between.
+pub struct RetentionPass {
+    state: SourceState,
+    history: Vec<Entry>,
+    tags: KnownTags,
+    needs_pruning: bool,
+    has_more: bool,
+}
+
+impl RetentionPass {
+    /// Starts a pass. While deletion is paused, it reads and changes nothing.
+    pub fn new(state: SourceState) -> Self {
+        let has_more = state.pause.is_none();
+        Self { state, history: Vec::new(), tags: KnownTags::new(), needs_pruning: false, has_more }
+    }
+
+    /// Whether another page must be read.
+    pub const fn has_more(&self) -> bool {
+        self.has_more
+    }
+
+    /// Reads the next page.
+    pub fn read_page(mut self, rows: &Rows) -> Result<Self, Unreadable> {
+        let source = self.state.source;
+        let page = history(rows, source, self.history.last().map_or(0, |entry| entry.sequence))?;
+        if page.is_empty() {
+            return Ok(Self { needs_pruning: needs_pruning(rows, source)?, has_more: false, ..self });
+        }
+        if self.state.needs_tags() {
+            self.tags.extend(known_tags(rows, source, &page)?);
+        }
+        self.history.extend(page);
+        Ok(self)
+    }
+
+    /// The changes that are due, once all pages are read. With `must_collect`, they always end with a collection.
+    pub fn changes(&self, zones: &TimeZoneDatabase, must_collect: bool) -> Vec<Change> {
+        let mut changes = self.state.scheduled_with_tags(&self.history, &self.tags, zones);
+        changes.extend((self.needs_pruning || must_collect).then_some(Change::Collect));
+        changes
+    }
+}

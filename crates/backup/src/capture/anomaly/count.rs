@@ -1,0 +1,260 @@
+//! Counts the changes between two trees of a class, exactly or from a sample of the leaves that differ.
+
+use std::collections::BTreeMap;
+
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::record::{Cell, CellKind, Codec, Column, ColumnId, KeyPlan, keyless_key};
+use strongroom_core::tree::diff::{Change, diff_stretch, differing_leaves};
+
+use super::history::{History, MEASURES_MAX, Measure, Period};
+use super::rules::{ClassRules, Counted};
+use super::values::{BLANK, ColumnValue, FieldName, Object, cells, is_blank_member};
+use super::{CachedClass, DAY_US, scale};
+use crate::snapshot::cache::SnapshotCache;
+use crate::snapshot::field::Field;
+use crate::snapshot::tree_builder::Counters;
+use crate::snapshot::view::ViewError;
+
+/// A sample has at least this many leaves, and at least one in this many.
+const SAMPLE_LEAVES: usize = 32;
+
+/// Keys that are kept for each measure, to recognise a repair later.
+const KEYS_MAX: usize = 128;
+
+/// The records that one measure counts.
+#[derive(Default)]
+pub(super) struct Count {
+    pub records: u64,
+    /// The keys with the smallest digests, which are a uniform sample.
+    pub keys: BTreeMap<u64, Vec<u8>>,
+}
+
+/// The changes of one class.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub measures: BTreeMap<Measure, Count>,
+    /// All differing records that were read.
+    pub totals: Counters,
+    /// One in this many leaves was read. The counts are exact if it is 1.
+    pub step: u64,
+}
+
+/// A class in two consecutive snapshots, with the same key in both.
+pub(super) struct ClassPair<'a> {
+    pub ids: &'a IdFunctions,
+    pub old: &'a CachedClass<'a>,
+    /// `None` if the class was dropped.
+    pub new: Option<&'a CachedClass<'a>>,
+    pub rules: &'a ClassRules<'a>,
+    pub history: &'a History,
+    pub period: Period,
+}
+
+impl ClassPair<'_> {
+    /// Counts the changes. If `may_sample` is set and many leaves differ, the counts are estimates.
+    pub(super) fn count(&self, may_sample: bool) -> Result<Counts, ViewError> {
+        let unreadable = |error| ViewError::read::<SnapshotCache>(self.old.name(), error);
+        let mut reader = self.old.reader();
+        let new_top = self.new.map(CachedClass::top).transpose()?.flatten();
+        let leaves = differing_leaves(&reader, self.old.top()?, new_top).map_err(unreadable)?;
+        let stretches = leaves.stretches(1);
+        let step = if may_sample { (stretches.len() / SAMPLE_LEAVES).clamp(1, SAMPLE_LEAVES) } else { 1 };
+        let mut counter = Counter::new(self);
+        let sample = stretches.iter().skip(step / 2).step_by(step);
+        let sampled = sample.len();
+        for stretch in sample {
+            diff_stretch(&mut reader, stretch, &mut |change| counter.visit(change)).map_err(unreadable)?;
+        }
+        for count in counter.counts.measures.values_mut() {
+            count.records = scale(count.records, stretches.len() as u64, sampled as u64);
+        }
+        Ok(Counts { step: step as u64, ..counter.counts })
+    }
+
+    /// Visits each measure of each changed record, with the record's newest state.
+    pub(super) fn for_each_change(&self, mut visit: impl FnMut(&Measure, &[u8])) -> Result<(), ViewError> {
+        let unreadable = |error| ViewError::read::<SnapshotCache>(self.old.name(), error);
+        let (mut reader, counter) = (self.old.reader(), Counter::new(self));
+        let new_top = self.new.map(CachedClass::top).transpose()?.flatten();
+        let mut each = |change: Change<'_>| {
+            let (Change::Added(record) | Change::Removed(record) | Change::Changed(_, record)) = change;
+            counter.measures(change).iter().for_each(|measure| visit(measure, record));
+        };
+        let leaves = differing_leaves(&reader, self.old.top()?, new_top).map_err(unreadable)?;
+        for stretch in &leaves.stretches(1) {
+            diff_stretch(&mut reader, stretch, &mut each).map_err(unreadable)?;
+        }
+        Ok(())
+    }
+
+    /// How many old records had a value in the measure's field, or were of its kind; `None` if more than `most`.
+    pub(super) fn population(&self, measure: &Measure, most: u64) -> Result<Option<u64>, ViewError> {
+        let is_member = |record: &[u8]| match measure {
+            Measure::RemovedOfKind(kind) => self.kind_of(record).as_ref() == Some(kind),
+            _ => measure.field().is_some_and(|field| field.digest(self.ids, self.old, record) != BLANK),
+        };
+        let mut found = 0;
+        let walked = self.old.reader().for_each_leaf(self.old.top()?, &mut |leaf| {
+            let records = (0..leaf.len()).map(|at| leaf.record(at));
+            found += records.filter(|record| !self.is_history(self.old, record) && is_member(record)).count() as u64;
+            if found > most { Err(()) } else { Ok(()) }
+        });
+        Ok(walked.map_err(|error| ViewError::read::<SnapshotCache>(self.old.name(), error))?.ok().map(|()| found))
+    }
+
+    fn kind_of(&self, record: &[u8]) -> Option<String> {
+        text(self.old, record, self.rules.record.kind_column.as_ref()?)
+    }
+
+    fn is_history(&self, class: &CachedClass<'_>, record: &[u8]) -> bool {
+        self.rules.record.is_history(|field| text(class, record, field))
+    }
+
+    /// The flag with which a change marks its record as deleted, if it does.
+    fn soft_deletion(&self, new: &CachedClass<'_>, before: &[u8], after: &[u8]) -> Option<FieldName> {
+        let rule = self.rules.record.deleted.as_ref()?;
+        if !rule.is_set(|field| text(new, after, field)) || rule.is_set(|field| text(self.old, before, field)) {
+            return None;
+        }
+        let mut steps = rule.field.split('.');
+        Some(FieldName::new(&new.schema().column_ignoring_case(steps.next()?)?.name, steps.next()))
+    }
+
+    /// Whether a value is a time within the period. A day on each side allows for dates and for local time.
+    fn is_current_time(&self, value: ColumnValue<'_>) -> bool {
+        let current = self.period.from.0.saturating_sub(DAY_US)..=self.period.until.0.saturating_add(DAY_US);
+        value.cell.and_then(|cell| cell.wall_time(value.codec)).is_some_and(|time| current.contains(&time.0))
+    }
+}
+
+fn text(class: &CachedClass<'_>, record: &[u8], field: &str) -> Option<String> {
+    Field::new(class.schema(), field)?.text(class, record).ok()?
+}
+
+struct Counter<'a> {
+    pair: &'a ClassPair<'a>,
+    key_plan: Option<KeyPlan>,
+    /// The columns that both snapshots have, with the same type.
+    columns: Vec<(&'a Column, Counted)>,
+    counts: Counts,
+}
+
+impl<'a> Counter<'a> {
+    fn new(pair: &'a ClassPair<'a>) -> Self {
+        let old = pair.old.schema();
+        let is_common = |new: &&Column| old.column(new.id).is_some_and(|it| it.source_type == new.source_type);
+        let columns = pair.new.iter().flat_map(|new| &new.schema().columns).filter(is_common);
+        let columns = columns.map(|column| (column, pair.rules.counted(&column.name))).collect();
+        Self { pair, key_plan: KeyPlan::new(old), columns, counts: Counts::default() }
+    }
+
+    fn visit(&mut self, change: Change<'_>) {
+        let totals = &mut self.counts.totals;
+        let (record, total) = match change {
+            Change::Added(record) => (record, &mut totals.added),
+            Change::Removed(record) => (record, &mut totals.removed),
+            Change::Changed(record, _) => (record, &mut totals.changed),
+        };
+        *total += 1;
+        let measures = self.measures(change);
+        if !measures.is_empty() {
+            self.add(measures, record);
+        }
+    }
+
+    fn measures(&self, change: Change<'_>) -> Vec<Measure> {
+        let (pair, new) = (self.pair, self.pair.new.unwrap_or(self.pair.old));
+        match change {
+            Change::Added(record) if !pair.is_history(new, record) => vec![Measure::Added],
+            Change::Removed(record) if !pair.is_history(pair.old, record) => {
+                pair.kind_of(record).map(Measure::RemovedOfKind).into_iter().chain([Measure::Removed]).collect()
+            }
+            Change::Changed(before, after) if !pair.is_history(pair.old, before) => {
+                self.changed_fields(new, before, after)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn add(&mut self, measures: Vec<Measure>, record: &[u8]) {
+        let mut key = Vec::new();
+        if self.key_plan.as_ref().is_none_or(|plan| plan.key_of(record, &mut key).is_err()) {
+            key = keyless_key(self.pair.ids.record(record), 0).to_vec();
+        }
+        let rank = self.pair.ids.border(u8::MAX, &key);
+        for measure in measures {
+            let all = &mut self.counts.measures;
+            let is_open_ended = matches!(measure, Measure::RemovedOfKind(_))
+                || measure.field().is_some_and(|field| field.member.is_some());
+            if is_open_ended && all.len() >= MEASURES_MAX && !all.contains_key(&measure) {
+                continue;
+            }
+            let Count { records, keys } = all.entry(measure).or_default();
+            *records += 1;
+            if keys.len() < KEYS_MAX || keys.last_key_value().is_some_and(|(last, _)| rank < *last) {
+                keys.insert(rank, key.clone());
+                if keys.len() > KEYS_MAX {
+                    keys.pop_last();
+                }
+            }
+        }
+    }
+
+    fn changed_fields(&self, new: &CachedClass<'_>, before: &[u8], after: &[u8]) -> Vec<Measure> {
+        let mut measures = Vec::new();
+        let mut sides = [before, after].map(|record| cells(record).peekable());
+        for (column, counted) in &self.columns {
+            let [was, is] = sides.each_mut().map(|cells| {
+                while cells.next_if(|cell| cell.column < column.id).is_some() {}
+                ColumnValue { codec: column.codec, cell: cells.next_if(|cell| cell.column == column.id) }
+            });
+            if was.cell == is.cell || *counted == Counted::Never {
+                continue;
+            }
+            if was.is_blank() && (is.is_blank() || self.pair.history.new_columns.contains_key(&column.name)) {
+                continue;
+            }
+            if !is.is_blank()
+                && let Some(old_object) = was.object(Some(self.pair.old))
+                && let Some(new_object) = is.object(Some(new))
+            {
+                self.changed_members(&column.name, &old_object, &new_object, &mut measures);
+            } else {
+                self.classify(FieldName::new(&column.name, None), counted.given(was.is_blank()), is, &mut measures);
+            }
+        }
+        if let Some(flag) = self.pair.soft_deletion(new, before, after) {
+            measures.retain(|measure| measure.field() != Some(&flag));
+            measures.push(Measure::SoftDeleted(flag));
+        }
+        measures
+    }
+
+    /// A new member is not counted: it is the JSON equivalent of a new column.
+    fn changed_members(&self, column: &str, old: &Object, new: &Object, measures: &mut Vec<Measure>) {
+        for (member, was) in old {
+            let is = new.get(member);
+            if is == Some(was) || is_blank_member(is) && is_blank_member(Some(was)) {
+                continue;
+            }
+            let field = FieldName::new(column, Some(member));
+            let counted = self.pair.rules.counted(&field.text()).given(is_blank_member(Some(was)));
+            let text = is.filter(|_| !is_blank_member(is)).map(ToString::to_string);
+            let bytes = text.as_ref().map(|text| text.trim_matches('"').as_bytes());
+            let cell = bytes.map(|bytes| Cell { column: ColumnId(1), kind: CellKind::Text, bytes });
+            self.classify(field, counted, ColumnValue { codec: Codec::Text, cell }, measures);
+        }
+    }
+
+    fn classify(&self, field: FieldName, counted: Counted, value: ColumnValue<'_>, measures: &mut Vec<Measure>) {
+        match counted {
+            Counted::Never => {}
+            _ if value.is_blank() => measures.extend([Measure::Blanked(field.clone()), Measure::Changed(field)]),
+            Counted::Always => measures.push(Measure::Changed(field)),
+            _ => {
+                let is_data = counted.is_data() && !self.pair.is_current_time(value);
+                measures.extend(is_data.then_some(Measure::Changed(field)));
+            }
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Combines the profile, the source's thresholds and naming conventions into the rules for one class.
+
+use strongroom_core::profile::{ClassFacts, RecordRule, Role, unqualified};
+use strongroom_core::record::ClassSchema;
+
+use super::threshold::{Check, Coverage, Limit, Threshold};
+use crate::snapshot::profile::AppliedProfile;
+
+/// A profile's percentages apply from this many records on.
+pub(super) const PROFILE_RECORDS_MIN: u64 = 20;
+
+/// A class that no profile knows is a log if its name ends with one of these words, in the singular or plural.
+const LOG_WORDS: [&str; 11] =
+    ["log", "auditlog", "changelog", "syslog", "audit", "trail", "history", "event", "session", "queue", "cache"];
+
+/// A field is bookkeeping if its name has one of these words.
+const STAMP_WORDS: [&str; 12] = [
+    "seen",
+    "lastseen",
+    "updated",
+    "modified",
+    "synced",
+    "scanned",
+    "polled",
+    "discovered",
+    "heartbeat",
+    "uptime",
+    "mtime",
+    "etag",
+];
+
+/// The same after the word `last`.
+const LAST_WORDS: [&str; 8] = ["update", "sync", "scan", "poll", "check", "checked", "login", "run"];
+
+/// The rules for one class.
+pub(super) struct ClassRules<'a> {
+    pub class: &'a str,
+    pub facts: ClassFacts,
+    pub record: RecordRule,
+    thresholds: &'a [Threshold],
+    is_log: bool,
+}
+
+impl<'a> ClassRules<'a> {
+    pub(super) fn new(class: &'a str, profile: Option<&AppliedProfile>, thresholds: &'a [Threshold]) -> Self {
+        // A dropped class is no longer in the profile's selection.
+        let facts = profile.map_or_else(ClassFacts::unknown, |it| {
+            it.selection().class(class).map_or_else(|| it.profile().facts(class), |selected| selected.facts.clone())
+        });
+        let record = profile.map(|it| RecordRule::of(&it.profile().records, class)).unwrap_or_default();
+        let is_log = facts.role == Role::History || facts.role.is_left_out() || !facts.is_known && is_log_name(class);
+        Self { class, facts, record, thresholds, is_log }
+    }
+
+    /// Whether any change of the class can be suspect.
+    pub(super) fn is_checked(&self, schema: &ClassSchema) -> bool {
+        let is_on = |check| self.limit(check, None) != Some(Limit::Off);
+        [Check::Removed, Check::Changed, Check::Added].into_iter().any(is_on)
+            || self.thresholds.iter().any(|it| it.enables(schema))
+    }
+
+    /// The limit that the source or the profile sets; `None` leaves it to the defaults and the history.
+    pub(super) fn limit(&self, check: Check, field: Option<&str>) -> Option<Limit> {
+        let is_volatile = field.is_some_and(|it| self.record.is_derived(it) || self.record.is_volatile(it));
+        let may_be_emptied = self.facts.shrink_percent_max == Some(100);
+        let percent = match check {
+            Check::Removed => self.facts.shrink_percent_max.map(u64::from),
+            Check::Changed => self.record.changed_percent_max.map(u64::from),
+            Check::Added => self.record.growth_percent_max.map(u64::from),
+            Check::Stale => None,
+        };
+        match Threshold::find(self.thresholds, check, self.class, field) {
+            Some((Coverage::Field, limit)) => Some(limit),
+            _ if is_volatile => Some(Limit::Off),
+            Some((Coverage::Class, limit)) => Some(limit),
+            _ if self.is_log => Some(Limit::Off),
+            // Queues and the like fill up as routinely as they drain.
+            _ if may_be_emptied && (check == Check::Removed || check == Check::Added && percent.is_none()) => {
+                Some(Limit::Off)
+            }
+            Some((Coverage::Source, limit)) => Some(limit),
+            None => percent.map(|it| Limit::Share { basis_points: it * 100, records_min: PROFILE_RECORDS_MIN }),
+        }
+    }
+
+    /// Which changes of a field count.
+    pub(super) fn counted(&self, field: &str) -> Counted {
+        let own = Threshold::find(self.thresholds, Check::Changed, self.class, Some(field));
+        if self.limit(Check::Changed, Some(field)) == Some(Limit::Off) {
+            Counted::Never
+        } else if matches!(own, Some((Coverage::Field, _))) {
+            Counted::Always
+        } else if self.facts.updated.as_deref() == Some(field) || is_stamp_name(field) {
+            Counted::IfBlanked
+        } else {
+            Counted::UnlessCurrentTime
+        }
+    }
+}
+
+/// Which changes of a field count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Counted {
+    Never,
+    IfBlanked,
+    UnlessCurrentTime,
+    Always,
+}
+
+impl Counted {
+    /// The rule for one change. A first timestamp, as in `deleted_at`, is a change of state and not a refresh.
+    pub(super) fn given(self, was_blank: bool) -> Self {
+        if was_blank && self == Self::UnlessCurrentTime { Self::Always } else { self }
+    }
+
+    /// Whether the field holds data, as opposed to bookkeeping.
+    pub(super) const fn is_data(self) -> bool {
+        matches!(self, Self::UnlessCurrentTime | Self::Always)
+    }
+}
+
+fn is_log_name(class: &str) -> bool {
+    words(unqualified(class)).last().is_some_and(|word| LOG_WORDS.contains(&word.strip_suffix('s').unwrap_or(word)))
+}
+
+pub(super) fn is_stamp_name(field: &str) -> bool {
+    let words = words(field);
+    field == "sys_mod_count"
+        || words.iter().any(|word| STAMP_WORDS.contains(&word.as_str()))
+        || words
+            .windows(2)
+            .any(|it| matches!(it, [last, word] if last == "last" && LAST_WORDS.contains(&word.as_str())))
+}
+
+/// The lower-case words of a name in snake case or camel case, without numbers.
+fn words(name: &str) -> Vec<String> {
+    let (mut spaced, mut was_lower) = (String::new(), false);
+    for letter in name.chars() {
+        if was_lower && letter.is_uppercase() {
+            spaced.push(' ');
+        }
+        was_lower = letter.is_lowercase();
+        spaced.push(if letter.is_alphabetic() { letter.to_ascii_lowercase() } else { ' ' });
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn conventions_match_whole_words() {
+        assert!(["public.audit_log", "JobHistory", "logs_2026_01"].into_iter().all(is_log_name));
+        assert!(!["catalog", "log.device", "event_rule"].into_iter().any(is_log_name));
+        assert!(["last_seen", "json.updatedAt", "LastScan"].into_iter().all(is_stamp_name));
+        assert!(!["last_name", "scan_profile"].into_iter().any(is_stamp_name));
+    }
+}

@@ -1,0 +1,24 @@
+//! Full restore of a snapshot into a target, with verification.
+//!
+//! ```text
+//!  plan ─► staging ─► rows in parallel ─► indexes, constraints ─► rows read back ─► definitions compared
+//!                                                                    │ differ          │ equal    │ differ
+//!                                              any error ─► removed ◄┘                 ▼          ▼
+//!                                                                                  published   set aside
+//! ```
+//!
+//! Verification reads the target back as a source, hashes it with the snapshot's parameters, and compares roots and
+//! counts; the target then compares the definitions. Until then, the target's name refers to its previous contents.
+
+mod checksum;
+mod claim;
+mod execute;
+mod in_place;
+mod sequences;
+mod verification;
+
+pub use claim::claim;
+pub use execute::{
+    RestoreError, RestoreJob, RestoreOutcome, overwrites, plan, plan_deletions, readiness_problems, restore,
+};
+pub use verification::{ClassVerification, Verification, VerificationJob, verdict};

@@ -1,0 +1,64 @@
+//! The order in which ready sources start when there are more than the concurrency limits allow.
+//!
+//! 1. Sources that have not started for [`STARVING_MS`] beyond their RPO, the longest first. This prevents starvation,
+//!    however overdue other sources are.
+//! 2. Manual runs.
+//! 3. The most overdue relative to the RPO; then the highest priority, the longest time without a start, and the lowest
+//!    id.
+//!
+//! Here, overdue time counts from the last start if that is later than the last snapshot. Otherwise a source that
+//! always fails would always be the most overdue, and would be tried before all those that could succeed.
+
+use std::cmp::{Ordering, Reverse};
+
+use super::readiness::StartReason;
+use super::view::{Now, SourceView};
+use crate::id::SourceId;
+
+/// A source that has not started for a day beyond its RPO goes ahead of all that are not starving.
+pub const STARVING_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// A source's sort key in the queue. The smallest starts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Rank {
+    starving_ms: u64,
+    is_manual: bool,
+    debt_ms: u64,
+    rpo_ms: u64,
+    priority: u8,
+    idle_ms: u64,
+    source: SourceId,
+}
+
+impl Rank {
+    pub(super) fn new(view: &SourceView, reason: StartReason, now: &Now) -> Self {
+        let (rpo_ms, idle_ms) = (view.terms.rpo_ms(), view.idle_ms(now));
+        Self {
+            starving_ms: idle_ms.saturating_sub(rpo_ms.saturating_add(STARVING_MS)),
+            is_manual: reason == StartReason::Manual,
+            debt_ms: view.age_ms(now).min(idle_ms).saturating_sub(rpo_ms),
+            rpo_ms,
+            priority: view.terms.contract().priority,
+            idle_ms,
+            source: view.source,
+        }
+    }
+}
+
+impl Ord for Rank {
+    fn cmp(&self, other: &Self) -> Ordering {
+        // Compare the two fractions by cross-multiplication. Both factors have 64 bits, so the products fit.
+        let share = |a: &Self, b: &Self| u128::from(a.debt_ms) * u128::from(b.rpo_ms);
+        let rest = |rank: &Self| (Reverse(rank.priority), Reverse(rank.idle_ms), rank.source);
+        (other.starving_ms, other.is_manual)
+            .cmp(&(self.starving_ms, self.is_manual))
+            .then_with(|| share(other, self).cmp(&share(self, other)))
+            .then_with(|| rest(self).cmp(&rest(other)))
+    }
+}
+
+impl PartialOrd for Rank {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}

@@ -1,0 +1,96 @@
+//! The findings about a continuous source's journal.
+
+use strongroom_core::contract::QUOTA_REACHED;
+use strongroom_model::text::{self, rough};
+pub use strongroom_retention::journal::{GAP_ACTION, JournalState};
+use strongroom_retention::{DAY_MS, elapsed_ms};
+
+use super::model::{GapSeen, JournalSeen, Overview, SourceSeen};
+use crate::Client;
+use crate::installation::finding::Finding;
+
+/// The kind of finding for a journal that did not lead to the snapshot after it. It lasts for a day.
+pub const JOURNAL_MISMATCH: &str = "journal_mismatch";
+/// The kind of finding for a journal that does not advance, while the source still meets its RPO.
+pub const JOURNAL_INTERRUPTED: &str = "journal_interrupted";
+
+impl JournalSeen {
+    /// Why it does not advance, and what to do.
+    fn problem(&self, source: &SourceSeen, is_room: bool) -> (String, String) {
+        let name = &source.name;
+        let check =
+            format!("Read its agent's log, and check the server: strongroom source set {name} --continuous --plan");
+        let snapshot = format!("If no run starts within a minute: strongroom backup {name}");
+        let earlier = format!("The depots may have later transactions: strongroom log {name}");
+        let (what, next) = match self.state {
+            _ if source.paused => ("its journal is paused", format!("Resume it: strongroom schedule resume {name}")),
+            _ if is_room => ("its journal is not kept while this host is stopped", "Run `strongroom up`.".to_owned()),
+            JournalState::Stopped => {
+                ("its agent does not report on its journal", format!("Start its agent. {earlier}"))
+            }
+            JournalState::Unknown => (
+                "the new leader has no report on its journal yet",
+                "Run `strongroom status` again in a few seconds.".to_owned(),
+            ),
+            JournalState::Starting => ("its journal waits for its first snapshot", snapshot),
+            JournalState::Gap => ("its journal has a gap, and waits for a snapshot", snapshot),
+            JournalState::Stalled if self.reason.as_ref().is_some_and(|it| it.contains(QUOTA_REACHED)) => (
+                "its journal is stalled",
+                format!("Journal segments count too. Raise the quota: strongroom source set {name} --quota SIZE"),
+            ),
+            JournalState::Stalled | JournalState::Following => ("its journal is stalled", check),
+        };
+        (self.reason.as_ref().map_or_else(|| what.to_owned(), |reason| format!("{what} ({reason})")), next)
+    }
+}
+
+/// Extends the recovery windows of a stopped room, which has no heartbeats, by what its agent has saved.
+pub fn add_saved_progress(client: &Client, overview: &mut Overview) {
+    let Some(agent) = overview.is_room.then(|| client.local_agent().ok().flatten()).flatten() else { return };
+    for source in overview.sources.iter_mut().filter(|it| it.protected && it.unprotected_ms.is_none()) {
+        if let Some(journal) = &mut source.journal
+            && let Some(until) = source.source.parse().ok().and_then(|id| agent.recovery_point(id))
+            && journal.recoverable_until.is_some_and(|known| known < until)
+        {
+            let lag_ms = elapsed_ms(until, overview.now);
+            (journal.recoverable_until, journal.lag_ms) = (Some(until), Some(lag_ms));
+            source.debt_ms = source.debt_ms.min(lag_ms.saturating_sub(source.rpo_ms));
+        }
+    }
+}
+
+/// The message and the next step for a continuous source that exceeds its RPO.
+pub(super) fn breach(source: &SourceSeen, is_room: bool) -> Option<(String, String)> {
+    let journal = source.journal.as_ref().filter(|it| source.debt_ms > 0 && it.lag_ms.is_some())?;
+    let (why, next) = journal.problem(source, is_room);
+    Some((format!("its newest confirmed recovery point exceeds the RPO by {}: {why}", rough(source.debt_ms)), next))
+}
+
+/// The other findings about a source's journal.
+pub(super) fn findings(source: &SourceSeen, overview: &Overview) -> Vec<Finding> {
+    let Some(journal) = source.journal.as_ref().filter(|_| !source.disabled) else { return Vec::new() };
+    let (name, mut findings) = (&source.name, Vec::new());
+    let mut add = |kind, what: String, next: String| {
+        findings.push(Finding::attention(kind, format!("source {name}"), what, next));
+    };
+    if journal.state != JournalState::Following && breach(source, overview.is_room).is_none() {
+        let (what, next) = journal.problem(source, overview.is_room);
+        add(JOURNAL_INTERRUPTED, what, next);
+    } else if journal.snapshot_debt_ms > 0 && source.debt_ms == 0 {
+        let what =
+            format!("its next snapshot is {} overdue, so its journal grows unchecked", rough(journal.snapshot_debt_ms));
+        add("snapshot_overdue", what, format!("Take a snapshot: strongroom backup {name}"));
+    }
+    if let Some(GapSeen { from, until: Some(until) }) = journal.mismatch
+        && elapsed_ms(until, overview.now) < DAY_MS
+    {
+        let (from, until) = (text::time(from), text::time(until));
+        let what =
+            format!("its journal from {from} to {until} does not match the snapshot after it, so that time is a gap");
+        let next = format!(
+            "The snapshots are not affected. Look for writes that bypass the server's log: strongroom log {name}"
+        );
+        add(JOURNAL_MISMATCH, what, next);
+    }
+    findings
+}

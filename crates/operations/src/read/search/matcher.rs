@@ -1,0 +1,235 @@
+//! Chooses the classes that a search reads, and matches their records against its text.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use strongroom_backup::snapshot::entity::{Entities, EntityName};
+use strongroom_backup::snapshot::identity::{Identity, Likeness};
+use strongroom_backup::snapshot::names::{NameColumns, Needle, Rank, column_text, is_soft_deleted};
+use strongroom_backup::snapshot::profile::current_profile_of;
+use strongroom_backup::snapshot::view::{ClassView, SnapshotView, ViewError, key_text};
+use strongroom_core::manifest::ManifestHead;
+use strongroom_core::profile::{Profile, RecordRule, Role, SoftDeletion, Tier};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_repository::store::DepotStore;
+
+use super::ranking::Best;
+use super::{Basis, Deletion, Match};
+use crate::read::qualified_names::Qualifiers;
+
+/// One way in which a record matches.
+struct Candidate {
+    order: (Rank, Basis),
+    column: String,
+    value: String,
+}
+
+/// A matching record of a scan.
+enum Hit {
+    Described(Box<Match>),
+    Outranked,
+}
+
+/// A search, independent of any snapshot.
+pub(super) struct Query<'a> {
+    text: &'a str,
+    needle: Needle,
+    only: Option<&'a str>,
+    /// The selected snapshot's profile, which also applies to the earlier ones.
+    profile: Option<Arc<Profile>>,
+}
+
+impl<'a> Query<'a> {
+    pub(super) fn new(text: &'a str, only: Option<&'a str>, profile: Option<Profile>) -> Self {
+        Self { text, needle: Needle::new(text), only, profile: profile.map(Arc::new) }
+    }
+
+    /// The requested class, or those that have name columns. Change logs and caches only repeat other records' names.
+    pub(super) fn classes<'v>(
+        &'v self,
+        view: &'v SnapshotView<'v, DepotStore>,
+        head: &'v ManifestHead,
+    ) -> Result<Vec<ClassMatcher<'v>>, Failure> {
+        let what = || format!("can't search snapshot {}", head.snapshot);
+        let profile = match &self.profile {
+            Some(profile) => Arc::clone(profile),
+            None => Arc::new(current_profile_of(view).attempt(what)?.unwrap_or_default()),
+        };
+        let (entities, mut classes) = (Arc::new(Entities::new(view, Some(&profile))), Vec::new());
+        for class in view.classes().filter(|class| self.only.is_none_or(|only| only == class.name())) {
+            let (facts, names) = (profile.facts(class.name()), NameColumns::new(class.schema(), Some(&profile)));
+            let is_root = facts.role != Role::History && entities.root_classes().any(|root| root == class.name());
+            if self.only.is_some() || is_root || (facts.role == Role::default() && names.is_searchable()) {
+                let rule = RecordRule::of(&profile.records, class.name());
+                let qualifiers = self.text.contains('.').then(|| Qualifiers::read(view, &class, &rule));
+                classes.push(ClassMatcher {
+                    class,
+                    flag: rule.deleted,
+                    query: self,
+                    view,
+                    head,
+                    names,
+                    qualifiers: qualifiers.transpose().attempt(what)?.flatten(),
+                    entities: Arc::clone(&entities),
+                    profile: Arc::clone(&profile),
+                    tier: facts.tier,
+                });
+            }
+        }
+        Ok(classes)
+    }
+}
+
+/// A search in one class of one snapshot.
+pub(super) struct ClassMatcher<'v> {
+    pub(super) class: ClassView<'v, DepotStore>,
+    pub(super) flag: Option<SoftDeletion>,
+    query: &'v Query<'v>,
+    view: &'v SnapshotView<'v, DepotStore>,
+    head: &'v ManifestHead,
+    names: NameColumns,
+    qualifiers: Option<Qualifiers>,
+    entities: Arc<Entities<'v, DepotStore>>,
+    profile: Arc<Profile>,
+    tier: Tier,
+}
+
+impl ClassMatcher<'_> {
+    /// The match that a record is, if it is one.
+    pub(super) fn matching(&self, record: &[u8]) -> Result<Option<Match>, ViewError> {
+        let entity = self.entities.name(self.class.name(), record)?;
+        self.candidate(record, entity.as_ref())?.map(|it| self.describe(record, entity, it)).transpose()
+    }
+
+    /// Adds the matches of the whole class. Those that can't be among the best are only counted.
+    pub(super) fn search(&self, best: &mut Best) -> Result<(), ViewError> {
+        let cutoff = RwLock::new(best.cutoff());
+        let select = |record: &[u8]| {
+            let entity = self.entities.name(self.class.name(), record)?;
+            let Some(candidate) = self.candidate(record, entity.as_ref())? else { return Ok(None) };
+            let order = (candidate.order.0, candidate.order.1, self.tier);
+            let is_outranked = cutoff.read().unwrap_or_else(PoisonError::into_inner).is_some_and(|it| order >= it);
+            // The records of a group count once, which takes their descriptions.
+            if is_outranked && entity.as_ref().is_none_or(|it| it.key.is_some()) {
+                return Ok(Some(Hit::Outranked));
+            }
+            Ok(Some(Hit::Described(Box::new(self.describe(record, entity, candidate)?))))
+        };
+        self.class.scan(select, |hit| match hit {
+            Hit::Outranked => best.count(),
+            Hit::Described(found) => {
+                best.add(*found);
+                *cutoff.write().unwrap_or_else(PoisonError::into_inner) = best.cutoff();
+            }
+        })
+    }
+
+    /// The best way in which a record matches.
+    fn candidate(&self, record: &[u8], entity: Option<&EntityName>) -> Result<Option<Candidate>, ViewError> {
+        if self.query.only.is_none() && entity.is_none() && self.qualifiers.is_none() {
+            return self.by_column(record, None);
+        }
+        let candidates = [self.by_key(record)?, self.by_column(record, entity)?, self.by_name(record, entity)];
+        Ok(candidates.into_iter().flatten().min_by_key(|it| it.order))
+    }
+
+    fn describe(&self, record: &[u8], entity: Option<EntityName>, candidate: Candidate) -> Result<Match, ViewError> {
+        let Candidate { order, column, value } = candidate;
+        let (class, key) = (self.class.name().to_owned(), key_text(self.class.schema(), record)?);
+        let (group, is_marked) = (entity.clone().filter(|entity| entity.key.is_none()), self.is_marked(record)?);
+        Ok(Match {
+            selector: group
+                .as_ref()
+                .map(|it| it.name.clone())
+                .or_else(|| key.as_ref().map(|key| format!("{class}:{key}"))),
+            name: entity
+                .as_ref()
+                .filter(|it| it.key.as_ref() != Some(&it.name))
+                .map(|it| it.name.clone())
+                .or_else(|| self.names.name(record)),
+            part_of: Vec::new(),
+            is_part: entity.is_none() && self.entities.covers(&class),
+            upload: None,
+            record: record.to_vec(),
+            entity: entity.map(|entity| entity.label),
+            class,
+            key,
+            group,
+            column,
+            value,
+            snapshot: self.head.snapshot,
+            taken: self.head.started,
+            started: self.head.started.to_rfc3339(),
+            deletion: is_marked.then_some(Deletion::SoftDeleted),
+            active: !is_marked,
+            delete_extra: false,
+            sequence: self.head.sequence,
+            order: (order.0, order.1, self.tier),
+        })
+    }
+
+    /// In a requested class, the text may be a key or `COLUMN=VALUE`. That finds records without a name.
+    fn by_key(&self, record: &[u8]) -> Result<Option<Candidate>, ViewError> {
+        let (schema, text) = (self.class.schema(), self.query.text);
+        if self.query.only.is_none() {
+            return Ok(None);
+        }
+        let exact =
+            |column: &str, value| Candidate { order: (Rank::Equal, Basis::Key), column: column.to_owned(), value };
+        Ok(key_text(schema, record)?.filter(|key| key == text).map(|key| exact("key", key)).or_else(|| {
+            let (name, wanted) = text.split_once('=')?;
+            let column = schema.column_ignoring_case(name)?;
+            column_text(column, record).filter(|value| value == wanted).map(|value| exact(&column.name, value))
+        }))
+    }
+
+    fn by_column(&self, record: &[u8], entity: Option<&EntityName>) -> Result<Option<Candidate>, ViewError> {
+        // The other columns of a group's record describe only that record.
+        if entity.is_some_and(|it| it.key.is_none()) {
+            return Ok(None);
+        }
+        Ok(self.names.best_match(record, &self.query.needle)?.map(|(rank, column)| Candidate {
+            order: (rank, if self.names.is_secondary(column) { Basis::OtherColumn } else { Basis::Name }),
+            column: column.name.clone(),
+            value: column_text(column, record).unwrap_or_default(),
+        }))
+    }
+
+    /// Matches an entity's name, or a qualified name.
+    fn by_name(&self, record: &[u8], entity: Option<&EntityName>) -> Option<Candidate> {
+        let own = entity.map(|it| it.name.clone());
+        let qualified = self
+            .qualifiers
+            .as_ref()
+            .and_then(|it| it.qualify(record, &own.clone().or_else(|| self.names.name(record))?));
+        let ranked =
+            own.into_iter().chain(qualified).filter_map(|it| Some((self.query.needle.rank(it.as_bytes())?, it)));
+        ranked.min().map(|(rank, value)| Candidate { order: (rank, Basis::Name), column: "name".to_owned(), value })
+    }
+
+    /// Whether a record has the deletion flag.
+    pub(super) fn is_marked(&self, record: &[u8]) -> Result<bool, ViewError> {
+        self.flag.as_ref().map_or(Ok(false), |flag| is_soft_deleted(flag, &self.class, record))
+    }
+
+    /// Whether two versions under one key are the same record.
+    pub(super) fn likeness(&self, before: &[u8], after: &[u8]) -> Likeness {
+        Identity::new(self.class.schema(), Some(&self.profile)).compare(before, after)
+    }
+
+    /// The record that has the key of a match from another snapshot.
+    pub(super) fn record_of(&self, found: &Match) -> Result<Option<Vec<u8>>, ViewError> {
+        let Some(key) = &found.key else { return Ok(None) };
+        Ok(crate::read::entities::record(self.view, self.class.name(), key)?.map(|it| it.record))
+    }
+
+    /// The key of one record of each of these groups, if the class has any. The class is read once.
+    pub(super) fn group_keys(&self, names: &BTreeSet<String>) -> Result<BTreeMap<String, String>, ViewError> {
+        let mut keys = BTreeMap::new();
+        for it in self.entities.named(self.class.name(), names)? {
+            let name = self.entities.name(self.class.name(), &it.record)?.map(|entity| entity.name);
+            keys.extend(name.zip(key_text(self.class.schema(), &it.record)?));
+        }
+        Ok(keys)
+    }
+}

@@ -1,0 +1,134 @@
+//! Reads what made a snapshot suspect, and writes the commands that revert it.
+
+use crate::installation::write_login;
+use std::collections::{BTreeMap, BTreeSet};
+
+use strongroom_backup::capture::comparison::{Anomaly, AnomalyKind, Comparison};
+use strongroom_backup::snapshot::masking::is_masked;
+use strongroom_core::id::SnapshotId;
+use strongroom_core::manifest::JournalCheck;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+
+use super::authors;
+use crate::Client;
+use crate::read::reader::SnapshotReader;
+use crate::read::upload_route::UploadRoute;
+
+/// The most anomalies in one message.
+const ANOMALIES_SHOWN: usize = 8;
+/// The engine that has no partial restores.
+const FILES_ENGINE: &str = "files";
+
+/// The unusual changes in one snapshot.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
+pub struct SuspectChange {
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// One sentence for each, such as "IP addresses: 180 of 180 deleted, by user sync".
+    pub descriptions: Vec<String>,
+    /// The shell commands that revert them.
+    pub revert_commands: Vec<String>,
+    /// Whether those commands only write files, which the user loads with the product's upload wizard.
+    pub needs_upload: bool,
+    /// Whether some of the damage can't be reverted, and needs a restore.
+    pub needs_restore: bool,
+    /// Whether data has stopped changing.
+    pub is_stale: bool,
+    /// Whether recently restored records are damaged again.
+    pub is_damaged_again: bool,
+    /// Whether a usable journal precedes the snapshot.
+    pub has_journal: bool,
+    /// The last recovery point before the gap in which that journal ends, as after a dropped table.
+    pub before_gap: Option<WallTime>,
+}
+
+impl SuspectChange {
+    fn read(client: &Client, reader: &SnapshotReader, snapshot: SnapshotId) -> Result<Self, Failure> {
+        let manifests = reader.manifests();
+        let manifest = manifests.select(&snapshot.to_string())?;
+        let body = reader.decryptor().body(manifest)?;
+        let comparison = Comparison::of(&body).unwrap_or_default();
+        let shown = comparison.anomalies.get(..ANOMALIES_SHOWN).unwrap_or(&comparison.anomalies);
+        // The finding stands without its users.
+        let users = comparison.previous.and_then(|previous| authors::phrases(reader, [previous, snapshot], shown).ok());
+        let mut users = users.unwrap_or_default().into_iter();
+        let describe = |anomaly: &Anomaly| format!("{anomaly}{}", users.next().unwrap_or_default());
+        let target =
+            std::cell::LazyCell::new(|| write_login::target_words(client, &manifests.name(manifest.head().source)));
+        let command = |arguments: &Vec<String>| {
+            let words: Vec<String> = arguments.iter().map(|word| text::quoted(word)).collect();
+            format!("strongroom revert {} {} --to {}", text::short(snapshot), words.join(" "), *target)
+        };
+        let can_revert = body.engine != FILES_ENGINE && !is_masked(&body);
+        let upload = UploadRoute::of(client, &body.engine);
+        let revert_commands: Vec<String> = match upload {
+            _ if !can_revert => Vec::new(),
+            Some(route) => export_commands(route, &comparison, snapshot),
+            None => comparison.revert_arguments().iter().map(command).collect(),
+        };
+        let is_beyond_revert = |it: &Anomaly| {
+            it.kind == AnomalyKind::Dropped
+                || (revert_commands.is_empty() && !matches!(it.kind, AnomalyKind::Stale | AnomalyKind::DamagedAgain))
+        };
+        let journal = body.journal().filter(|it| it.until.is_some() && !matches!(it.check, JournalCheck::Failed(_)));
+        Ok(Self {
+            snapshot,
+            has_journal: journal.is_some(),
+            before_gap: journal.and_then(|it| it.gap.and(it.until)),
+            descriptions: comparison.anomalies.iter().map(describe).collect(),
+            needs_upload: upload.is_some(),
+            needs_restore: upload.is_none() && comparison.anomalies.iter().any(is_beyond_revert),
+            is_stale: comparison.anomalies.iter().any(|it| it.kind == AnomalyKind::Stale),
+            is_damaged_again: comparison.anomalies.iter().any(|it| it.kind == AnomalyKind::DamagedAgain),
+            revert_commands,
+        })
+    }
+
+    /// The first descriptions, on one line.
+    pub fn summary(&self) -> String {
+        abridged(&self.descriptions)
+    }
+}
+
+/// The commands that export the damaged records as they were before a snapshot.
+fn export_commands(route: UploadRoute, comparison: &Comparison, snapshot: SnapshotId) -> Vec<String> {
+    let Some(previous) = comparison.previous else { return Vec::new() };
+    let against = text::short(snapshot);
+    let mut files: BTreeMap<(&str, &str), BTreeSet<[&str; 2]>> = BTreeMap::new();
+    for Anomaly { kind, class, field, .. } in &comparison.anomalies {
+        let (template, column) = match (kind, field) {
+            (AnomalyKind::Emptied | AnomalyKind::Deleted | AnomalyKind::Replaced | AnomalyKind::Dropped, _) => {
+                ("create", None)
+            }
+            (_, Some(field)) => ("update", field.split('.').next()),
+            _ => continue,
+        };
+        let options = files.entry((class, template)).or_default();
+        options.extend((*kind != AnomalyKind::Dropped).then_some(["--against", against.as_str()]));
+        options.extend(column.map(|column| ["--field", column]));
+    }
+    let command = |((class, template), options): ((&str, &str), BTreeSet<[&str; 2]>)| {
+        let mut words = vec!["--class", class, "--template", template];
+        words.extend(options.into_iter().flatten());
+        route.command(previous, &words, &format!("{class}-{template}"))
+    };
+    files.into_iter().map(command).collect()
+}
+
+/// Describes snapshots of one source. It needs the key.
+pub fn changes(client: &Client, snapshots: &[SnapshotId]) -> Result<Vec<SuspectChange>, Failure> {
+    let Some(first) = snapshots.first() else { return Ok(Vec::new()) };
+    let reader = SnapshotReader::open(&first.to_string(), client)?;
+    snapshots.iter().map(|snapshot| SuspectChange::read(client, &reader, *snapshot)).collect()
+}
+
+pub(super) fn abridged(descriptions: &[String]) -> String {
+    match descriptions.split_at_checked(ANOMALIES_SHOWN) {
+        Some((shown, rest)) if !rest.is_empty() => format!("{}; and {} more", shown.join("; "), rest.len()),
+        _ => descriptions.join("; "),
+    }
+}

@@ -1,0 +1,182 @@
+//! Challenges peer depots to prove that they still have the packs for which they signed receipts.
+//!
+//! ```text
+//!   the newest snapshot and a random one ─► one pack of each ─► ask the coordinator which depots have a receipt
+//!                                             ─► compare each depot's manifest, and its bytes at a random offset
+//! ```
+//!
+//! A challenge detects a depot that signed without storing, was rolled back, or serves a different history. It does not
+//! detect a depot that fetches the bytes from elsewhere in time. If the bytes differ, this depot verifies its own copy
+//! in full before it blames the peer. A challenge changes no data: findings go to the audit log for operators to act
+//! on.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use strongroom_core::entropy::{Entropy, random_array};
+use strongroom_core::error::Code;
+use strongroom_core::id::{DepotId, HeadHash, SourceId};
+use strongroom_core::incident::{Incident, IncidentKind};
+use strongroom_core::manifest::PackRef;
+use strongroom_core::seal::VerifyingKey;
+
+use super::arrivals::verify_manifest;
+use super::{Assignment, Refusal, Server, beside, is_transient};
+use crate::depot::Depot;
+use crate::verify::scrub_pack;
+
+/// Number of bytes that a challenge requests.
+const CHALLENGE_BYTES: u64 = 64 << 10;
+/// Maximum number of snapshots searched for one that added a pack. A snapshot of unchanged data adds none.
+const SEARCH_DEPTH_MAX: usize = 64;
+
+/// The result of a challenge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ChallengeResult {
+    /// The depot returned the correct bytes.
+    Kept,
+    /// The depot did not return the data for which it signed a receipt.
+    Lost,
+    /// The depot did not respond.
+    Silent,
+}
+
+impl ChallengeResult {
+    /// Returns the label value used in metrics.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Kept => "kept",
+            Self::Lost => "lost",
+            Self::Silent => "silent",
+        }
+    }
+}
+
+/// Whether an error counts as no response: the peer is unreachable, may respond later, or was denied by the
+/// coordinator.
+const fn is_no_response(code: Code) -> bool {
+    is_transient(code) || matches!(code, Code::DepotUnreachable | Code::GroupRefused)
+}
+
+impl Server {
+    /// Challenges peer depots for bytes of a source. A peer is challenged only for packs for which it has a receipt.
+    pub async fn challenge(
+        &self,
+        charge: &Assignment,
+        others: Vec<(DepotId, Depot)>,
+        entropy: Arc<dyn Entropy>,
+    ) -> Result<(), Refusal> {
+        let (stores, source, welcome) = (Arc::clone(&self.site.stores), charge.source, charge.welcome.clone());
+        let drawn = beside(move || match stores.find(source, welcome.domain, welcome.signer.profile())? {
+            Some(here) => Challenge::draw(&here, source, &welcome.signers(), entropy.as_ref()),
+            None => Ok(Vec::new()),
+        });
+        for challenge in drawn.await?? {
+            // Query the coordinator before the peer, so that a peer that signs in between is not wrongly accused.
+            let signers = self.site.group.signers_of(challenge.pack.pack).await?;
+            for (depot, other) in others.iter().filter(|(depot, _)| signers.contains(depot)).cloned() {
+                let asked = challenge.clone();
+                let answered = beside(move || asked.send_to(&other)).await??;
+                self.counters.count_challenge(depot, answered.unwrap_or(ChallengeResult::Lost));
+                if let Err(kind) = answered {
+                    let (pack, found) = (challenge.pack.pack, kind.word());
+                    tracing::error!(
+                        %source,
+                        %depot,
+                        %pack,
+                        found,
+                        finding = "copy_damaged",
+                        "another depot lacks data for which it signed a receipt"
+                    );
+                    self.site.group.report(Incident::of_depot(kind, depot, source)).await;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A challenge for peers, chosen from this depot's own copy.
+#[derive(Clone)]
+struct Challenge {
+    here: Depot,
+    signers: Vec<VerifyingKey>,
+    place: (SourceId, u64),
+    head: HeadHash,
+    pack: PackRef,
+    offset: u64,
+}
+
+impl Challenge {
+    /// Chooses one challenge for the newest snapshot that added packs, which a rolled-back depot loses first, and one
+    /// for a random snapshot.
+    fn draw(
+        here: &Depot,
+        source: SourceId,
+        signers: &[VerifyingKey],
+        entropy: &dyn Entropy,
+    ) -> Result<Vec<Self>, Refusal> {
+        let (mut places, mut drawn, forgotten) =
+            (here.sequences(source)?, Vec::new(), here.tombstones(source)?.forgotten);
+        // A peer may delete the packs of a forgotten snapshot before this depot learns that it was collected.
+        places.retain(|sequence| !forgotten.contains(*sequence));
+        let Some(any) = choose_random(&places, entropy)? else { return Ok(drawn) };
+        for newest in BTreeSet::from([any, places.last().copied().unwrap_or(any)]) {
+            for sequence in places.iter().rev().copied().filter(|place| *place <= newest).take(SEARCH_DEPTH_MAX) {
+                let place = (source, sequence);
+                let read = here.backend().read_manifest(source, sequence)?;
+                // A corrupt manifest is left to the scrub.
+                let Ok(manifest) = verify_manifest(signers, place, &read) else { continue };
+                if let Some(pack) = choose_random(&manifest.head().packs_added, entropy)? {
+                    let offset = random_below(pack.bytes.saturating_sub(CHALLENGE_BYTES) + 1, entropy)?;
+                    drawn.push(Self {
+                        here: here.clone(),
+                        signers: signers.to_vec(),
+                        place,
+                        head: manifest.hash(),
+                        pack,
+                        offset,
+                    });
+                    break;
+                }
+            }
+        }
+        Ok(drawn)
+    }
+
+    /// Sends the challenge to a peer, and returns the result or the kind of incident. Fails if this depot's own copy is
+    /// corrupt or unreadable.
+    fn send_to(&self, other: &Depot) -> Result<Result<ChallengeResult, IncidentKind>, Refusal> {
+        let ((source, sequence), PackRef { pack, bytes, root }) = (self.place, self.pack);
+        let is_it =
+            |given: &[u8]| verify_manifest(&self.signers, self.place, given).is_ok_and(|it| it.hash() == self.head);
+        match other.backend().read_manifest(source, sequence) {
+            Ok(given) if !is_it(&given) => return Ok(Err(IncidentKind::FalseCopy)),
+            Err(error) if is_no_response(error.code()) => return Ok(Ok(ChallengeResult::Silent)),
+            // Receipts cover only packs, so the manifest may still be in transit.
+            _ => {}
+        }
+        let len = usize::try_from(bytes.min(CHALLENGE_BYTES)).unwrap_or_default();
+        let own = self.here.backend().read_pack(pack, self.offset, len)?;
+        Ok(match other.backend().read_pack(pack, self.offset, len) {
+            Ok(given) if given == own => Ok(ChallengeResult::Kept),
+            Ok(_) => match scrub_pack(self.here.backend().as_ref(), pack, Some(root))? {
+                Some(finding) => return Err(Refusal::new(Code::Damaged, finding.to_string())),
+                None => Err(IncidentKind::FalseCopy),
+            },
+            Err(error) if is_no_response(error.code()) => Ok(ChallengeResult::Silent),
+            Err(_) => Err(IncidentKind::MissingCopy),
+        })
+    }
+}
+
+/// Returns a random number below `bound`, or 0 if `bound` is 0.
+fn random_below(bound: u64, entropy: &dyn Entropy) -> Result<u64, Refusal> {
+    let drawn = random_array(entropy).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
+    Ok(u64::from_be_bytes(drawn) % bound.max(1))
+}
+
+/// Returns a random element of `all`.
+pub(super) fn choose_random<T: Clone>(all: &[T], entropy: &dyn Entropy) -> Result<Option<T>, Refusal> {
+    Ok(usize::try_from(random_below(all.len() as u64, entropy)?).ok().and_then(|at| all.get(at)).cloned())
+}

@@ -1,0 +1,175 @@
+//! The depot's background maintenance: collects garbage, replicates missing data of assigned sources, registers data
+//! again that the cluster has lost, and challenges peers to prove that they hold their packs.
+//!
+//! This module schedules those tasks: at startup, when an upload finds a gap, and periodically. The server implements
+//! them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_core::entropy::Entropy;
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_platform::clock::{Clock, pause};
+use strongroom_retention::Sequences;
+
+use super::challenges::choose_random;
+use super::erasures::ErasureRecovery;
+use super::{Assignment, ExtendedSourceOrder, Group, Refusal, Server, SourcePolicy};
+use crate::depot::Depot;
+
+/// The minimum interval between routine passes. It grows so that the coordinator's queries take at most 1/`TIME_SHARE`
+/// of the time.
+const PASS_INTERVAL: Duration = Duration::from_secs(30);
+const TIME_SHARE: u32 = 100;
+/// Delay before the next pass if a task could not be completed.
+const RETRY: Duration = Duration::from_secs(10);
+
+/// Access to peer depots.
+pub trait Neighbours: Send + Sync {
+    /// Opens the other depots that hold a source, for reading.
+    fn holders(&self, charge: &Assignment) -> Vec<(DepotId, Depot)>;
+}
+
+/// The dependencies of the background maintenance.
+pub struct Maintenance {
+    /// The server that writes this depot's storage.
+    pub server: Arc<Server>,
+    /// The coordinator, which supplies the assignments and orders.
+    pub group: Arc<dyn Group>,
+    /// The peer depots to replicate from.
+    pub neighbours: Arc<dyn Neighbours>,
+    /// The randomness for choosing challenges.
+    pub entropy: Arc<dyn Entropy>,
+}
+
+impl Maintenance {
+    /// Runs maintenance passes for as long as the depot runs.
+    pub async fn keep_filled(&self, clock: &dyn Clock) {
+        let mut erasures = ErasureRecovery::default();
+        loop {
+            let orders = self.group.extended_orders().await;
+            let unabsorbed = orders.iter().flatten().map(|it| (it.source, it.order.unabsorbed())).collect();
+            let has_orders = orders.as_ref().map(|_| ()).map_err(Refusal::clone);
+            let next_collection = self.collect_all(orders.clone()).await;
+            let begun = clock.monotonic();
+            let charges = self.group.charges().await;
+            // The policies are read second, so that they are at least as new as the assignments.
+            let policies = self.group.policies().await;
+            let took = clock.monotonic().since(begun);
+            // Erasures are restored to a recovered cluster before the snapshots to which they apply.
+            let has_erasures = match &orders {
+                Ok(orders) => erasures.run(&self.server, orders, charges.as_deref().unwrap_or_default()).await,
+                Err(_) => false,
+            };
+            // Nothing is copied without the current orders and policies.
+            let charges = policies.as_ref().map_err(Refusal::clone).and(has_orders).and(charges);
+            let has_keys = self.server.update_keys(policies.as_deref().unwrap_or_default()).await;
+            let is_compliant = self.apply_policies(policies).await && has_keys && has_erasures;
+            let is_full = self.replicate_all(charges, unabsorbed).await;
+            let wait = if is_full && is_compliant { PASS_INTERVAL.max(took.saturating_mul(TIME_SHARE)) } else { RETRY };
+            tokio::select! {
+                biased;
+                () = pause(wait.min(next_collection)) => {}
+                () = self.server.gap_found() => {}
+            }
+        }
+    }
+
+    /// Executes the coordinator's orders. Returns the maximum delay until the next execution.
+    async fn collect_all(&self, orders: Result<Vec<ExtendedSourceOrder>, Refusal>) -> Duration {
+        let mut next = Duration::MAX;
+        for order in orders.inspect_err(|refusal| tracing::info!(%refusal, "failed to get orders")).unwrap_or_default()
+        {
+            next = next.min(order.interval());
+            if !self.server.execute_order(order).await {
+                next = next.min(RETRY);
+            }
+        }
+        next
+    }
+
+    /// Applies the residency policies. Returns `false` if something should be retried soon.
+    async fn apply_policies(&self, policies: Result<Vec<SourcePolicy>, Refusal>) -> bool {
+        let mut is_done = true;
+        for policy in
+            policies.inspect_err(|refusal| tracing::info!(%refusal, "failed to get policies")).unwrap_or_default()
+        {
+            is_done &= self.server.follow_policy(policy).await;
+        }
+        is_done
+    }
+
+    /// Copies the segments that follow the snapshots in `bases`. Returns the peers that may have more segments.
+    async fn replicate_segments(&self, charge: &Assignment, bases: Sequences) -> BTreeSet<DepotId> {
+        if bases.is_empty() || charge.holders.is_empty() {
+            return BTreeSet::new();
+        }
+        let copied = self.server.replicate_segments(charge, self.neighbours.holders(charge), bases, BTreeSet::new());
+        copied.await.unwrap_or_else(|refusal| {
+            tracing::warn!(source = %charge.source, %refusal, "replication is postponed: journal segments can't be stored");
+            charge.holders.iter().map(|it| it.depot).collect()
+        })
+    }
+
+    /// Replicates all assigned sources. Returns `false` if something should be retried soon.
+    async fn replicate_all(
+        &self,
+        charges: Result<Vec<Assignment>, Refusal>,
+        mut unabsorbed: BTreeMap<SourceId, Sequences>,
+    ) -> bool {
+        let mut charges = match charges {
+            Ok(charges) => charges,
+            Err(refusal) => {
+                tracing::info!(%refusal, "failed to get this depot's assignments");
+                return false;
+            }
+        };
+        charges.sort_by_key(|charge| Reverse(charge.urgency));
+        let mut is_full = true;
+        // Only one source is challenged per pass, so the cost to peers does not grow with the number of sources.
+        let challenged_source =
+            choose_random(&charges, self.entropy.as_ref()).ok().flatten().map(|charge| charge.source);
+        for mut charge in charges {
+            let source = charge.source;
+            match self.server.remind(&charge).await {
+                Ok(reminded) => {
+                    charge.newest = reminded.newest;
+                    // The coordinator will soon request receipts for the registered snapshots.
+                    is_full &= !reminded.has_regained;
+                }
+                Err(refusal) => {
+                    tracing::info!(%source, %refusal, "failed to compare this depot's snapshots with the catalog");
+                    is_full = false;
+                }
+            }
+            if charge.newest == 0 || charge.is_elsewhere {
+                continue;
+            }
+            let unread = self.replicate_segments(&charge, unabsorbed.remove(&source).unwrap_or_default()).await;
+            // Skip these peers: copying their snapshots would allow them to be removed along with their uncopied
+            // segments.
+            charge.holders.retain(|it| !unread.contains(&it.depot));
+            let others = self.neighbours.holders(&charge);
+            if challenged_source == Some(source)
+                && let Err(refusal) = self.server.challenge(&charge, others.clone(), Arc::clone(&self.entropy)).await
+            {
+                tracing::info!(%source, %refusal, "failed to query peer depots");
+            }
+            match self.server.fill(charge, others).await {
+                Ok(filled) if filled.snapshots == 0 => {}
+                Ok(filled) => {
+                    let (snapshots, bytes) = (filled.snapshots, filled.bytes);
+                    tracing::info!(%source, snapshots, bytes, "replicated missing snapshots from peer depots");
+                    self.server.recheck_damage();
+                }
+                Err(refusal) => {
+                    tracing::info!(%source, %refusal, "failed to replicate missing snapshots");
+                    is_full = false;
+                }
+            }
+        }
+        is_full
+    }
+}

@@ -1,0 +1,181 @@
+//! Registers snapshots again that this depot holds and the cluster has lost.
+//!
+//! ```text
+//!   cluster   1 ── 2                   recovered from an older copy of its state, or new
+//!   here      1 ── 2 ── 3 ── 4         3 and 4 had been committed, or they would not be here
+//!                       └────┴──► in the order of an upload: receipt, head, confirmation
+//! ```
+//!
+//! Nothing changes in the depot. The cluster may refuse a snapshot, because its agent has continued meanwhile. A receipt
+//! that the cluster requests is signed at most once an hour, because some of the packs may be gone here.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_core::manifest::SignedHead;
+use strongroom_core::receipt::CONFIRMS_MANIFESTS;
+use strongroom_platform::clock::MonotonicTime;
+use strongroom_platform::threads;
+use strongroom_retention::Sequences;
+use tokio::runtime::Handle;
+
+use super::arrivals::verify_manifest;
+use super::confirmation::requested;
+use super::presence::identify;
+use super::{Assignment, Refusal, Server, ServerContext};
+use crate::depot::Depot;
+
+/// Minimum interval between receipts for a snapshot's packs, while the coordinator still lacks a receipt for some of
+/// them.
+const RECEIPT_INTERVAL: Duration = Duration::from_hours(1);
+
+/// When a receipt was last signed for each snapshot's packs.
+#[derive(Default)]
+pub(super) struct ReceiptThrottle(Mutex<BTreeMap<(SourceId, u64), MonotonicTime>>);
+
+impl ReceiptThrottle {
+    /// Whether a receipt for a snapshot's packs is due. If so, records the current time.
+    fn is_due(&self, snapshot: (SourceId, u64), now: MonotonicTime) -> bool {
+        let mut signed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        signed.retain(|_, at| now.since(*at) < RECEIPT_INTERVAL);
+        let is_due = !signed.contains_key(&snapshot);
+        signed.entry(snapshot).or_insert(now);
+        is_due
+    }
+}
+
+/// The result of comparing a source's stored chain with the cluster's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reregistered {
+    /// The sequence number of the newest snapshot that the cluster knows.
+    pub newest: u64,
+    /// Whether any lost snapshots were registered again.
+    pub has_regained: bool,
+}
+
+impl Server {
+    /// Registers stored snapshots that the cluster lacks, and signs the receipts that it is missing from this depot.
+    pub async fn remind(&self, charge: &Assignment) -> Result<Reregistered, Refusal> {
+        let (site, receipt_throttle) = (Arc::clone(&self.site), Arc::clone(&self.receipt_throttle));
+        let (charge, runtime) = (charge.clone(), Handle::current());
+        let reregistration = Reregistration { site, receipt_throttle, charge, runtime };
+        let looked = threads::beside(move || reregistration.remind()).await;
+        looked.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "an internal error prevented checking a source")))
+    }
+}
+
+struct Reregistration {
+    site: Arc<ServerContext>,
+    receipt_throttle: Arc<ReceiptThrottle>,
+    charge: Assignment,
+    runtime: Handle,
+}
+
+impl Reregistration {
+    fn remind(self) -> Result<Reregistered, Refusal> {
+        let Assignment { source, ref welcome, newest, ref unsigned, .. } = self.charge;
+        let mut reminded = Reregistered { newest, has_regained: false };
+        let Some(depot) = self.site.stores.find(source, welcome.domain, welcome.signer.profile())? else {
+            return Ok(reminded);
+        };
+        let here = depot.sequences(source)?;
+        let now = self.site.clock.monotonic();
+        for sequence in here.iter().filter(|sequence| unsigned.contains(sequence)) {
+            if self.receipt_throttle.is_due((source, *sequence), now) {
+                self.sign(&depot, *sequence)?;
+            }
+        }
+        let behind = here.partition_point(|sequence| *sequence <= newest);
+        for sequence in here.iter().skip(behind) {
+            let gap = Sequences::range(reminded.newest.saturating_add(1), sequence.saturating_sub(1));
+            if !gap.is_empty() {
+                // The cluster accepts only one kind of gap: pruned snapshots, up to the full snapshot that follows
+                // them.
+                let tombstones = depot.tombstones(source)?;
+                if !gap.without(&tombstones.prunable()).is_empty() {
+                    break;
+                }
+                if tombstones.collected.contains(*sequence) {
+                    continue;
+                }
+            }
+            match self.register_again(&depot, *sequence)? {
+                Registration::AlreadyKnown => {}
+                Registration::Restored => reminded.has_regained = true,
+                Registration::Refused => break,
+            }
+            reminded.newest = *sequence;
+        }
+        if reminded.has_regained && !self.charge.is_uncounted {
+            // The cluster requests confirmations only from assigned depots, and assigns those that have confirmed most.
+            let known: Vec<u64> = here.into_iter().filter(|sequence| *sequence <= reminded.newest).collect();
+            let sequences = requested(&known, &[CONFIRMS_MANIFESTS]);
+            threads::wait_for(
+                &self.runtime,
+                self.site.confirm_manifests(&depot, source, self.charge.epoch, &sequences),
+            );
+        }
+        Ok(reminded)
+    }
+
+    /// Registers one snapshot with the cluster again.
+    fn register_again(&self, depot: &Depot, sequence: u64) -> Result<Registration, Refusal> {
+        let Assignment { source, ref welcome, .. } = self.charge;
+        let bytes = depot.backend().read_manifest(source, sequence)?;
+        let manifest = verify_manifest(&welcome.signers(), (source, sequence), &bytes)?;
+        let group = &self.site.group;
+        match threads::wait_for(&self.runtime, group.is_committed(source, sequence, manifest.hash())) {
+            // The snapshot was committed after the assignment was fetched.
+            Ok(true) => return Ok(Registration::AlreadyKnown),
+            Err(refusal) if refusal.may_pass() => return Err(refusal),
+            Ok(false) | Err(_) => {}
+        }
+        // The receipt comes first: once the head is registered, the agent can commit, and unassigned depots are no
+        // longer queried. A depot that was marked as lost signs during replication, after it has verified its packs.
+        if !self.charge.is_uncounted {
+            match self.sign(depot, sequence) {
+                Ok(()) => {}
+                Err(refusal) if refusal.may_pass() => return Err(refusal),
+                Err(refusal) => {
+                    tracing::info!(%source, sequence, %refusal, "failed to register a lost snapshot's receipt");
+                }
+            }
+        }
+        let signed_head = SignedHead::of_manifest(&bytes).unwrap_or_default();
+        match threads::wait_for(&self.runtime, group.regain(signed_head)) {
+            Ok(()) => {
+                tracing::warn!(%source, sequence, "a snapshot that the cluster had lost was registered again");
+                Ok(Registration::Restored)
+            }
+            Err(refusal) if refusal.may_pass() => Err(refusal),
+            Err(refusal) => {
+                tracing::info!(%source, sequence, %refusal, "the cluster refused to register a lost snapshot again");
+                Ok(Registration::Refused)
+            }
+        }
+    }
+
+    /// Signs a receipt for the packs of a snapshot that are stored here.
+    fn sign(&self, depot: &Depot, sequence: u64) -> Result<(), Refusal> {
+        let Assignment { source, epoch, .. } = self.charge;
+        let manifest = depot.read_manifest_alone(source, sequence)?;
+        let mut held = Vec::new();
+        for pack in &manifest.claimed_head().packs_added {
+            let stored = depot.backend().open_pack(pack.pack).and_then(|stored| identify(stored.as_ref()));
+            if matches!(stored, Ok(Some(found)) if found == (source, pack.root)) {
+                held.push((pack.pack, pack.root));
+            }
+        }
+        self.site.sign_and_register(&self.runtime, depot, (source, epoch), held)
+    }
+}
+
+/// The outcome of registering a snapshot again.
+enum Registration {
+    AlreadyKnown,
+    Restored,
+    Refused,
+}
