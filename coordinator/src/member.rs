@@ -281,7 +281,7 @@ impl Member {
             && envelope.to == identity.member.number();
         let from = MemberId::from_number(envelope.from).filter(|from| is_ours && *from != identity.member)?;
         let boot = self.core.boots.entry(from).or_default();
-        // Messages from an earlier boot of that member are superseded by its later boot.
+        // Ignore messages that the sender sent before its latest known restart.
         let is_over = envelope.boot < *boot;
         *boot = envelope.boot.max(*boot);
         (!is_over).then_some(from)
@@ -338,7 +338,8 @@ impl Member {
             return Ok(());
         }
         if self.group.standing().role == Role::Leader && !self.is_enabled(request.command.feature_level())? {
-            // A member that can't decode the entry would reject what the others apply.
+            // The command's feature level is not enabled yet. An older member that can't decode the entry would reject
+            // it while the others apply it.
             out.answer(ticket, Answer::Refused(Refusal::UnknownVersion));
             return Ok(());
         }

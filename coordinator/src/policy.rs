@@ -10,8 +10,8 @@
 //! them. The default is to deny, and a `forbid` overrides any `permit`. A request that can't be built, such as one for
 //! an action that is not in the schema, is denied. If the policies can't be parsed, everything is denied.
 //!
-//! The leader decides from its own rows before it proposes a command. The operator may be removed before the command is
-//! applied, so the state machine ([`crate::state`]) checks that again, without Cedar.
+//! The leader decides from its own rows before it proposes a command. The operator might be removed before the command
+//! is applied, so the state machine ([`crate::state`]) checks the operator again, without Cedar.
 //!
 //! Decisions are cached. A caller consists only of its kind, its roles and three flags, so the cache stays small.
 
@@ -117,7 +117,8 @@ impl Policy {
         Ok(policy)
     }
 
-    /// Loads the policies without validation. They are compiled in, so a test validates them instead of every command.
+    /// Loads the policies without validation. They are compiled in, so a test validates them once, and processes need
+    /// not do so at startup.
     fn parse() -> Result<Self, PolicyError> {
         let (schema, _) = Schema::from_cedarschema_str(SCHEMA).map_err(Box::new)?;
         let text: String = POLICIES.iter().map(|(_, text)| *text).collect();

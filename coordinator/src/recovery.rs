@@ -14,9 +14,9 @@
 //! **An access error is not corruption.** If a directory is unreadable, permanently or temporarily, the inspection
 //! fails with a separate error. Only data that was read and found invalid marks a member as unreliable.
 //!
-//! **What can be lost.** With a majority gone, a committed entry may exist on no survivor. The plan lists the members
-//! that could have had one, and the survivors' entries beyond their known commit index. Those entries are kept, because
-//! a client may have been told that they succeeded.
+//! **What can be lost.** With a majority gone, a committed entry might be missing from every survivor. The plan lists
+//! the members that could have had one, and the survivors' entries beyond their known commit index. Those entries are
+//! kept, because a client may have been told that they succeeded.
 
 pub mod backup;
 pub mod plan;

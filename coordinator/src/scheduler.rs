@@ -1,7 +1,7 @@
 //! The scheduler, which decides which runs the leader starts and cancels, and what it sends to agents.
 //!
 //! ```text
-//! rows ──pages──────► Roll ──┐
+//! rows ─pages─► SourceCache ─┐
 //! heartbeats ────► Presence ─┼──► Scheduler::decide ──► commands (StartRun, FinishRun, PassTime)
 //! clocks ───────► GroupTime ─┘            │         └─► orders to agents (start, cancel)
 //!                                  core::schedule   └─► outlook: queue, overdue sources, missed periods, overruns
@@ -12,14 +12,14 @@
 //! starts nothing twice. A run's id is derived from its source and its number, so a proposal with an unknown outcome
 //! can be retried.
 //!
-//! It adds three rules to those of the plan:
+//! The scheduler adds three rules to those of the planner in `core::schedule`:
 //!
 //! - A source whose agent is disconnected is not started, by schedule or manually. It waits and becomes overdue.
 //! - A run whose agent has been silent for [`AGENT_LOST_MS`] is cancelled, so that it is retried. This includes runs of
-//!   sources that can't be planned, which would otherwise occupy a slot forever.
+//!   sources that can't be planned, which would otherwise count against the concurrency caps forever.
 //! - A manually requested run waits while another run of its source is in progress.
 //!
-//! Runs that wait for others are not stored in the state: the outlook lists them, and a new leader computes the same
+//! Runs that wait for others are not stored in the state: `Outlook` lists them, and a new leader computes the same
 //! queue. Nothing here survives a leader change; agents report their active runs again.
 
 mod decide;

@@ -4,16 +4,17 @@
 //! transaction: a crash leaves the state of either the previous flush or this one, and opening needs no repair.
 //! Checksums verify the file's content; the log names the generation, and so determines which file is the right one.
 //!
-//! Reads share one view, which each flush replaces. A view that outlived many flushes would make the file grow without
-//! bound.
+//! Reads share one view (a `redb` read transaction), which each flush replaces. A view that outlived many flushes would
+//! make the file grow without bound.
 //!
 //! **A corrupt file** always results in an error, although `redb` panics on some corruption and returns wrong data for
-//! other. Each value therefore has a checksum over its row, and a row that fails it is never returned. Missing rows are
-//! detected by an incremental integrity scan. A file written by an earlier build is not corrupt, and is recognised by
-//! its table name.
+//! other kinds. Each value therefore has a checksum over its row, and a row that fails it is never returned. Missing
+//! rows are detected by an incremental integrity scan. A file written by an earlier build is not corrupt, and is
+//! recognised by its table name.
 //!
 //! **A full disk** fails only the flush. `redb` rejects all calls after an I/O error, so the same file is reopened at
-//! the last successful flush, and the layer can be flushed again later. A concurrent read waits for the reopening.
+//! the last successful flush, and the changed rows can be flushed again later. A concurrent read waits for the
+//! reopening.
 
 mod backend;
 mod panic_guard;
@@ -105,7 +106,8 @@ impl<E: Into<redb::Error>> From<EngineError<E>> for StoreError {
 }
 
 /// Applies `judge` to the I/O error inside a `redb` error, which `redb` does not expose as a source. Returns
-/// `Some(true)` for an error that reports an earlier I/O failure, and `None` for any other error.
+/// `Some(true)` for an error that reports an earlier I/O failure or a file from another `redb` version, and `None` for
+/// any other error.
 pub fn is_refused(
     error: &(dyn std::error::Error + 'static),
     judge: impl FnOnce(&std::io::Error) -> bool,
@@ -206,7 +208,7 @@ impl Store {
         Ok(Self { file, open, changing: Mutex::default() })
     }
 
-    /// Writes a layer to the file atomically. May be retried after [`StoreError::NoSpace`].
+    /// Writes a layer of changed rows to the file atomically. May be retried after [`StoreError::NoSpace`].
     pub fn flush(&self, layer: &Layer) -> Result<(), StoreError> {
         let mut count = self.lock_changes();
         let open = self.current().clone();

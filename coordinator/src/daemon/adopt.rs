@@ -1,8 +1,8 @@
 //! Converts a room's in-process member into a daemon that other hosts can reach and join.
 //!
-//! The order is that of `init`. Keys and certificates are created first. The member then runs briefly, alone and
-//! without a socket, to commit its new address and the issued certificates. `config.toml` is written last. Sources,
-//! snapshots and the audit log are preserved, and all registered subjects keep their names.
+//! The steps run in the same order as in `init`. Keys and certificates are created first. The member then runs briefly,
+//! alone and without a socket, to commit its new address and the issued certificates. `config.toml` is written last.
+//! Sources, snapshots and the audit log are preserved, and all registered subjects keep their names.
 
 use std::path::Path;
 
@@ -45,7 +45,8 @@ pub async fn adopt(path: &Path, adopting: Adopting, machine: &Machine) -> Result
     Ok(Adopted { roots: root.certificate_pem(), hosts })
 }
 
-/// Gives a stopped, single member an issuer and certificates, and records them and its address. Returns the hosts' identities.
+/// Creates an issuer and certificates for a cluster's only member, which must be stopped, and commits the certificates
+/// and the member's address. Returns the hosts' identities.
 pub(super) async fn certify_under(
     root: &RootAuthority,
     home: &Home,

@@ -1,7 +1,8 @@
 //! `coordinator init`: creates a trust domain, a single-member cluster and its first operator.
 //!
-//! Keys and certificates are created first, then the member commits its initial commands (`beginning`). `config.toml`
-//! is written last: a directory without it is incomplete, is never served, and must be emptied before a retry.
+//! Keys and certificates are created first, then the member commits its initial commands (see `initial_setup`).
+//! `config.toml` is written last: a directory without it is incomplete, is never served, and must be emptied before a
+//! retry.
 
 use std::collections::BTreeMap;
 use std::path::Path;

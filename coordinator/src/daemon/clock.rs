@@ -16,9 +16,9 @@
 //! decided reading, so many small steps add up to one jump. Nothing persists across a restart. No guarantee of the
 //! cluster depends on this clock, because the state uses cluster time.
 //!
-//! **A reported time before the start of this member's own certificate is ignored.** A peer may answer with an expired
-//! certificate, and so may an attacker who has the key of a long-expired issuer. This rule limits the attacker's gain
-//! to the lifetime of one certificate.
+//! **A reported time before the start of this member's own certificate is ignored.** The poll accepts expired peer
+//! certificates, so an attacker who has the key of a long-expired issuer can answer too. This rule stops the attacker
+//! from setting the clock back by more than the lifetime of one certificate.
 
 mod vote;
 pub mod watch;
@@ -104,8 +104,8 @@ impl MemberClock {
         self.state().time_source
     }
 
-    /// Applies the times that other voters report. `voters` includes this member if it is a voter. If the machine
-    /// clocks have no majority, the peers' corrected times are used, since those predate the clock faults.
+    /// Applies the times that other voters report. `voters` counts this member if it is a voter. If no majority of the
+    /// machine clocks agrees, the peers' corrected times are used, since those predate the clock faults.
     fn apply_vote(&self, voters: usize, is_voter: bool, peer_times: &[PeerTime]) -> VoteResult {
         self.wall();
         let (at, wall) = (self.machine.monotonic(), self.machine.wall());
@@ -261,7 +261,7 @@ mod tests {
         assert_eq!(clock.apply_vote(3, true, &both), VoteResult::None);
         assert_eq!((clock.wall(), clock.time_source()), (NOON, TimeSource::Machine));
         machine.set_wall(months_ago);
-        assert_eq!(clock.apply_vote(3, true, &both), VoteResult::None, "nor if the machine says so, too");
+        assert_eq!(clock.apply_vote(3, true, &both), VoteResult::None, "even if the machine agrees");
         assert_eq!(clock.wall(), NOON);
         // The peers' corrected times still count while the jump of their machine clocks is undecided.
         let jumped = peer_time(&clock, months_ago, NOON);
@@ -278,9 +278,9 @@ mod tests {
             machine.set_wall(WallTime(NOON.0 + years));
             assert_eq!(clock.wall(), NOON);
             machine.advance(Duration::from_secs(9));
-            assert_eq!(clock.wall(), after(NOON, 9), "time goes on");
+            assert_eq!(clock.wall(), after(NOON, 9), "time advances");
             machine.advance(Duration::from_secs(1));
-            assert_eq!(clock.wall(), WallTime(NOON.0 + years + 10_000_000), "nobody objected");
+            assert_eq!(clock.wall(), WallTime(NOON.0 + years + 10_000_000), "no vote rejected the jump");
         }
     }
 
@@ -329,7 +329,7 @@ mod tests {
         machine.advance(Duration::from_secs(1));
         let right = WallTime(NOON.0 - YEARS);
         let one = [reading(&clock, right)];
-        assert_eq!(clock.apply_vote(3, true, &one), VoteResult::None, "one word stands against another");
+        assert_eq!(clock.apply_vote(3, true, &one), VoteResult::None, "the vote is tied");
         assert_eq!(clock.wall(), after(NOON, 1));
         let both = [reading(&clock, right), reading(&clock, right)];
         assert_eq!(clock.apply_vote(3, true, &both), VoteResult::Wrong(right));

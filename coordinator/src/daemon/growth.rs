@@ -29,7 +29,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// It is finite because a learner that never starts burdens the leader forever and leaves a valid certificate on disk.
 const LEARNER_TIMEOUT: Duration = Duration::from_hours(1);
 
-/// The time since which each unresponsive learner has not responded.
+/// When each unresponsive learner was first seen to be inactive.
 #[derive(Debug, Default)]
 struct UnresponsiveLearners(BTreeMap<MemberId, MonotonicTime>);
 
@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(silence.note(&[(id(1), false), (id(2), true)], at(0)), None);
         assert_eq!(silence.note(&[(id(1), false), (id(2), false)], at(3_599)), None);
         assert_eq!(silence.note(&[(id(1), false), (id(2), false)], at(3_600)), Some(id(1)));
-        assert_eq!(silence.note(&[(id(2), false)], at(7_198)), None, "who is gone is not given up again");
+        assert_eq!(silence.note(&[(id(2), false)], at(7_198)), None, "a removed learner does not time out");
         assert_eq!(silence.note(&[(id(2), false)], at(7_199)), Some(id(2)));
     }
 

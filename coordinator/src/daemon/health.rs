@@ -122,9 +122,9 @@ impl Health for Pages {
     }
 
     async fn page(&self) -> Result<Page, &'static str> {
-        let tally = self.engine.tally();
+        let counters = self.engine.tally();
         let selected =
-            select_sources(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow(), self.clock.wall());
+            select_sources(&counters.backups(), &self.outlook.borrow(), &self.forecast.borrow(), self.clock.wall());
         let mut sources = Vec::new();
         for some in selected.chunks(LOOKUP_BATCH).map(<[_]>::to_vec) {
             let (depots, journals, wall) = (self.liveness.depots(), self.liveness.journals(), self.clock.wall());
@@ -141,12 +141,12 @@ impl Health for Pages {
         let inputs = MetricInputs {
             queued: self.engine.queued(),
             connections: self.open.count(),
-            proposals: tally.proposals(),
-            commits: tally.commits(),
+            proposals: counters.proposals(),
+            commits: counters.commits(),
             syncs: self.syncs.histogram(),
-            leader_changes: tally.leader_changes(),
-            snapshots: tally.snapshots(),
-            flush_age_s: tally.flush_age_s(self.clock.monotonic()),
+            leader_changes: counters.leader_changes(),
+            snapshots: counters.snapshots(),
+            flush_age_s: counters.flush_age_s(self.clock.monotonic()),
             is_closed: self.open.denied().current().is_closed(),
             is_cut_off: self.open.is_cut_off(),
             outlook: Arc::clone(&self.outlook.borrow()),

@@ -80,7 +80,7 @@ pub(super) fn leaf(issuer: &Issuer, id: SpiffeId, machine: &Machine) -> Result<I
     Ok(pending.into_identity(chain).map_err(|source| HostError::Identity { path, source })?)
 }
 
-/// Returns the commands that record certificates issued on the root's authority alone.
+/// Returns the commands that record bootstrap certificates, which are issued without a token or an earlier certificate.
 pub(super) fn notes<'a>(certified: impl IntoIterator<Item = &'a Identity>) -> Result<Vec<Command>, DaemonError> {
     let notes = certified.into_iter().map(|it| note_of(it.chain(), IssuanceBasis::Founding).map(Command::from));
     let notes = notes.collect::<Option<Vec<_>>>();

@@ -6,7 +6,8 @@
 //!   root key offline ──► issuer renew ┘
 //! ```
 //!
-//! A renewal keeps the issuer's key, so only public certificates travel. It needs neither a quorum nor a restart.
+//! A renewal keeps the issuer's key, so only public certificates cross the network. A renewal needs neither a quorum
+//! nor a restart.
 
 mod command;
 pub(super) mod keeper;

@@ -2,8 +2,8 @@
 //!
 //! The steps, in order: trust the root that the token pins; create the data directory and member id; generate the key
 //! and store it as pending; redeem the token with a certificate request for that id; write `config.toml`. An
-//! interrupted join can be repeated in the same directory while the token is valid, and reuses the id and key. After
-//! that the cluster no longer accepts the id, so the directory must be emptied to join as a new member.
+//! interrupted join can be repeated in the same directory while the token is valid, and reuses the id and key. Once the
+//! token has expired, the cluster no longer accepts the id, so the directory must be emptied to join as a new member.
 
 use std::path::Path;
 
@@ -37,8 +37,8 @@ pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<Me
     if home.is_finished()? {
         return Err(DaemonError::MemberExists { path: path.to_owned() });
     }
-    let desk = EnrolmentService::new(&token, endpoints, machine)?;
-    let description = desk.describe().await?;
+    let service = EnrolmentService::new(&token, endpoints, machine)?;
+    let description = service.describe().await?;
     if description.is_wan {
         settings.timing = super::settings::Timing::Wan;
     }
@@ -55,10 +55,10 @@ pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<Me
         peer_address: settings.advertise.clone(),
         api_address: settings.advertise.clone(),
     };
-    let chain = desk.enrol(pending.request().as_der(), Joins::Member(member)).await?;
+    let chain = service.enrol(pending.request().as_der(), Joins::Member(member)).await?;
     let own = pending.into_identity(chain);
     let own = own.map_err(|source| HostError::Identity { path: path.to_owned(), source })?;
-    home.write_roots(home::OWN, &desk.roots()?.to_pem())?;
+    home.write_roots(home::OWN, &service.roots()?.to_pem())?;
     home.write_identity(home::OWN, &own)?;
     settings.region.clone_from(&description.region);
     let known = description.members.iter().filter_map(|it| Some((it.member.parse().ok()?, it.peer_address.clone())));

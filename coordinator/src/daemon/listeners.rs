@@ -19,7 +19,8 @@ pub fn door(transport: &Transport) -> Result<Arc<ServerConfig>, HostError> {
 
 /// The listeners for enrolment and certificate renewal.
 pub fn desk_doors(transport: &Transport) -> Result<IssuanceListenerConfigs, HostError> {
-    // The service checks the dates, because a failed handshake can't tell the client what to do.
+    // The renewal service, not TLS, checks the certificate's validity dates, because a failed handshake can't tell the
+    // client what to do.
     let renewal = transport.server(transport.expect(&CLIENTS).whenever(), RENEWAL_ALPN)?;
     let (own, clock) = (Arc::clone(&transport.own), Arc::clone(&transport.clock));
     // During a root rotation, tokens pin the first root in the file.

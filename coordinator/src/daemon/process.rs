@@ -68,7 +68,8 @@ pub fn abort_on_panic() {
             return;
         }
         if strongroom_host::console::is_worker() {
-            // With this target, every role logs the panic, even on a host without a member.
+            // This log target is enabled for every daemon role, so the panic is logged, even on a host without a
+            // member.
             tracing::error!(target: "strongroom_console", %panic, "internal error in a page or job of the console");
             return;
         }

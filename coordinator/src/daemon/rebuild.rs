@@ -1,7 +1,7 @@
 //! Replaces the lost state of a cluster's only member, in the same directory and under the same root.
 //!
-//! The new state belongs to a new member, which needs certificates of its own. A marker file records that until
-//! [`certify_rebuilt`] has issued them, so an interrupted rebuild continues at the next start.
+//! The new state belongs to a new member, which needs certificates of its own. A marker file records that they are
+//! missing until [`certify_rebuilt`] has issued them, so an interrupted rebuild continues at the next start.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +19,9 @@ use crate::member::{Member, MemberConfig, RecoveredState};
 use crate::server::Engine;
 use crate::state::base::rows::RawRows;
 
-/// The number of members, outside the state so that it survives its loss.
+/// The file that stores the number of members. It is kept outside the state, so that it survives the loss of the state.
 const MEMBER_COUNT: &str = "member-count";
-/// Not empty while the member's certificates are those of its predecessor.
+/// The marker file. It is non-empty while the directory still has the certificates of the replaced member.
 const UNCERTIFIED: &str = "uncertified";
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -39,7 +39,7 @@ pub(super) async fn save_member_count(home: Home, engine: Engine) {
     }
 }
 
-/// The number of members when the daemon last ran; `None` if that was an earlier release.
+/// The number of members when the daemon last ran; `None` if it ran an earlier release, which did not save the number.
 pub fn member_count(home: &Home) -> Option<usize> {
     home.read_if_there(MEMBER_COUNT).ok()??.trim().parse().ok()
 }

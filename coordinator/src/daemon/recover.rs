@@ -1,9 +1,9 @@
 //! `coordinator recover`: creates the first member of a new epoch from the surviving state of the old one.
 //!
-//! All validation against the old state happens before anything is written. The member is created next, then its keys,
-//! which needs the root key. It then runs briefly, alone and without a socket, to record its certificates.
-//! `config.toml` is written last: a directory without it is incomplete and must be emptied before a retry. The old
-//! state is only read.
+//! All validation against the old state happens before anything is written. The member is created next, then its keys
+//! and certificates, for which the root key is needed. The member then runs briefly, alone and without a socket, to
+//! record its certificates. `config.toml` is written last: a directory without it is incomplete and must be emptied
+//! before a retry. The old state is only read.
 //!
 //! The first operator of the new cluster must be registered in the old state, and gets a new certificate for the same
 //! id. Members of the old epoch can never be part of the new one: their hosts join again from empty directories.

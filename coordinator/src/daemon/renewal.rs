@@ -2,9 +2,9 @@
 //!
 //! A member with an issuer signs its own certificate, which is recorded like any other. A member without one sends a
 //! request to another member. So does a member whose issuer has expired or would not cover a full certificate lifetime;
-//! it falls back on the issuer's remaining lifetime only if no other member signs. An issuer's expiry is announced
-//! weeks ahead (`issuer`). The new key is generated locally, and the key and certificates are written together before
-//! use.
+//! only if no other member signs does it issue itself a shorter certificate, which expires with the issuer. The
+//! `issuer` module warns of an issuer's expiry weeks ahead. The new key is generated locally, and the key and
+//! certificates are written together before use.
 
 use std::sync::Arc;
 use std::time::Duration;

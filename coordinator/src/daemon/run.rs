@@ -202,8 +202,8 @@ async fn record_boot(forwarder: &Forwarder, booted: MemberBooted, put: PutMember
     loop {
         match forwarder.ask(booted.into(), BOOT_RECORD_TIMEOUT).await {
             Ok(Outcome::Rejected(refusal @ (Refusal::Retired(_) | Refusal::StaleBoot(_)))) => {
-                // A retried request is rejected as stale with our own boot number. Only a higher one means a later
-                // start.
+                // If an earlier attempt succeeded, the retry is rejected as stale with our own boot number. Only a
+                // higher number means that another process has since started as this member.
                 if refusal != Refusal::StaleBoot(booted.boot) {
                     return refusal;
                 }

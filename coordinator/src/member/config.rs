@@ -15,7 +15,7 @@ pub struct MemberConfig {
     pub flush_entries_max: u64,
     /// Maximum ticks for which changed rows stay unflushed.
     pub flush_ticks_max: u32,
-    /// Entries that the log keeps before the last flush, so that a briefly absent member needs no snapshot.
+    /// Number of already flushed entries that the log keeps, so that a briefly absent member needs no snapshot.
     pub log_entries_kept: u64,
     /// Total size of log entries above which no flushed entries are kept.
     pub log_bytes_max: usize,
@@ -28,8 +28,8 @@ pub struct MemberConfig {
     /// Ticks between two steps of the integrity scan. At a thousand rows a second, a large state takes an hour and
     /// causes negligible disk load. The first scan after a start runs twenty times as fast.
     pub count_ticks: u32,
-    /// Rows that are scanned before the member sends any message. This finds corruption from downtime immediately in
-    /// all but large states, whose startup must not be delayed.
+    /// Rows that are scanned before the member sends any message. In a small state, this immediately finds corruption
+    /// that occurred while the member was stopped. The limit keeps a large state from delaying startup.
     pub rows_counted_at_start: usize,
     /// Ticks after which leaving a joint configuration is proposed again.
     pub joint_ticks_max: u32,

@@ -10,9 +10,9 @@
 //! finds corruption in rows that are never read. An error of the environment (a permission, a full disk, a transient
 //! I/O error) is not corruption, and stops the member without quarantine.
 //!
-//! **A corrupt copy** does not prove that the state is corrupt, since the copy alone may be. It triggers a full scan
-//! without pauses. If the scan finds nothing, the next copy decides, because redb caches pages and the scan may never
-//! have read the file.
+//! **A corrupt copy** of the state file, made for a snapshot, does not prove that the original is corrupt. Such a copy
+//! triggers a full scan without pauses. If the scan finds nothing but the next copy is corrupt too, the state counts as
+//! corrupt, because redb caches pages and the scan may never have read the file.
 //!
 //! **A sole voter** is not quarantined for corruption that it can work around, since no other replica exists. It logs
 //! the corruption once, stops scanning, sends no snapshots and promotes no learner. It also rejects any request that
@@ -31,8 +31,8 @@ use crate::store::{Counted, StoreError};
 /// that small states are not read constantly.
 const IDLE_FACTOR: u32 = 60;
 
-/// How much faster a member's first scan runs. Corruption from downtime is then found within minutes, even in millions
-/// of rows; until then it can hide a row from readers.
+/// How much faster a member's first scan runs. Corruption that occurred while the member was stopped is then found
+/// within minutes, even in millions of rows; until then it can hide a row from readers.
 const FIRST_SCAN_SPEEDUP: u32 = 20;
 
 /// The progress of the integrity scan since the member was opened.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::id::{LogIndex, MemberId};
 use crate::state::{Configuration, StateDigest};
 
-/// Number of digests kept per member. Members are rarely more comparisons apart than this.
+/// Number of digests kept per member. A member rarely lags another by more than this many comparisons.
 const DIGESTS_MAX: usize = 16;
 
 /// The reported digests, by member. A member that sends too many evicts only its own.

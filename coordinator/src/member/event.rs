@@ -47,7 +47,7 @@ pub enum Event {
         /// A request that the state machine applies with the change, if any.
         request: Option<Request>,
     },
-    /// A request for a copy of the state, to be stored elsewhere.
+    /// A request for a copy of the state, for a state backup.
     Copy {
         /// The request's ticket.
         ticket: Ticket,

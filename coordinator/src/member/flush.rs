@@ -111,7 +111,8 @@ impl Member {
         let flushed = if is_past { self.core.machine.position() } else { self.core.flushed }.index.0;
         let is_full = self.group.entry_bytes() > self.config.log_bytes_max;
         let wanted = if is_full {
-            // The memory limit takes priority over members that are receiving a snapshot: they will need another.
+            // The memory limit takes priority over members that are receiving a snapshot: they will need a newer
+            // snapshot.
             flushed
         } else {
             let kept = flushed.saturating_sub(self.config.log_entries_kept);

@@ -1,8 +1,9 @@
 //! The lock on a member's directory.
 //!
 //! Only one process may write there at a time, because two processes could both vote under the same id. The lock is
-//! taken before anything is read or removed. Every job that may write to the directory holds a share, so the lock is
-//! released only after the last job finishes. It is also released when the process exits, for any reason.
+//! taken before anything is read or removed. Every job that may write to the directory holds a share (a
+//! reference-counted handle) of the lock, so the lock is released only after the last job finishes. It is also released
+//! when the process exits, for any reason.
 
 use std::sync::{Arc, Weak};
 

@@ -158,8 +158,9 @@ fn open_state(disk: &Arc<dyn Disk>, generation: u64) -> Result<(Arc<Store>, Mach
         }
     }
     let store = Store::open(disk.as_ref(), &ours)?;
-    // An empty flush rewrites the file's header. The header just read may be visible without being durable, and the log
-    // is about to rely on it. The data that it points to was durable before it was written.
+    // An empty flush rewrites the file's header. The header just read might exist only in the page cache, and the log
+    // is about to rely on it. The pages that the header points to need no rewrite: they were durable before the header
+    // was written.
     store.flush(&Layer::default())?;
     let store = Arc::new(store);
     let machine = Machine::open(Arc::clone(&store) as Arc<dyn Base>)?;

@@ -2,15 +2,15 @@
 //!
 //! This module only decides; the caller performs the transfer. A leader transfers to a voter in a more preferred region
 //! once that voter has been active and caught up for the waiting period, apart from brief lapses, and the leader has
-//! led for twice that period. A transfer starts a new leader term, and a failed one restarts the count, so two
-//! transfers are always at least that minimum tenure apart. Time is counted in the leader's ticks, so like cluster time
-//! it stops while there is no leader. No transfer happens during a membership change.
+//! led for twice that period (the *minimum tenure*). A transfer starts a new leader term, and a failed one restarts the
+//! tenure, so two transfers are always at least the minimum tenure apart. Time is counted in the leader's ticks, so
+//! like cluster time it stops while there is no leader. No transfer happens during a membership change.
 //!
 //! **A flapping region** is subject to exponential backoff. Its waiting period doubles, up to `DOUBLINGS_MAX` times,
 //! when a transfer to it fails, or when it loses leadership to a less preferred region before it has led for
-//! `STABLE_FACTOR` times the minimum tenure. Each such period of leadership halves the wait again. Every running member
-//! observes the leader and tracks the backoff, so it does not matter which one leads next. The backoff is kept in
-//! memory, and a restart resets it.
+//! `STABLE_FACTOR` times the minimum tenure. Each time the region does lead for that long, its waiting period is
+//! halved. Every running member observes the leader and tracks the backoff, so it does not matter which one leads next.
+//! The backoff is kept in memory, and a restart resets it.
 //!
 //! ```text
 //! better voter is caught up ──(waiting period)──► and the minimum tenure has passed ──► transfer
@@ -25,8 +25,8 @@ use strongroom_platform::mutant::{self, Mutant};
 use crate::id::{MemberId, Term};
 use crate::state::base::text::Name;
 
-/// Ticks for which a candidate may appear inactive. Each quorum check clears the leader's activity flags until the next
-/// heartbeat responses arrive.
+/// Ticks for which a candidate can appear inactive and still remain the candidate. Each quorum check clears the
+/// leader's activity flags until the next heartbeat responses arrive.
 const LAPSE_TICKS: u32 = 5;
 /// A leader's minimum tenure before a transfer, as a multiple of the waiting period.
 const MIN_TENURE_FACTOR: u32 = 2;

@@ -13,7 +13,7 @@ use crate::id::{LogIndex, MemberId, Term};
 use crate::raft::{Group, ProposeError, Role};
 use crate::state::Machine;
 
-/// Maximum number of read-index requests in flight. Further reads wait for the next one.
+/// Maximum number of read-index requests in flight. Further reads stay queued until another request can be sent.
 const IN_FLIGHT_MAX: usize = 16;
 
 /// The pending reads.

@@ -10,13 +10,14 @@
 //! pending entries before it. This is safe, and does no more than the operator requested:
 //!
 //! - Earlier pending entries commit together with the command, never before it. So an entry stored in only one region
-//!   is not acknowledged until a majority has the command that allows it, which no election can then lose. If the
-//!   leader fails before that, nothing has been committed.
-//! - The command is honoured only if it can't be rejected when it is applied: [`foretold`](crate::state::pending_rule)
-//!   evaluates the pending commands before it. A rejected command is never in effect, not even briefly.
-//! - A leader uses the commands in its own log, whoever proposed them. A new leader finds its predecessor's, committed
-//!   or not, and continues from there. Such a command may take effect late, like any request answered *unknown*.
-//!   Committing it needs an entry of the new leader's own term, as Raft requires (Ongaro §3.6.2).
+//!   is not acknowledged until a majority has the command that allows it, and no election can lose the command after
+//!   that. If the leader fails before that, nothing has been committed.
+//! - The command is honoured only if it can't be rejected when it is applied:
+//!   [`pending_rule`](crate::state::pending_rule) evaluates the pending commands before it. A rejected command is never
+//!   in effect, not even briefly.
+//! - A leader uses the commands in its own log, whichever leader proposed them. A new leader finds its predecessor's
+//!   commands, committed or not, and continues from there. Such a command may take effect late, like any request
+//!   answered *unknown*. Committing it needs an entry of the new leader's own term, as Raft requires (Ongaro §3.6.2).
 //! - Elections need a majority under any rule, so they never lose an entry that a majority has committed.
 //!
 //! Nothing here is persisted: after a crash, all of it is derived from the log and the applied state.
@@ -94,7 +95,7 @@ impl RegionRules {
         self.last_set.as_ref().is_some_and(|(_, regions)| regions.is_some())
     }
 
-    /// Whether a command may turn the rule off.
+    /// Whether a command would turn the rule off if the state machine accepted it.
     pub(super) const fn may_waive(command: &Command) -> bool {
         matches!(command, Command::SetCommitRule(SetCommitRule { rule: CommitRule::AnyMajority, .. }))
     }
@@ -197,7 +198,8 @@ fn is_stored_by_majority(group: &mut Group, at: LogIndex) -> bool {
     mutant::is_active(Mutant::WaiverBeforeMajority) || group.majority_has(at)
 }
 
-/// Returns the first command to turn the rule off, even if it would be rejected. Used only by a mutant.
+/// Returns the first command to turn the rule off, even if it would be rejected. Used only by a mutant (a bug injected
+/// by tests).
 fn first_waiver_unchecked(waiting: &BTreeMap<LogIndex, Waiting>) -> Option<LogIndex> {
     let is_off = |it: &Waiting| matches!(it, Waiting::Rule { order, .. } if order.rule == CommitRule::AnyMajority);
     waiting.iter().find(|(_, it)| is_off(it)).map(|(index, _)| *index)

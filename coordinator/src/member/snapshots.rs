@@ -27,7 +27,7 @@ use crate::raft::Role;
 use crate::state::{Base, Machine, StateDigest};
 use crate::store::{self, StoreError};
 
-/// Maximum number of queued requests for a copy to store elsewhere.
+/// Maximum number of queued requests to copy the state for a backup.
 const COPY_REQUESTS_MAX: usize = 4;
 
 /// The outgoing snapshot and the staged incoming one.
@@ -38,7 +38,7 @@ pub(super) struct Snapshots {
     prepared: Option<Prepared>,
     pub(super) staged: Option<Box<Staged>>,
     counter: u64,
-    /// Queued requests for a copy to store elsewhere.
+    /// Queued requests to copy the state for a backup.
     asked: VecDeque<Ticket>,
     /// Ticks until a failed copy is retried. Flushes run in the meantime.
     pause_ticks: u32,
@@ -168,7 +168,7 @@ impl Member {
         Ok(())
     }
 
-    /// Queues a request for a copy of the state to store elsewhere.
+    /// Queues a request to copy the state for a backup.
     pub(super) fn request_copy(&mut self, ticket: Ticket, out: &mut dyn Outbox) {
         let asked = &mut self.core.snapshots.asked;
         if asked.len() >= COPY_REQUESTS_MAX {

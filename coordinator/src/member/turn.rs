@@ -102,7 +102,7 @@ impl Turn<'_> {
         Ok(())
     }
 
-    /// Restamps a request with a time that differs on every member. Used only by a mutant.
+    /// Restamps a request with a time that differs on every member. Used only by a mutant (a bug injected by tests).
     fn with_local_time(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let (mut request, _) = Request::decode(bytes).ok()?;
         request.stamp.wall = WallTime(i64::from_be_bytes(self.core.identity.member.number().to_be_bytes()));

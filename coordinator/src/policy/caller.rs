@@ -1,7 +1,7 @@
 //! The attributes of a caller that the policies use.
 //!
-//! They are derived from the caller's certificate and the state. The name in a certificate only limits what its holder
-//! can be; an operator's roles and a member's membership come from the state alone.
+//! They are derived from the caller's certificate and the state. The name in a certificate only determines which kind
+//! of caller its holder can be; an operator's roles and a member's membership come from the state alone.
 
 use std::collections::BTreeSet;
 
@@ -45,12 +45,13 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// The holder of an identity, for a request about the whole cluster.
+    /// Returns the caller with this identity, for a request about the whole cluster.
     pub fn of(rows: &Rows, id: &SpiffeId) -> Result<Self, Unreadable> {
         Self::within(rows, id, |_| Ok(false))
     }
 
-    /// The holder of an identity. If their roles are limited, `covers` decides whether the request is within that scope.
+    /// Returns the caller with this identity. If the caller's roles are limited to a scope, `covers` decides whether
+    /// the request is within that scope.
     pub fn within(
         rows: &Rows,
         id: &SpiffeId,

@@ -15,7 +15,7 @@ pub fn covers_command(rows: &Rows, scope: &Scope, command: &Command) -> Result<b
             return Ok(true);
         }
         Command::RegisterSource(it) => return Ok(scope.covers(it.source, it.contract.contract().environment.as_ref())),
-        // A source must not leave the scope.
+        // The new backup policy must not move the source to an environment outside the scope.
         Command::SetContract(it) if !scope.covers(it.source, it.contract.contract().environment.as_ref()) => None,
         Command::FinishRun(it) => query::run(rows, &it.run)?.map(|run| run.plan.source),
         Command::ReportPointRestore(it) => query::snapshot(rows, &it.report.snapshot)?.map(|snapshot| snapshot.source),

@@ -6,8 +6,8 @@
 //! voter. The rule always requires at least a majority, so an election never loses a committed entry.
 //!
 //! **Turning the rule off** makes the crate immediately commit everything that a majority has. So the rule is turned
-//! off only when [`Group::majority_has`] the command itself, in or before an entry of the leader's term. No pending
-//! entry then commits before the command does.
+//! off only when a majority has stored both the command itself and an entry of the leader's term
+//! ([`Group::majority_has`]). No pending entry then commits before the command does.
 //!
 //! Commit groups are kept in memory, and a newly added voter has none. The member reassigns them whenever it becomes
 //! the leader, the membership changes, or a member's region changes.
@@ -69,7 +69,7 @@ impl Group {
     }
 
     /// Whether all committed entries are replicated across the configured regions; always true if none are set. Entries
-    /// committed under another rule may not be, until more members have them.
+    /// committed under another rule might be in only one region until more members have them.
     pub fn lies_across(&mut self) -> bool {
         let raft = &mut self.node.raft;
         !raft.group_commit() || raft.mut_prs().maximal_committed_index().0 >= raft.raft_log.committed

@@ -33,7 +33,7 @@ pub(super) const HEADER_BYTES: usize = 24;
 /// The highest term, index or frame sequence number accepted from disk or from a peer. No cluster reaches it, and
 /// incrementing from it does not overflow.
 pub(super) const NUMBER_MAX: u64 = 1 << 62;
-/// Maximum payload size: one iteration of full batches (`limits`), plus overhead.
+/// Maximum payload size: the entries that one Ready iteration writes to a frame, plus overhead.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 12 * 1024 * 1024;
 
 /// Maximum number of entries preallocated while decoding. The vector grows beyond that as needed.

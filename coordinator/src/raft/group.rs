@@ -34,8 +34,8 @@ const BATCH_BYTES_MAX: u64 = 1024 * 1024;
 const COMMITTED_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// Maximum number of unacknowledged messages to one member.
 const IN_FLIGHT_MAX: usize = 128;
-/// Bytes that a leader accepts above its uncommitted limit, for the one command that unblocks all pending entries.
-/// Equal to the maximum request size.
+/// Bytes that a leader accepts above its uncommitted limit, for the command that turns off cross-region commit and so
+/// unblocks all pending entries. Equal to the maximum request size.
 const URGENT_BYTES_MAX: u64 = REQUEST_BYTES_MAX as u64;
 
 /// Receives the effects of the Ready loop, in the order in which they occur.
@@ -264,8 +264,8 @@ impl Group {
         self.propose_urgent(bytes)
     }
 
-    /// Proposes a command that unblocks the pending entries, ignoring the uncommitted limit. There is room for only a
-    /// few.
+    /// Proposes a command that unblocks the pending entries, ignoring the uncommitted limit. Only `URGENT_BYTES_MAX`
+    /// extra bytes are reserved for such commands.
     pub fn propose_urgent(&mut self, bytes: Vec<u8>) -> Result<Position, ProposeError> {
         self.require_room()?;
         let proposed = self.node.propose(Vec::new(), bytes);
@@ -396,7 +396,7 @@ impl Group {
         Ok(())
     }
 
-    /// A mutant, for tests only: sends votes and acknowledgements before they are durable.
+    /// A mutant (a bug injected by tests): sends votes and acknowledgements before they are durable.
     #[cfg(feature = "mutants")]
     fn send_before_persist<H: Handler>(mut writable: Writable, handler: &mut H) -> Writable {
         if mutant::is_active(Mutant::PromiseBeforeLog) {
@@ -411,8 +411,8 @@ impl Group {
             let at = Position { index: LogIndex(entry.index), term: Term(entry.term) };
             let is_left_unsettled = mutant::is_active(Mutant::ConfigurationUnsettled);
             if entry.get_entry_type() == EntryType::EntryConfChangeV2 && !is_left_unsettled {
-                // The voters change here. If a restart lost that this entry is committed, the member could lead with
-                // the old voters alone.
+                // The voters change here. Persist the commit index first. Otherwise a restarted member might not know
+                // that this entry is committed, and could lead with a majority of only the old voters.
                 self.settle_commit(at.index)?;
             }
             match apply_change_entry(&mut self.node, &entry) {

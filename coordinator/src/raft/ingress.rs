@@ -36,7 +36,7 @@ pub enum Verdict {
     },
 }
 
-/// Checks a message against this member's Raft state, and removes any part that is unsafe to step.
+/// Checks a message against this member's Raft state, and removes any part that is unsafe to pass to `RawNode::step`.
 pub(super) fn check(message: &mut Message, raft: &Raft<LogCache>) -> Result<(), Verdict> {
     let refuse = |what| Err(Verdict::Malformed { what });
     if message.term == 0 {

@@ -1,4 +1,5 @@
-//! The log on disk: segments of frames, and a register that records how far they must reach.
+//! The log on disk: segments of frames, and the *register*, a small file that records the newest frame known to be
+//! durable.
 //!
 //! The files are in the member's `log/` directory. One Ready iteration is one frame, one write and one fdatasync.
 //! Segments are filled with zeros before use, so that a sync writes no metadata.

@@ -106,7 +106,8 @@ impl PendingSnapshot {
 }
 
 impl Writable {
-    /// Takes the messages that must wait for the disk, too early. Used only by a mutant.
+    /// Takes the messages that depend on the disk write before that write is done. Used only by a mutant (a bug
+    /// injected by tests).
     #[cfg(feature = "mutants")]
     pub(super) fn take_unpersisted_messages(&mut self) -> Vec<Message> {
         self.ready.take_persisted_messages()

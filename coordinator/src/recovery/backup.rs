@@ -6,7 +6,7 @@
 //! membership). Both are computed on writing and again on reading, so any change to a row is detected. The header is
 //! not signed: the digests prove integrity, and the checkpoints of the audit log in the backup prove its origin. The
 //! file is not encrypted either, because the state contains no record content, no names inside sources and no secrets,
-//! and may cross borders like the log.
+//! so, like the log, it is allowed to be stored in any jurisdiction.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};

@@ -1,8 +1,8 @@
 //! Chooses the log with which a new epoch starts, and reports what may be lost.
 //!
 //! The choice depends only on the surveys. Among intact survivors it is the log that Raft would elect: the highest last
-//! term, then the longest (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.6.1). An unreliable survivor is
-//! chosen only if there is no intact one, and then it is the one with the most advanced state.
+//! term, then the longest (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §3.6.1). An unreliable (corrupt or
+//! quarantined) survivor is chosen only if there is no intact one, and then it is the one with the most advanced state.
 //!
 //! **The guard.** The plan is refused while the survivors could elect a leader on their own (see `plan/guard.rs`),
 //! because starting them loses nothing. If starting them does not help, the operator can explicitly abandon them. That
@@ -179,8 +179,8 @@ fn rank(survey: &Survey) -> (bool, u64, LogIndex, std::cmp::Reverse<MemberId>) {
 }
 
 /// Returns the configurations that may be in force: those at the highest known commit index, and all later ones. An
-/// unreliable survivor may know a higher index or report a false one, so the index is taken both with and without such
-/// survivors.
+/// unreliable survivor may know a higher index or report a false one, so the highest index is computed both with and
+/// without such survivors.
 fn in_force(members: &BTreeMap<MemberId, &Survey>) -> Vec<FoundConfiguration> {
     let newest = |is_asked: fn(&Survey) -> bool| {
         members.values().filter(|survey| is_asked(survey)).map(|survey| survey.agreed.index).max()

@@ -80,7 +80,7 @@ fn cluster_of_three_recovers_all_data_of_its_only_survivor() {
 
     let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
     let identity = refound(&disk, &fresh).unwrap();
-    assert_eq!(contents(disk.as_ref(), ""), before, "the survivor's folder is as it was");
+    assert_eq!(contents(disk.as_ref(), ""), before, "the survivor's directory is unchanged");
     assert_eq!((identity.cluster.to_string(), identity.epoch), (survey.cluster, ClusterEpoch(2)));
     assert_ne!(identity.member, survey.member);
 
@@ -255,7 +255,7 @@ fn slow_interrupted_recovery_can_be_retried() {
             below.crash();
             let after: Arc<dyn Disk> = Arc::new(below.clone());
             if !Member::exists(after.as_ref()).unwrap() {
-                assert!(outcome.is_err(), "{fault:?} at {at}: what was reported is there");
+                assert!(outcome.is_err(), "{fault:?} at {at}: success without a member");
                 refound(&disks[0], &after).unwrap();
             }
             let recovered = Group::over(vec![after]);
@@ -323,7 +323,7 @@ fn running_cluster_can_be_backed_up() {
         // There may be another copy, prepared as a Raft snapshot.
         let copied = copies(group.disk(member));
         drop(copy);
-        assert_eq!(copies(group.disk(member)) + 1, copied, "it goes with whoever has it");
+        assert_eq!(copies(group.disk(member)) + 1, copied, "dropping a copy removes it");
         assert_eq!(header.member, identity.member);
         let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
         restored(&bytes, &fresh).unwrap();
@@ -359,12 +359,13 @@ fn uncommitted_entries_are_kept_and_reported_by_kind() {
     let survivor = look(&disk);
     let survey = survivor.survey().unwrap();
     assert!(survey.is_sound(), "{:?}", survey.damage);
-    // The commit index reaches the disk lazily, so more entries may be unsettled than were cut off.
+    // The commit index reaches the disk lazily, so `unsettled` can also count entries from before the leader was
+    // isolated.
     assert_eq!(survey.unsettled["member.change"], 1);
     assert!(survey.unsettled["jurisdiction.put"] >= 1);
     assert!(survey.agreed.index <= agreed && survey.stands.index.0 == agreed.0 + 2, "{survey:?}");
     let heritage = survivor.heritage().unwrap();
-    assert_eq!((heritage.committed, heritage.last), (survey.agreed, survey.stands), "neither place is made up");
+    assert_eq!((heritage.committed, heritage.last), (survey.agreed, survey.stands), "both positions match");
     // The change results in a configuration that may be in force.
     let (before, after) = (&survey.configurations[0], survey.configurations.last().unwrap());
     assert!(!before.members.is_joint() && after.members.is_joint() && after.members.learners.len() == 1);
@@ -417,8 +418,8 @@ fn backup_fails_if_rows_do_not_match_the_digest() {
     group.write("one");
     let disks = group.stop();
     let (header, rows) = backup::look(written(&disks[0]).as_slice()).unwrap();
-    assert!(count(&rows, Counter::AuditEvents).unwrap() > 0, "what is asked for is there");
-    assert!(names(&rows).is_empty(), "and nothing else");
+    assert!(count(&rows, Counter::AuditEvents).unwrap() > 0, "the required rows are loaded");
+    assert!(names(&rows).is_empty(), "no other rows are loaded");
     let tampered = Header { digest: "ab".repeat(32), ..header };
     let mut survivor = look(&disks[0]);
     let refused = backup::write(&mut Vec::new(), &tampered, survivor.pages());
@@ -448,7 +449,7 @@ fn backup_with_changed_metadata_is_refused() {
     // Write a backup of the changed rows, and give it the original header.
     let mut carried = TransferDigests::default();
     changed().for_each(|page: Result<RawRows, Unreadable>| carried.count(&page.unwrap()));
-    assert_eq!(carried.digest().to_string(), header.digest, "the state's own digest leaves the notes out");
+    assert_eq!(carried.digest().to_string(), header.digest, "the state digest excludes the metadata");
     let other = Header { notes: carried.notes().to_string(), ..header.clone() };
     let mut tampered = Vec::new();
     backup::write(&mut tampered, &other, changed()).unwrap();

@@ -189,7 +189,8 @@ impl Scheduler {
         let (run, cause) = match (planned.reason, source.asked) {
             (StartReason::First | StartReason::Slot | StartReason::CatchUp, _) => (next, RunCause::Schedule),
             (StartReason::Manual, Some((run, asked))) => (run, asked.cause),
-            // A run after damage or a journal gap. As a retry, it would wait for the rest of its recovery set.
+            // The scheduler itself requested this run, after damage or a journal gap. It is recorded as manual, because
+            // a retry would wait for the other sources of its recovery set.
             (StartReason::Manual, None) if source.view.set().is_some() => (next, RunCause::Manual),
             (StartReason::Retry | StartReason::Manual, _) => (next, RunCause::Retry),
         };
@@ -197,8 +198,8 @@ impl Scheduler {
         Some((planned.source, StartRun { run, plan, seen: source.seen }.into()))
     }
 
-    /// Orders agents to start their runs that they don't have yet, and to cancel those that have ended or are another
-    /// agent's.
+    /// Orders agents to start the assigned runs that they have not received yet, and to cancel runs that have ended or
+    /// belong to another agent.
     fn orders(&self, attendance: &ConnectedAgents) -> Vec<(AgentId, Order)> {
         let mut under_way: BTreeMap<AgentId, BTreeMap<RunId, RunOrder>> = BTreeMap::new();
         for source in self.roll.sources() {

@@ -6,20 +6,21 @@ use strongroom_core::id::{AgentId, SourceId};
 use strongroom_core::schedule::{Now, SourceView};
 use strongroom_core::time::ClusterTimeMs;
 
-/// The pause between such runs.
+/// Minimum interval between two unscheduled runs of a source.
 const PAUSE_MS: u64 = 60_000;
-/// Each failed run doubles the pause, up to this many times.
+/// Each failed run doubles the interval, up to this many times.
 const DOUBLINGS_MAX: u32 = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct JournalRequests {
     pub(super) wanted: BTreeSet<(AgentId, SourceId)>,
-    /// The latest such run of each source.
+    /// When each source's latest unscheduled run was proposed.
     started: BTreeMap<SourceId, ClusterTimeMs>,
 }
 
 impl JournalRequests {
-    /// Whether a source is to run now. Like a scheduled run, it respects a pause, the windows and the blackouts.
+    /// Whether an unscheduled run is due. Like a scheduled run, it waits while the source is paused, outside its backup
+    /// windows or in a blackout.
     pub(super) fn is_due(&self, agent: AgentId, view: &SourceView, now: Now) -> bool {
         let pause_ms = PAUSE_MS << view.failures.min(DOUBLINGS_MAX);
         self.wanted.contains(&(agent, view.source))

@@ -8,19 +8,21 @@ use strongroom_core::id::SourceId;
 use strongroom_core::schedule::{Now, SourceView};
 use strongroom_core::time::ClusterTimeMs;
 
-/// The first and the longest pause after such a run. A failing disk must not cause one full backup after another.
+/// The initial and the maximum interval between a source's unscheduled runs. A failing disk must not cause one full
+/// backup after another.
 const PAUSE_MS_MIN: u64 = 60_000;
 const PAUSE_MS_MAX: u64 = 4 * 3_600_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Replacements {
     pub(super) needed: BTreeSet<SourceId>,
-    /// The latest such run of each source, and the pause after it.
+    /// When each source's latest unscheduled run was proposed, and the milliseconds to wait before the next.
     started: BTreeMap<SourceId, (ClusterTimeMs, u64)>,
 }
 
 impl Replacements {
-    /// Whether a source is to run now. Like a scheduled run, it respects a pause, the windows and the blackouts.
+    /// Whether an unscheduled run is due. Like a scheduled run, it waits while the source is paused, outside its backup
+    /// windows or in a blackout.
     pub(super) fn is_due(&self, view: &SourceView, now: Now) -> bool {
         self.needed.contains(&view.source)
             && view.may_run_at(&now)

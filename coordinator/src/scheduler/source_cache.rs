@@ -1,8 +1,8 @@
 //! The leader's cache of the sources.
 //!
 //! The cache lasts for one leader term. Each pass reads one bounded page of sources, and changed sources are reread
-//! ahead of their page. Nothing is planned until all pages have been read once, because active runs of unread sources
-//! would not count against the caps.
+//! without waiting for their page. Nothing is planned until all pages have been read once, because active runs of
+//! unread sources would not count against the caps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -109,7 +109,8 @@ impl SourceCache {
         self.sources.extend(found.into_iter().map(|planned| (planned.view.source, planned)));
     }
 
-    /// Stores a page. Cached sources in its range that it lacks have been removed or can't be planned.
+    /// Stores a page. A cached source that is in the page's key range but not in the page has been removed or can't be
+    /// planned.
     pub fn take_page(&mut self, page: SourceViews) {
         let from = self.after.map_or(Bound::Unbounded, Bound::Excluded);
         let to = page.more_after.map_or(Bound::Unbounded, Bound::Included);

@@ -81,7 +81,7 @@ fn run_of_a_lost_agent_is_cancelled_and_retried() {
     world.connect(1);
     world.run_for(10 * MINUTE_MS);
     assert!(matches!(world.outcomes(1)[..], [RunOutcome::Abandoned, RunOutcome::Succeeded { .. }]));
-    assert_eq!(world.called_off, [(AgentId([1; 16]), world.runs(1)[0])], "it is told once that nobody waits");
+    assert_eq!(world.called_off, [(AgentId([1; 16]), world.runs(1)[0])], "the run is cancelled once");
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn manual_run_waits_for_the_active_run() {
     let runs = world.runs(1);
     assert_eq!((runs.len(), runs.contains(&run_id(200))), (2, true));
     world.run_for(3 * HOUR_MS);
-    assert_eq!(world.runs(1).len(), 5, "slots count on after it");
+    assert_eq!(world.runs(1).len(), 5, "the schedule continues afterwards");
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn run_of_an_unplannable_source_is_cancelled_when_its_agent_is_lost() {
     world.run_for(MINUTE_MS);
     world.forget_zones(1);
     world.run_for(10 * MINUTE_MS);
-    assert!(world.outcomes(1).is_empty() && world.called_off.is_empty(), "its agent is there, and it goes on");
+    assert!(world.outcomes(1).is_empty() && world.called_off.is_empty(), "the run continues on its agent");
     world.disconnect(1);
     world.run_for(AGENT_LOST_MS + MINUTE_MS);
     assert_eq!(world.outcomes(1), [RunOutcome::Abandoned]);

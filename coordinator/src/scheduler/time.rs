@@ -1,7 +1,8 @@
 //! Cluster time between log entries.
 //!
 //! Provides the current time for planning. Cluster time advances with log entries. Between them it is extrapolated with
-//! this machine's monotonic clock, by at most what one entry may add, and never goes backwards within a leader term.
+//! this machine's monotonic clock, by at most `ACCRUED_STEP_MS_MAX` (the limit for one entry), and never goes backwards
+//! within a leader term.
 
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use strongroom_platform::clock::MonotonicTime;
 
 use crate::state::base::actor::ACCRUED_STEP_MS_MAX;
 
-/// Idle time after which an entry is written only to advance cluster time. It is half of what one entry may add, so
-/// that no time is lost on a busy machine.
+/// Idle time after which an entry is written only to advance cluster time. It is half of the most that one entry can
+/// add to cluster time, so that no time is lost on a busy machine.
 pub const QUIET: Duration = Duration::from_millis(ACCRUED_STEP_MS_MAX / 2);
 
 /// The extrapolated cluster time.

@@ -1,9 +1,9 @@
 //! Converts `redb` panics on a corrupt file into errors.
 //!
 //! `redb` panics on an inconsistent file when it is opened, read, written or closed. That indicates corruption, not a
-//! bug in this process. This module is the only place that catches such a panic, and it lets the process's panic hook,
-//! which otherwise aborts, recognise one. A database that has panicked is never called again: the caller abandons the
-//! file.
+//! bug in this process. This module is the only place that catches such a panic. It also lets the process's panic hook
+//! recognise these panics, so that the hook does not abort on them. A database that has panicked is never called again:
+//! the caller abandons the file.
 //!
 //! **A corrupt database is not closed.** `redb` writes on close, which may panic, and may panic again while unwinding.
 //! A double panic can't be caught, and would abort the process before the member is quarantined. The database is leaked

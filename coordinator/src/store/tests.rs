@@ -181,7 +181,7 @@ fn is_sound(disk: &SimDisk, digest: StateDigest) -> bool {
     if !counted.is_right() {
         return false;
     }
-    assert_eq!(counted.found, digest, "what is taken for right is right");
+    assert_eq!(counted.found, digest, "a state that passes the scan is intact");
     let mut layer = rows(2_000);
     layer.set(key(7), None);
     store.flush(&layer).is_ok()
@@ -219,6 +219,6 @@ fn slow_random_corruption_is_detected_or_harmless_and_never_aborts() {
     }));
     let sound = (0..2_000).filter(|seed| is_sound(&corrupted(*seed, &whole), digest)).count();
     drop(std::panic::take_hook());
-    println!("{sound} of 2000 files had rotted where nothing was, the others were found damaged");
+    println!("{sound} of 2000 files were corrupted only in unused space; the others were detected");
     assert!((1..1_900).contains(&sound), "{sound}");
 }

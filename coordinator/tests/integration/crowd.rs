@@ -136,12 +136,12 @@ async fn ask(channel: Channel) -> Result<(), String> {
 
 /// Formats an error with all its causes.
 fn chain(error: &(dyn Error + 'static)) -> String {
-    let (mut said, mut cause) = (error.to_string(), error.source());
+    let (mut text, mut cause) = (error.to_string(), error.source());
     while let Some(error) = cause {
-        said = format!("{said}: {error}");
+        text = format!("{text}: {error}");
         cause = error.source();
     }
-    said
+    text
 }
 
 /// Connects `clients` clients and sends a request on each. Returns the open connections and the errors of the rest.

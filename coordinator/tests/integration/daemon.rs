@@ -285,8 +285,8 @@ async fn a_member_may_propose_only_member_commands_under_its_own_identity() {
     let forbidden = Some(Outcome::Rejected(Refusal::Forbidden));
     let session = ClientSession(random_array(&SystemEntropy).unwrap());
     let open = request(None, OpenSession { session });
-    // The member has a certificate, but may not propose until the leader adds it as a learner, which can happen at any
-    // moment.
+    // The member has a certificate, but is not allowed to propose until the leader adds it as a learner, which can
+    // happen at any moment.
     let early = cluster.propose("m2", &open).await;
     let is_added = until(async || cluster.status().await).await.members.len() == 2;
     assert!(early == forbidden || is_added, "{early:?}");
@@ -447,7 +447,7 @@ async fn slow_a_cluster_recovers_from_days_offline_and_from_clocks_days_ahead() 
         let now = cluster.clock.wall();
         for name in ["m1", "m2"] {
             let own = Home::open(&cluster.path(name)).unwrap().identity(home::OWN).unwrap();
-            assert!(!own.validity().holds_at(now), "{name} has a certificate that is good");
+            assert!(!own.validity().holds_at(now), "{name} has a valid certificate");
             cluster.run(name);
         }
         for address in [&cluster.address, &second] {
@@ -594,5 +594,5 @@ fn an_uninitialised_directory_and_invalid_options_are_refused() {
     ]);
     let output = { wrong }.current_dir(folder.path()).output().unwrap();
     assert_eq!(output.status.code(), Some(2));
-    assert!(!folder.path().join("x").exists(), "something was made of options that can't be");
+    assert!(!folder.path().join("x").exists(), "invalid options created a directory");
 }

@@ -53,7 +53,7 @@ fn only_operators_in_the_roots_trust_domain_are_certified() {
     let elsewhere: SpiffeId = "spiffe://other.example/here/operator/000102030405060708090a0b0c0d0e0f".parse().unwrap();
     let refused = operator_folder(&path, &root(&machine), &elsewhere, &machine).unwrap_err();
     assert_eq!(refused.code(), Code::WrongKey);
-    assert!(!path.exists(), "a folder was left by what was refused");
+    assert!(!path.exists(), "a refused request left a directory");
 }
 
 #[test]

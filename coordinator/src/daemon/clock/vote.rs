@@ -1,8 +1,8 @@
 //! Majority vote on the wall time.
 //!
-//! A time is accepted if the clocks of a majority of voters are within a minute of each other around it. Any two
-//! majorities overlap, so there is at most one such time. The quorum is the same as for elections, because an attacker
-//! with a majority's keys can do worse than set a clock.
+//! A time is accepted if the clocks of a majority of voters agree on it to within a minute. Any two majorities overlap,
+//! so there is at most one such time. The quorum is the same as for elections, because an attacker with a majority's
+//! keys can do worse than set a clock.
 
 use std::time::Duration;
 
@@ -49,7 +49,8 @@ pub(super) const fn distance(one: WallTime, other: WallTime) -> Duration {
     Duration::from_micros(one.0.abs_diff(other.0))
 }
 
-/// Checks a machine's clock against the voters' clocks. `own` is that clock if its member is a voter.
+/// Checks a machine's clock against the voters' clocks. `own` is this machine's time if its member is a voter, so that
+/// it counts in the vote.
 pub(super) fn check_clock(
     voters: usize,
     own: Option<WallTime>,
@@ -87,7 +88,7 @@ mod tests {
 
     #[test]
     fn only_a_majority_decides() {
-        assert_eq!(of_voter(1, 0, &[]), VoteResult::Right, "whoever is alone goes by its own clock");
+        assert_eq!(of_voter(1, 0, &[]), VoteResult::Right, "a sole voter trusts its own clock");
         assert_eq!(of_voter(2, 0, &[YEAR]), VoteResult::None);
         assert_eq!(of_voter(3, 0, &[]), VoteResult::None);
         assert_eq!(of_voter(3, 0, &[YEAR]), VoteResult::None);

@@ -1,8 +1,8 @@
 //! Polls the other voters for their time.
 //!
 //! Polls run at startup, soon after a jump, and periodically (more often while this machine's clock is wrong). This is
-//! the only request for which the peer's certificate may be expired or not yet valid, because the local clock can't be
-//! trusted to tell. The chain, the name and the deny-list are checked as usual.
+//! the only request that accepts a peer certificate that is expired or not yet valid, because the local clock can't be
+//! trusted to check the dates. The chain, the name and the deny-list are checked as usual.
 
 use std::sync::Arc;
 use std::time::Duration;

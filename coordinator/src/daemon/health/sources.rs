@@ -42,11 +42,13 @@ pub(super) struct SourceMetrics {
     pub(super) copies: Option<(u64, u64)>,
     /// The suspect snapshots that are neither accepted nor repaired. Set only on the leader.
     pub(super) suspect_snapshots: Option<u64>,
-    /// The journal's status. Set only on the leader. [`select_sources`] only marks that the source has a journal.
+    /// The journal's status. Set only on the leader. [`select_sources`] sets a placeholder if the source has a journal,
+    /// and `add_details` fills in the real status.
     pub(super) journal: Option<JournalStatus>,
 }
 
-/// Seconds by which a source exceeds its RPO on the wall clock. The scheduler's figure omits cluster downtime.
+/// Seconds by which a source exceeds its RPO on the wall clock. The scheduler's own figure uses cluster time, which
+/// stops while the cluster is down.
 fn wall_clock_debt_s(view: &SourceView, now: WallTime) -> Option<u64> {
     let newest = view
         .last_success

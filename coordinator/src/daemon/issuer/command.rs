@@ -1,7 +1,8 @@
 //! `coordinator issuer renew`: renews the issuers of all members with the root key.
 //!
-//! The command connects with a temporary member certificate, which members accept even without a quorum, and ignores the
-//! dates of theirs. So it also works on a cluster whose certificates have all expired.
+//! The command connects with a temporary member certificate, which members accept even without a quorum. The command
+//! ignores the validity dates of the members' certificates, so it also works on a cluster whose certificates have all
+//! expired.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -40,7 +41,7 @@ struct Renewal<'a> {
     is_plan: bool,
 }
 
-/// Renews the issuers, and the root's certificate if it expires within 400 days. Returns a sentence for each.
+/// Renews the issuers, and the root's certificate if it expires within 400 days. Returns the lines to print.
 pub async fn renew(options: &Renew, machine: &Machine) -> Result<Vec<String>, DaemonError> {
     let path = &options.root_key;
     let root_pem = std::fs::read_to_string(path)
@@ -86,7 +87,7 @@ impl LocalMember {
     }
 }
 
-/// TLS as a member that exists only for this command.
+/// Returns a TLS client configuration with a temporary member certificate, issued only for this command.
 fn temporary_identity(renewer: &Renewer<'_>, machine: &Machine) -> Result<Arc<ClientConfig>, DaemonError> {
     let region = "root".parse().map_err(|source| DaemonError::Name { option: "--root-key", source })?;
     let subject = SubjectId::mint(machine.entropy.as_ref()).map_err(HostError::Entropy)?;
@@ -98,7 +99,7 @@ fn temporary_identity(renewer: &Renewer<'_>, machine: &Machine) -> Result<Arc<Cl
 }
 
 impl Renewal<'_> {
-    /// The members, according to the first one that answers.
+    /// Returns the member list from the first endpoint that has one.
     async fn members(&self, endpoints: &[String]) -> Result<Vec<IssuerHolder>, DaemonError> {
         let what = "give the address of a member, or its directory".to_owned();
         let mut last = DaemonError::Option { option: "--endpoint", what };
@@ -151,7 +152,8 @@ impl Renewal<'_> {
         }
     }
 
-    /// Writes a renewed root certificate into the key's file. Without that, the next run renews it again.
+    /// Writes a renewed root certificate into the root key file. If the write fails, the next run renews the
+    /// certificate again.
     fn save_root(&self, path: &Path) -> Option<String> {
         let root = Some(&self.renewer.root).filter(|_| self.renewer.is_root_renewed)?;
         let until = date(root.validity().not_after().0);

@@ -1,5 +1,5 @@
 //! Periodic issuer maintenance on a running member: loads a newly installed issuer, records the other members' issuers,
-//! renews all of them if this member holds the root key, and logs a warning before its own expires.
+//! renews all of them if this member holds the root key, and logs a warning before this member's issuer expires.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,8 @@ use crate::daemon::{DaemonError, Machine};
 use crate::id::MemberId;
 use crate::server::peers::Links;
 
-/// The interval between passes. It starts at one second and doubles, because members often start together.
+/// Maximum interval between passes. The interval starts at one second and doubles, because members often start
+/// together.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
 const DAY: Duration = Duration::from_hours(24);
 

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use super::store::IssuerStore;
 use crate::daemon::{DaemonError, Machine, home};
 
-/// How long before its expiry a certificate is renewed. That is earlier than any warning.
+/// How long before its expiry a certificate is renewed. Renewal is due before any expiry warning is.
 const RENEW_BEFORE: Duration = Duration::from_hours(400 * 24);
 /// Timeout for one member's response.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,10 +29,10 @@ pub(super) enum Selection {
     All(Duration),
 }
 
-/// The holder of the root key.
+/// Signs renewed certificates with the root key.
 pub(super) struct Renewer<'a> {
     pub(super) root: RootAuthority,
-    /// Whether the root's certificate is newer than that in its file.
+    /// Whether the root's certificate was renewed in memory, and so is newer than the one in the root key file.
     pub(super) is_root_renewed: bool,
     selection: Selection,
     machine: &'a Machine,

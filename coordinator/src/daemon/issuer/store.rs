@@ -10,8 +10,8 @@ use strongroom_proto::peers::v1::{InstallIssuerRequest, IssuerCertificate, Issue
 use crate::daemon::{DaemonError, home};
 use crate::server::certifier::Certifier;
 
-/// One line for each other member that has an issuer: its id and the issuer's SPIFFE id. An operator needs the latter to deny
-/// the issuer of a member that no longer answers.
+/// One line for each other member that has an issuer: the member's id and the issuer's SPIFFE id. An operator needs the
+/// SPIFFE id to put the issuer of an unreachable member on the deny-list.
 const OTHER_ISSUERS: &str = "identity/other-issuers";
 
 /// The certificates in a member's directory.
@@ -29,7 +29,7 @@ impl IssuerStore {
         Self { home, certifier: None, denied: Arc::default() }
     }
 
-    /// The report without the list of members.
+    /// Returns the report on this member's issuer and root certificates, with an empty member list.
     pub(super) fn report(&self) -> Result<IssuerReport, DaemonError> {
         let issuer = home::issuer(&self.home)?.map(|issuer| IssuerCertificate {
             certificate: issuer.certificate_pem(),

@@ -127,10 +127,10 @@ impl World {
     async fn second(&self, own: Issuer, identity: Identity, is_known: bool) -> Renewal {
         let second = MemberId::from_number(2).unwrap();
         self.done(0, OpenSession { session: SESSION }).await;
-        let (law, here) = (JurisdictionName::new("DE").unwrap(), Name::new("here").unwrap());
+        let (germany, here) = (JurisdictionName::new("DE").unwrap(), Name::new("here").unwrap());
         let codes = [crate::state::base::text::CountryCode::new("DE").unwrap()].into();
-        self.done(1, PutJurisdiction { name: law.clone(), codes }).await;
-        self.done(2, PutRegion { name: here.clone(), jurisdiction: law }).await;
+        self.done(1, PutJurisdiction { name: germany.clone(), codes }).await;
+        self.done(2, PutRegion { name: here.clone(), jurisdiction: germany }).await;
         let address = Address::new("m2:7000").unwrap();
         let (peer_address, api_address) = (address.clone(), address);
         let details = MemberDetails { name: Name::new("m2").unwrap(), region: here, peer_address, api_address };

@@ -114,7 +114,7 @@ fn sole_voter_with_a_lost_row_keeps_running_and_sends_no_snapshot() {
     run_ticks(&mut member, &mut outbox, 100).unwrap();
     assert!(member.group().is_snapshot_wanted() && outbox.snapshots.is_empty());
     outbox.ticks(&mut member, 100);
-    assert!(outbox.copies.is_empty() && outbox.others.is_empty(), "nothing is copied or counted in vain");
+    assert!(outbox.copies.is_empty() && outbox.others.is_empty(), "no needless copy or scan runs");
     let answer = outbox.submit(&mut member, 99);
     assert!(matches!(answer, Some(crate::member::Answer::Applied { .. })), "{answer:?}");
 }
@@ -129,7 +129,7 @@ fn sole_voter_tolerates_a_corrupt_row_that_is_not_read() {
     let answer = outbox.submit(&mut member, 99);
     assert!(matches!(answer, Some(crate::member::Answer::Applied { .. })), "{answer:?}");
     outbox.ticks(&mut member, 100);
-    assert!(outbox.others.is_empty(), "it counts no more");
+    assert!(outbox.others.is_empty(), "scanning has stopped");
     assert_eq!(
         outbox.submit(&mut member, 7),
         Some(crate::member::Answer::Damaged),

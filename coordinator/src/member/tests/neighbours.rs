@@ -38,7 +38,7 @@ fn deliver(member: &mut Member, outbox: &mut TestOutbox, from: MemberId, kind: u
     deliver_with_founder(member, outbox, from, kind, founder)
 }
 
-/// The same, with the given founder in the envelope.
+/// Like `deliver`, with the given founder in the envelope.
 fn deliver_with_founder(
     member: &mut Member,
     outbox: &mut TestOutbox,
@@ -96,7 +96,7 @@ fn appends_from_an_unknown_member_are_accepted_but_responses_are_not() {
     let term = member.standing().term;
     assert_eq!(deliver(&mut member, &mut outbox, id(3), APPEND_ANSWER), term);
     assert_eq!(member.standing().role, Role::Leader);
-    // Entries that this member lacks may have added the sender, so its term decides.
+    // The sender might have been added by entries that this member lacks, so its higher term is accepted.
     assert_eq!(deliver(&mut member, &mut outbox, id(3), APPEND), Term(term.0 + 5));
     assert_eq!(member.standing().leader, Some(id(3)));
 }

@@ -45,12 +45,12 @@ fn needed_copy_takes_priority_over_the_next_flush() {
             member.handle(job.run(), &mut outbox).unwrap();
         }
     }
-    let copy = outbox.copies.pop().expect("a copy has its turn");
+    let copy = outbox.copies.pop().expect("a copy has started");
     outbox.ticks(&mut member, 5);
     assert!(outbox.flushes.is_empty(), "nothing is flushed while the file is copied");
     member.handle(copy.run(), &mut outbox).unwrap();
     outbox.ticks(&mut member, 2);
-    assert!(!outbox.flushes.is_empty(), "then flushes go on");
+    assert!(!outbox.flushes.is_empty(), "flushes resume");
 }
 
 #[test]
@@ -88,11 +88,11 @@ fn requested_copy_is_removed_on_drop_or_at_the_next_start() {
             member.handle(event, &mut outbox).unwrap();
         }
     }
-    let copy = outbox.copied.pop().expect("it was asked for");
+    let copy = outbox.copied.pop().expect("a copy was requested");
     let path = copy.path().to_owned();
     let bytes = disk.read(&path, u64::MAX).unwrap();
     drop((member, outbox));
-    assert!(matches!(open(&disk), Err(OpenError::InUse)), "the folder is held until the copy is gone");
+    assert!(matches!(open(&disk), Err(OpenError::InUse)), "the copy keeps the directory locked");
     drop(copy);
     assert!(!disk.exists(&path).unwrap());
     // A killed process leaves the file behind.

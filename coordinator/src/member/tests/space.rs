@@ -28,7 +28,7 @@ fn submit_all(member: &mut Member, outbox: &mut TestOutbox, from: u64) -> Vec<u6
             other => panic!("{other:?}"),
         }
     }
-    panic!("a member that can't flush takes no more one day");
+    panic!("the member can't flush but never became busy");
 }
 
 /// Fills the disk, then the database's free pages and the member's backlog. Returns the numbers of the applied
@@ -44,7 +44,7 @@ fn fill(disk: &SimDisk, member: &mut Member, outbox: &mut TestOutbox) -> Vec<u64
         applied.extend(more);
         run_ticks(member, outbox, 50);
     }
-    panic!("a database has an end of free pages");
+    panic!("the database never ran out of free pages");
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn a_flush_waits_for_space_and_loses_nothing() {
 
     let tried = run_ticks(&mut member, &mut outbox, 200);
     assert!((2..20).contains(&tried), "tried {tried} times in 200 ticks");
-    assert!(applied.iter().all(|number| has_session(&member, *number)), "rows are read while they wait");
+    assert!(applied.iter().all(|number| has_session(&member, *number)), "unflushed rows are readable");
     assert_eq!(member.machine().rows().count_digest(100).unwrap(), member.machine().digest());
     assert_eq!(outbox.submit(&mut member, 1), Some(Answer::Busy));
 

@@ -115,7 +115,7 @@ pub(super) fn leader(disk: &SimDisk) -> (Member, TestOutbox) {
             return (member, outbox);
         }
     }
-    panic!("a group of one has a leader within a few ticks");
+    panic!("the sole voter did not become the leader");
 }
 
 /// A request that changes one row: it opens the session with this number.

@@ -1,7 +1,7 @@
 //! The register: the sequence number of a frame that is known to be durable, stored separately from the frames.
 //!
-//! The file has two sectors that are written alternately, so a torn write leaves one intact. The register distinguishes
-//! a log whose tail is corrupt from one whose tail was never written.
+//! The file has two slots, one sector each, that are written alternately, so a torn write leaves one intact. The
+//! register distinguishes a log whose tail is corrupt from one whose tail was never written.
 
 use std::sync::Arc;
 

@@ -327,7 +327,7 @@ fn entries_recovered_after_a_failed_sync_are_durable() {
         let (_, again) = open(&disk).unwrap_or_else(|error| panic!("at {at}: {error:?}"));
         assert_eq!((indexes(&again), again.hard), (indexes(&recovered), recovered.hard), "at {at}");
     }
-    assert!(shown > 0, "some frames were shown that nobody had acknowledged");
+    assert!(shown > 0, "some unacknowledged frames were recovered");
 }
 
 proptest! {

@@ -34,7 +34,8 @@ pub(super) fn majority_of(members: &BTreeMap<MemberId, &Survey>) -> Option<Major
         let last = log_rank(candidate.last());
         let would_vote = sound.iter().filter(|voter| log_rank(voter.last()) <= last);
         let granting: BTreeSet<MemberId> = would_vote.map(|voter| voter.member).collect();
-        // It campaigns with its own commit index, or with a higher one learned in an earlier election.
+        // The candidate campaigns with the configuration at its own commit index, or at a higher index that it learned
+        // in an earlier election.
         let asked = [candidate.agreed.index, known].map(|at| applied_at(candidate, at));
         asked.into_iter().flatten().find_map(|applied| elected(candidate.member, &granting, applied))
     })

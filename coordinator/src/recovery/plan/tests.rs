@@ -14,7 +14,7 @@ fn place(term: u64, index: u64) -> Position {
 }
 
 fn from(plan: &Plan) -> MemberId {
-    let ForcedBootstrapOrigin::Survivor(member) = plan.from else { panic!("it is of a survivor") };
+    let ForcedBootstrapOrigin::Survivor(member) = plan.from else { panic!("expected a survivor") };
     member
 }
 
@@ -57,7 +57,7 @@ fn the_log_that_would_be_elected_is_chosen() {
     let dropped = &plan.dropped[0];
     assert_eq!((dropped.member, dropped.first, dropped.last), (id(1), LogIndex(101), LogIndex(900)));
     let plan = Plan::of(&[survivor(1, 5, 119), survivor(2, 5, 120)]).unwrap();
-    assert_eq!((from(&plan), plan.dropped.len()), (id(2), 0), "what is in both is not lost");
+    assert_eq!((from(&plan), plan.dropped.len()), (id(2), 0), "shared entries are kept");
 }
 
 #[test]
@@ -94,11 +94,11 @@ fn survivor_does_not_campaign_with_an_uncommitted_configuration() {
     let plan = Plan::of(&[changing(1, &alone)]).unwrap();
     assert_eq!((from(&plan), plan.absent), (id(1), [2, 3].map(id).into()));
     assert!(plan.warnings.iter().any(|it| it.contains("no other member is running")), "{:?}", plan.warnings);
-    // Once it knows that the change is committed, it can elect itself.
+    // Once the survivor knows that the change is committed, it can elect itself.
     let known = Survey { agreed: place(4, 111), configurations: vec![voters(111, &[1], &[])], ..changing(1, &[]) };
     assert_eq!(Plan::of(&[known]), Err(PlanRefused::QuorumIsThere { sound: 1, voters: 1 }));
     let plan = Plan::of(&[changing(1, &grown)]).unwrap();
-    assert_eq!(plan.absent, [2, 3, 4, 5].map(id).into(), "whoever may vote is asked for");
+    assert_eq!(plan.absent, [2, 3, 4, 5].map(id).into(), "all possible voters are listed");
     assert_eq!(plan.warnings.len(), 1);
 }
 
@@ -112,7 +112,7 @@ fn survivors_learn_the_commit_index_from_votes() {
     let first = logs(Survey { configurations: vec![five, three.clone()], ..survivor(1, 4, 130) });
     let second = logs(Survey { agreed: place(4, 115), configurations: vec![three], ..survivor(2, 4, 120) });
     assert_eq!(Plan::of(&[first.clone(), second]), Err(PlanRefused::QuorumIsThere { sound: 2, voters: 3 }));
-    assert!(Plan::of(&[first]).is_ok(), "without it, two of five are none");
+    assert!(Plan::of(&[first]).is_ok(), "no majority of five without the second survivor");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn quarantined_or_corrupt_survivor_is_the_last_choice() {
     let damaged = Survey { damage: Some("it can't be opened".into()), ..survivor(3, 9, 901) };
     let plan = Plan::of(&[quarantined.clone(), survivor(2, 5, 120), damaged.clone()]).unwrap();
     assert_eq!(from(&plan), id(2));
-    assert!(plan.absent.contains(&id(1)) && plan.absent.contains(&id(3)), "what they hold is not relied on");
+    assert!(plan.absent.contains(&id(1)) && plan.absent.contains(&id(3)), "unreliable members are absent");
     assert_eq!((plan.warnings.len(), plan.dropped.len()), (2, 2));
     let plan = Plan::of(&[quarantined]).unwrap();
     assert_eq!(from(&plan), id(1));

@@ -113,10 +113,10 @@ impl World {
     }
 
     fn install(&mut self) {
-        let (name, law) = (Name::new("berlin").unwrap(), JurisdictionName::new("DE").unwrap());
+        let (name, germany) = (Name::new("berlin").unwrap(), JurisdictionName::new("DE").unwrap());
         self.done(OpenSession { session: SESSION });
-        self.done(PutJurisdiction { name: law.clone(), codes: [CountryCode::new("DE").unwrap()].into() });
-        self.done(PutRegion { name: name.clone(), jurisdiction: law });
+        self.done(PutJurisdiction { name: germany.clone(), codes: [CountryCode::new("DE").unwrap()].into() });
+        self.done(PutRegion { name: name.clone(), jurisdiction: germany });
         self.done(PutSite { name: name.clone(), region: name.clone() });
         let subject = |role: &str, number: u8| {
             Subject::new(&format!("spiffe://example.org/berlin/{role}/{number:032x}")).unwrap()
@@ -283,16 +283,16 @@ impl World {
         let decided = self.scheduler.decide(self.now(), &self.attendance, &self.caps);
         self.outlook = decided.outlook;
         for (agent, order) in decided.orders {
-            let attending = self.attendance.get_mut(&agent).expect("only who is there is told");
+            let attending = self.attendance.get_mut(&agent).expect("the agent is connected");
             match order {
                 Order::Start(order) => {
-                    assert!(attending.holds.insert(order.run), "told twice over one stream");
+                    assert!(attending.holds.insert(order.run), "order sent twice on one stream");
                     self.given.push((agent, order.run));
                     let ends = (order.plan.source, self.now_ms + 120_000, self.behaviour);
                     self.active_runs.entry((agent, order.run)).or_insert(ends);
                 }
                 Order::CallOff(run) => {
-                    assert!(attending.called_off.insert(run), "told twice over one stream");
+                    assert!(attending.called_off.insert(run), "order sent twice on one stream");
                     self.called_off.push((agent, run));
                     self.active_runs.remove(&(agent, run));
                     attending.holds.remove(&run);

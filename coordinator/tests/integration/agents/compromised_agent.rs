@@ -83,8 +83,8 @@ async fn a_compromised_agent_cannot_act_in_another_role() {
     let thief = format!("incident.report refused-call by agent {}: ", "01".repeat(16));
     assert_audited(&world, &[&format!("{thief}Operators/Execute/wrong-role (8)"), &format!("{thief}Peers/Propose")])
         .await;
-    let told = world.audited().await.iter().filter(|event| event.contains(&thief)).count();
-    assert_eq!(told, 4 + 11, "nine of the same are four events");
+    let event_count = world.audited().await.iter().filter(|event| event.contains(&thief)).count();
+    assert_eq!(event_count, 4 + 11, "nine identical refusals produce four events");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -119,8 +119,8 @@ async fn a_compromised_agent_can_only_append_to_its_own_chain() {
     for source in [2, 3] {
         assert!(work.open(source, &[]).await.is_err(), "an upload for source {source}");
         let asked = GetDepotsRequest { base: 0, source: source_id(source).0.to_vec() };
-        let told = within(work.agents.get_depots(asked)).await.unwrap().into_inner().result;
-        assert!(matches!(told, Some(get_depots_reply::Result::Failure(_))), "{told:?}");
+        let reply = within(work.agents.get_depots(asked)).await.unwrap().into_inner().result;
+        assert!(matches!(reply, Some(get_depots_reply::Result::Failure(_))), "{reply:?}");
     }
     // A receipt counts only with the depot's own signature and a valid epoch.
     assert!(work.receipt(1, epoch, PackId([1; 16]), 1).await.is_err());

@@ -40,9 +40,9 @@ async fn outlook_lists_each_source_with_its_next_start_or_wait_reason() {
     world.pass(8).await;
     let mut client = operators(&world).await;
     let all = outlook(&mut client, GetOutlookRequest::default()).await;
-    let told: Vec<_> = all.sources.iter().map(|it| (it.source.as_str(), it.because.as_str())).collect();
+    let reasons: Vec<_> = all.sources.iter().map(|it| (it.source.as_str(), it.because.as_str())).collect();
     let (first, second) = (source_id(1).to_string(), source_id(2).to_string());
-    assert_eq!(told, [(first.as_str(), "not-due"), (second.as_str(), "unattended")]);
+    assert_eq!(reasons, [(first.as_str(), "not-due"), (second.as_str(), "unattended")]);
     assert!(all.as_of_ms > 0 && all.sources[0].next_start_wall_us > all.now_wall_us);
     assert_eq!((all.sources[1].next_start_wall_us, all.next.as_str()), (0, ""));
     assert_eq!(all.agents.len(), 1, "the other one has no stream");

@@ -61,8 +61,8 @@ async fn a_stale_boot_number_is_rejected() {
     Agent::follow(&world, 1, 5, RunBehaviour::Hangs, &[]).await.disconnect().await;
     let hello = Hello { version: "0.1.0".into(), boot: 4, runs: vec![], takes_jobs: false };
     let mut client = AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await);
-    let said = once(FromAgent { message: Some(Said::Hello(hello)) });
-    let mut orders = within(client.follow(said)).await.unwrap().into_inner();
+    let outgoing = once(FromAgent { message: Some(Said::Hello(hello)) });
+    let mut orders = within(client.follow(outgoing)).await.unwrap().into_inner();
     let first = within(orders.message()).await.unwrap().unwrap().message;
     let Some(Message::Failure(failure)) = first else { panic!("{first:?}") };
     assert_eq!(failure.code, "stale-boot");

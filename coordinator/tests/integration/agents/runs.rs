@@ -29,7 +29,7 @@ async fn a_backup_policy_leads_to_runs_whose_snapshots_are_protected() {
     // The order to start the newest run may still be in flight to the agent.
     let received = agent.received.borrow().starts.clone();
     let distinct: std::collections::BTreeSet<_> = received.iter().collect();
-    assert_eq!(distinct.len(), received.len(), "each is told once");
+    assert_eq!(distinct.len(), received.len(), "each run is ordered once");
     assert!(received.len() >= 4);
 }
 
@@ -43,7 +43,7 @@ async fn failures_are_retried_with_backoff_and_overdue_time_grows_then_clears() 
     world.until(async || !world.outlook().plan.debts.is_empty()).await;
     let debt = world.outlook().plan.debts[0].rpo_debt_s;
     world.pass(40).await;
-    assert!(world.outlook().plan.debts[0].rpo_debt_s > debt, "it grows");
+    assert!(world.outlook().plan.debts[0].rpo_debt_s > debt, "the overdue time grows");
     agent.behaviour.send_replace(RunBehaviour::Succeeds);
     world.until(async || world.outlook().plan.debts.is_empty()).await;
     assert!(matches!(world.outcomes(1).await.last(), Some(RunOutcome::Succeeded { .. })));
@@ -81,13 +81,13 @@ async fn a_run_whose_agent_disconnects_is_cancelled_and_retried() {
     let first = agent.received.borrow().starts[0].clone();
     agent.disconnect().await;
     world.pass(100).await;
-    assert!(world.outcomes(1).await.is_empty(), "it may come back in time");
+    assert!(world.outcomes(1).await.is_empty(), "the agent can still reconnect in time");
     world.until(async || world.outcomes(1).await == [RunOutcome::Abandoned]).await;
     let agent = Agent::follow(&world, 1, 2, RunBehaviour::Succeeds, std::slice::from_ref(&first)).await;
     world.until(async || world.outcomes(1).await.len() >= 2).await;
     assert!(matches!(world.outcomes(1).await[1], RunOutcome::Succeeded { .. }));
     // The second run may be cancelled too, harmlessly, between the commit of its end and the agent's acknowledgement.
-    assert_eq!(agent.received.borrow().called_off.first(), Some(&first), "nobody waits for what it has");
+    assert_eq!(agent.received.borrow().called_off.first(), Some(&first), "the old run is cancelled");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -97,11 +97,11 @@ async fn a_rejected_run_outcome_is_reported_to_the_agent() {
     let agent = Agent::follow(&world, 1, 1, RunBehaviour::ReportsWrongSnapshot, &[]).await;
     world.until(async || !agent.received.borrow().refused.is_empty()).await;
     let (run, is_over) = agent.received.borrow().refused[0].clone();
-    assert!(!is_over, "it is to end in another way");
+    assert!(!is_over, "the run still needs a valid outcome");
     assert!(!agent.received.borrow().noted.contains(&run));
     assert!(world.outcomes(1).await.is_empty(), "the run goes on");
     world.pass(30).await;
-    assert_eq!(agent.received.borrow().starts.iter().filter(|it| **it == run).count(), 1, "it is not told anew");
+    assert_eq!(agent.received.borrow().starts.iter().filter(|it| **it == run).count(), 1, "it is not resent");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -116,12 +116,12 @@ async fn a_restarted_member_starts_no_run_twice() {
     let agent = Agent::follow(&world, 1, 1, RunBehaviour::Hangs, std::slice::from_ref(&run)).await;
     world.pass(60).await;
     let runs = world.runs(1).await;
-    assert_eq!((runs.len(), runs[0].state), (1, RunState::Started), "it goes on");
+    assert_eq!((runs.len(), runs[0].state), (1, RunState::Started), "the run continues");
     assert!(agent.received.borrow().starts.is_empty() && agent.received.borrow().called_off.is_empty());
     agent.disconnect().await;
     let agent = Agent::follow(&world, 1, 2, RunBehaviour::Succeeds, &[]).await;
     world.until(async || !world.outcomes(1).await.is_empty()).await;
-    assert_eq!(agent.received.borrow().starts.first(), Some(&run), "an agent that lost it is told again");
+    assert_eq!(agent.received.borrow().starts.first(), Some(&run), "a lost run is sent to the agent again");
     assert!(matches!(world.outcomes(1).await[0], RunOutcome::Succeeded { .. }));
 }
 

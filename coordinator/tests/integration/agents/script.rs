@@ -67,11 +67,11 @@ impl Agent {
         behaviour: RunBehaviour,
         runs: &[Vec<u8>],
     ) -> Self {
-        let (out, said) = mpsc::channel(64);
+        let (out, outgoing) = mpsc::channel(64);
         let hello = Hello { version: "0.1.0".into(), boot, runs: runs.to_vec(), takes_jobs: false };
         out.send(FromAgent { message: Some(Said::Hello(hello)) }).await.unwrap();
         let mut client = AgentsClient::new(world.channel(Role::Agent, "berlin", number).await);
-        let mut orders = within(client.follow(ReceiverStream::new(said))).await.unwrap().into_inner();
+        let mut orders = within(client.follow(ReceiverStream::new(outgoing))).await.unwrap().into_inner();
         let first = within(orders.message()).await.unwrap().unwrap().message;
         assert!(matches!(first, Some(Message::Welcome(_))), "{first:?}");
         let (behaviour, behaviour_receiver) = watch::channel(behaviour);

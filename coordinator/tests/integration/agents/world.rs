@@ -281,7 +281,7 @@ impl World {
             }
             self.pass(STEP.as_secs()).await;
         }
-        panic!("an hour has passed, and it does not hold");
+        panic!("the condition is still false after an hour");
     }
 
     pub(crate) fn outlook(&self) -> Arc<Outlook> {

@@ -189,7 +189,7 @@ async fn a_member_below_the_enabled_feature_level_does_not_join() {
     let contract = br#"{"rpo_s": 3600, "rto_s": 3600, "retention": {"daily": 1}, "jurisdictions": ["DE"], "copies": 1,
         "regions": 1, "cadence": {"every": {"minutes": 60}}, "tags": ["nightly"]}"#;
     assert_eq!(cluster.status().await.unwrap().feature_level, 0);
-    // The level is enabled first, although the source turns out not to exist.
+    // This request enables feature level 1, even though it then fails because the source does not exist.
     let set = strongroom_proto::operators::v1::SetContract { source: vec![1; 16], contract: contract.to_vec() };
     let mut client =
         strongroom_proto::client::Client::new(cluster.operator().1, vec![cluster.address.clone()], [7; 16]);
@@ -218,7 +218,7 @@ async fn a_revoked_token_is_refused_before_anything_is_committed() {
     // The cluster itself may open a session and sign its audit log meanwhile.
     let after = cluster.counts().await;
     let is_calm = after.0 < before.0 + 10 && after.1 < before.1 + 10;
-    assert!(is_calm, "a token that is over opened sessions or filled the audit log: {before:?}, then {after:?}");
+    assert!(is_calm, "a revoked token opened sessions or filled the audit log: {before:?}, then {after:?}");
     cluster.end().await;
 }
 
