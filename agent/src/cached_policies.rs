@@ -84,7 +84,7 @@ pub struct ReportedSource {
     pub contract: BackupPolicy,
     /// Whether runs may start.
     pub is_active: bool,
-    /// The database server whose load it shares.
+    /// The database server that hosts the source. Sources on one server share its concurrency limit.
     pub host_group: HostGroup,
 }
 
@@ -132,11 +132,11 @@ impl CachedPolicies {
     }
 
     /// Updates the cache from the coordinator's full list of this agent's sources. Returns whether anything changed.
-    pub fn learn(&mut self, told: Vec<ReportedSource>, now: Now) -> bool {
-        let known: BTreeSet<SourceId> = told.iter().map(|told| told.source).collect();
+    pub fn learn(&mut self, listed: Vec<ReportedSource>, now: Now) -> bool {
+        let known: BTreeSet<SourceId> = listed.iter().map(|listed| listed.source).collect();
         let before = self.sources.clone();
         self.sources.retain(|source, _| known.contains(source));
-        for ReportedSource { source, contract, is_active, host_group } in told {
+        for ReportedSource { source, contract, is_active, host_group } in listed {
             let cached = self.sources.entry(source).or_insert_with(|| CachedSource {
                 contract: contract.clone(),
                 is_active,
@@ -289,7 +289,7 @@ mod tests {
         let mut promises = CachedPolicies::default();
         let reckoning = promises.begin(WallTime(START_S * 1_000_000));
         assert!(promises.learn(vec![hourly()], at(reckoning, 0)));
-        assert!(!promises.learn(vec![hourly()], at(reckoning, 1)), "it is no news");
+        assert!(!promises.learn(vec![hourly()], at(reckoning, 1)), "nothing has changed");
         let first = starts(&promises, at(reckoning, 2));
         assert_eq!(first.len(), 1);
         promises.began(SOURCE, first[0], at(reckoning, 2));
@@ -310,15 +310,15 @@ mod tests {
 
     #[test]
     fn window_reports_its_remaining_time() {
-        let (mut promises, mut told) = (CachedPolicies::default(), hourly());
+        let (mut promises, mut listed) = (CachedPolicies::default(), hourly());
         let reckoning = promises.begin(WallTime(START_S * 1_000_000));
         let left =
             |promises: &CachedPolicies, minutes| promises.window_s(SOURCE, at(reckoning, minutes).wall, jiff::tz::db());
         promises.learn(vec![hourly()], at(reckoning, 0));
         assert_eq!(left(&promises, 30), None);
-        told.contract.rpo_s = 172_800;
-        told.contract.windows = serde_json::from_str(r#"[{"from": "00:00", "to": "02:00"}]"#).unwrap();
-        promises.learn(vec![told], at(reckoning, 0));
+        listed.contract.rpo_s = 172_800;
+        listed.contract.windows = serde_json::from_str(r#"[{"from": "00:00", "to": "02:00"}]"#).unwrap();
+        promises.learn(vec![listed], at(reckoning, 0));
         assert_eq!((left(&promises, 30), left(&promises, 130)), (Some(5_400), Some(0)));
     }
 

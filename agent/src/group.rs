@@ -288,8 +288,8 @@ impl SourceClient {
         reported.await.map(drop)
     }
 
-    /// Reports a snapshot's comparison. A cluster that is too old for it still gets the snapshot, and learns of open findings
-    /// from the first report after its upgrade.
+    /// Reports how a snapshot compares with the previous one. A cluster whose release does not support this report
+    /// still gets the snapshot, and learns of open findings from the first report after its upgrade.
     pub async fn report_comparison(&self, report: &ComparisonReport) -> Result<(), GroupError> {
         let request = &source_report(self.source, report);
         let reported = ask(&self.members, |mut client| async move {

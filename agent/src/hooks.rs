@@ -120,9 +120,9 @@ impl SnapshotHooks {
 
     fn input_json(&self, event: &str, snapshot: Option<SnapshotId>, code: Option<Code>) -> Vec<u8> {
         let (source, id, code) = (self.name.as_str(), self.source, code.map(|code| code.to_string()));
-        let told = HookInput { schema: "strongroom-hook", schema_version: 1, event, source, id, snapshot, code };
+        let input = HookInput { schema: "strongroom-hook", schema_version: 1, event, source, id, snapshot, code };
         // Serialising strings and numbers can't fail.
-        serde_json::to_vec(&told).unwrap_or_default()
+        serde_json::to_vec(&input).unwrap_or_default()
     }
 
     /// Runs the `before` hook.
@@ -137,8 +137,8 @@ impl SnapshotHooks {
             Err(_) => ("failure", &self.hooks.failure),
         };
         for (event, command) in [(event, command), ("finally", &self.hooks.finally)] {
-            let told = self.input_json(event, ended.ok(), ended.err());
-            if let Err(error) = program::run(command, &told, self.hooks.timeout()) {
+            let input = self.input_json(event, ended.ok(), ended.err());
+            if let Err(error) = program::run(command, &input, self.hooks.timeout()) {
                 tracing::warn!(source = %self.source, event, error = strongroom_host::chain_of(&error), "a hook has failed");
             }
         }

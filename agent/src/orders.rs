@@ -1,9 +1,9 @@
 //! Run orders from the coordinator: which runs this agent has accepted, and their results.
 //!
 //! ```text
-//! leader ──StartRun, CallOffRun, EndNoted──► link ──events──► book ──effects──► Runner starts, stops
-//!        ◄──Hello, Progress, RunEnded, Alive──┘   ◄──results───┘ │
-//!                                                                └─ memory: one small file, saved before each start
+//! leader ──StartRun, CallOffRun, EndNoted──► Follower ──events──► RunTable ──effects──► Runner starts, stops
+//!        ◄──Hello, Progress, RunEnded, Alive──┘       ◄──results───┘ │
+//!                                                                    └─ RunStore: one file, saved before each start
 //! ```
 //!
 //! There are three guarantees:
@@ -13,7 +13,7 @@
 //! - A result is sent on every stream until the leader has acknowledged it.
 //! - Nothing waits for the network: runs continue while there is no leader.
 //!
-//! [`Runner`] performs the runs. [`RunTable`] is a pure state machine; only `link` uses a socket.
+//! [`Runner`] performs the runs. [`RunTable`] is a pure state machine; only `order_stream` uses a socket.
 
 mod run_table;
 mod order_stream;

@@ -68,7 +68,8 @@ impl<O: CoordinatorClient> Shipper<O> {
         }
     }
 
-    /// Updates the depots. If the coordinator is unreachable, keeps the known ones, because they may still reach it.
+    /// Updates the depots. If the coordinator is unreachable, keeps the known depots, because they might still be able
+    /// to reach the coordinator.
     async fn update_route(&mut self, depots: &mut Vec<Destination>) -> Result<(), (Code, String)> {
         let route = self.office.route(0).await;
         if route.as_ref().err().is_none_or(|error| error.code() == Code::GroupRefused) {

@@ -52,7 +52,7 @@ pub use self::ActiveRun as RunUnderWay;
 
 /// The spool's directory.
 const SPOOL: &str = "spool";
-/// A manifest's body is bounded; its head lists packs and classes.
+/// The maximum size of a manifest. It allows for the body, which is bounded, and the head's lists of packs and classes.
 const MANIFEST_BYTES_MAX: u64 = 256 << 20;
 
 /// The spool of an embedded agent only buffers packs for one depot. A failed upload ends the wait for space.
@@ -140,9 +140,9 @@ impl Spool {
         for entry in disk.list(SPOOL)?.into_iter().filter(|entry| entry.is_dir) {
             let Ok(source) = entry.name.parse() else { continue };
             match SourceIndex::open(&disk, source) {
-                Ok(shelf) => {
-                    state.used += shelf.bytes();
-                    state.indexes.insert(source, shelf);
+                Ok(index) => {
+                    state.used += index.bytes();
+                    state.indexes.insert(source, index);
                     state.journal(disk.as_ref(), source)?;
                 }
                 // The error affects only this source, and is reported again by each of its runs.
@@ -163,8 +163,8 @@ impl Spool {
         source: SourceId,
         link_pack: Box<PackLinker>,
     ) -> Result<SourceSpool, SpoolError> {
-        let shelf = SourceIndex::open(&disk, source)?;
-        let state = State { used: shelf.bytes(), indexes: BTreeMap::from([(source, shelf)]), ..State::default() };
+        let index = SourceIndex::open(&disk, source)?;
+        let state = State { used: index.bytes(), indexes: BTreeMap::from([(source, index)]), ..State::default() };
         Ok(SourceSpool { spool: Self::new(disk, EMBEDDED_LIMITS, state, Some(link_pack)), source, policy: None })
     }
 
@@ -196,7 +196,7 @@ impl Spool {
     pub fn close(&self, source: SourceId) {
         let closed = self.lock().indexes.remove(&source);
         let journal = self.lock().journals.remove(&source);
-        self.release_space(closed.map_or(0, |shelf| shelf.bytes()) + journal.map_or(0, |journal| journal.bytes()));
+        self.release_space(closed.map_or(0, |index| index.bytes()) + journal.map_or(0, |journal| journal.bytes()));
     }
 
     /// The size of all spooled files.
@@ -208,9 +208,9 @@ impl Spool {
     pub fn waiting(&self) -> Waiting {
         let state = self.lock();
         let mut waiting = Waiting { bytes: state.used, ..Waiting::default() };
-        for shelf in state.indexes.values() {
-            waiting.packs += shelf.packs().len() as u64;
-            let manifests = shelf.manifests();
+        for index in state.indexes.values() {
+            waiting.packs += index.packs().len() as u64;
+            let manifests = index.manifests();
             waiting.snapshots += manifests.len() as u64;
             let oldest = manifests.first().map(|manifest| manifest.started);
             waiting.oldest = waiting.oldest.into_iter().chain(oldest).min();
@@ -278,7 +278,7 @@ impl Spool {
     /// Removes a pack that every depot has, if there is one.
     fn evict_pack(&self, state: &mut State) -> bool {
         let State { used, indexes, .. } = state;
-        let held = indexes.iter_mut().find_map(|(source, shelf)| Some((*source, shelf.take_held()?)));
+        let held = indexes.iter_mut().find_map(|(source, index)| Some((*source, index.take_held()?)));
         let Some((source, (pack, freed))) = held else { return false };
         self.remove(&pack_path(source, pack));
         *used = used.saturating_sub(freed);
@@ -321,22 +321,22 @@ impl SourceSpool {
 
     /// Subscribes to notifications that there is new data to deliver.
     pub fn changes(&self) -> watch::Receiver<u64> {
-        self.with(|shelf| shelf.changes()).unwrap_or_else(|| watch::channel(0).1)
+        self.with(|index| index.changes()).unwrap_or_else(|| watch::channel(0).1)
     }
 
     /// The spooled packs, in the order in which they were added.
     pub fn packs(&self) -> Vec<WaitingPack> {
-        self.with(|shelf| shelf.packs()).unwrap_or_default()
+        self.with(|index| index.packs()).unwrap_or_default()
     }
 
     /// The undelivered manifests, in chain order.
     pub fn manifests(&self) -> Vec<Arc<WaitingManifest>> {
-        self.with(|shelf| shelf.manifests()).unwrap_or_default()
+        self.with(|index| index.manifests()).unwrap_or_default()
     }
 
     /// The sequence number up to which everything is delivered.
     pub fn delivered(&self) -> u64 {
-        self.with(|shelf| shelf.delivered()).unwrap_or_default()
+        self.with(|index| index.delivered()).unwrap_or_default()
     }
 
     /// The source's id.
@@ -346,12 +346,12 @@ impl SourceSpool {
 
     /// Records that a backup has started writing to the spool, or with `None` that it has ended.
     pub fn set_run(&self, run: Option<ActiveRun>) {
-        self.with(|shelf| shelf.set_run(run));
+        self.with(|index| index.set_run(run));
     }
 
     /// The backup that is writing to the spool.
     pub fn run(&self) -> Option<ActiveRun> {
-        self.with(|shelf| shelf.run()).flatten()
+        self.with(|index| index.run()).flatten()
     }
 
     /// Whether a backup of any source is waiting for space.
@@ -361,12 +361,12 @@ impl SourceSpool {
 
     /// Records that a pack is about to be sent.
     pub fn note_offered(&self, pack: PackId) {
-        self.with(|shelf| shelf.note_offered(pack));
+        self.with(|index| index.note_offered(pack));
     }
 
     /// Records that every depot has a pack, so that it may be evicted when space is needed.
     pub fn note_held(&self, pack: PackId) {
-        if self.with(|shelf| shelf.note_held(pack)) == Some(true) {
+        if self.with(|index| index.note_held(pack)) == Some(true) {
             if self.spool.is_embedded() {
                 self.spool.evict_pack(&mut self.spool.lock());
             }
@@ -385,7 +385,7 @@ impl SourceSpool {
     pub fn note_delivered(&self, sequence: u64) -> Result<(), SpoolError> {
         let (spool, source) = (&self.spool, self.source);
         SourceIndex::write_delivered(&spool.disk, source, sequence)?;
-        let gone = self.with(|shelf| shelf.deliver(sequence)).unwrap_or_default();
+        let gone = self.with(|index| index.deliver(sequence)).unwrap_or_default();
         self.clear(gone);
         let absorbed = spool.lock().journals.get_mut(&source).map(|journal| journal.take_before(source, sequence));
         self.clear(absorbed.unwrap_or_default());
@@ -397,12 +397,12 @@ impl SourceSpool {
 
     /// The number of times that stray packs were removed. When it changes, an upload in progress must restart.
     pub fn strays_removed(&self) -> u64 {
-        self.with(|shelf| shelf.strays_removed()).unwrap_or_default()
+        self.with(|index| index.strays_removed()).unwrap_or_default()
     }
 
     /// Sets whether the next snapshot must be a full one, because no reachable depot has the earlier ones.
     pub fn set_needs_full_snapshot(&self, is_needed: bool) {
-        self.with(|shelf| shelf.set_needs_full_snapshot(is_needed));
+        self.with(|index| index.set_needs_full_snapshot(is_needed));
     }
 
     /// An alias of [`Self::set_needs_full_snapshot`].
@@ -488,16 +488,16 @@ impl Repository for SourceSpool {
             return Err(failed("failed to write the manifest to the spool", error));
         }
         let waiting = WaitingManifest::new(manifest.claimed_head(), bytes.len() as u64);
-        self.with(|shelf| shelf.add_manifest(waiting));
+        self.with(|index| index.add_manifest(waiting));
         Ok(())
     }
 
     fn snapshot_at(&self, _: SourceId, sequence: u64) -> Result<Option<SnapshotId>, RepositoryError> {
-        Ok(self.with(|shelf| shelf.snapshot_at(sequence)).flatten())
+        Ok(self.with(|index| index.snapshot_at(sequence)).flatten())
     }
 
     fn needs_full_snapshot(&self) -> bool {
-        self.with(|shelf| shelf.needs_full_snapshot()).unwrap_or_default()
+        self.with(|index| index.needs_full_snapshot()).unwrap_or_default()
     }
 }
 
@@ -528,9 +528,10 @@ impl PackSink for SpoolPackSink {
         let root = MerkleRoot(self.end.as_slice().try_into().unwrap_or_default());
         let link_pack = self.spool.spool.link_pack.as_ref();
         let linked = link_pack.map_or(Ok(false), |link| link(pack, &pack_path(self.spool.source, pack)));
-        // The uploader queries the depot about a pack that is in doubt, and finds a linked pack already there.
+        // Mark a hard-linked pack as in doubt. The uploader then asks the depot first, and finds that the pack is
+        // already there.
         let is_in_doubt = matches!(linked, Ok(true));
-        self.spool.with(|shelf| shelf.add_pack(WaitingPack { pack, bytes, root, is_in_doubt }));
+        self.spool.with(|index| index.add_pack(WaitingPack { pack, bytes, root, is_in_doubt }));
         linked.map(drop)
     }
 }

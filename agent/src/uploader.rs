@@ -60,8 +60,8 @@ const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mi
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a commit waits for depots that are slower than the first one that has signed.
 const LAG_MAX: Duration = Duration::from_secs(30);
-/// How long depots may lag before a full spool drops the data that they lack. The fastest depot may be fast because it
-/// stores nothing.
+/// How long depots may lag before a full spool drops the data that they lack. The wait is long because the fastest
+/// depot might be fast only because it stores nothing.
 const LAG_RETENTION: Duration = Duration::from_hours(1);
 /// Interval between checks for a lagging depot.
 const LAG_CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -101,7 +101,8 @@ pub struct UploadStatus {
     pub takes: Option<Duration>,
     /// The error that blocks commits; `None` while the upload makes progress.
     pub trouble: Option<(Code, String)>,
-    /// Whether no depot can store the waiting snapshots, because those with their base are down, and a full one would help.
+    /// Whether a full snapshot is needed: no depot can store the waiting snapshots, because the depots that hold their
+    /// base are down.
     pub needs_full_snapshot: bool,
 }
 
@@ -447,10 +448,10 @@ impl<O: CoordinatorClient> Uploader<O> {
         let opening = Opening { source: self.source(), upload: upload.upload, epoch: upload.epoch, base };
         let current = self.folder.as_ref().and_then(|folder| folder.keyring(self.source()).ok()??.to_json().ok());
         let keyring = current.map_or_else(|| Arc::clone(&self.keyring), Arc::new);
-        let cargo = Arc::new(SpoolReader::new(self.spool.clone(), Arc::clone(&keyring), self.pace.clone()));
+        let reader = Arc::new(SpoolReader::new(self.spool.clone(), Arc::clone(&keyring), self.pace.clone()));
         let now = self.clock.monotonic();
         let transfer = |destination: &Destination| {
-            let load = Shipping::new(opening, Arc::clone(&cargo));
+            let load = Shipping::new(opening, Arc::clone(&reader));
             if !keyring.is_empty() {
                 load.add(UploadItem::Keyring, keyring.len() as u64);
             }

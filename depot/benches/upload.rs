@@ -283,9 +283,9 @@ async fn send((dialer, lanes): (Dialer, usize), spool: &Arc<Spool>, to: &str, mu
     }
     shipping.settle();
     shipping.close();
-    let (news, mut told) = mpsc::channel::<Vec<SenderEvent>>(64);
+    let (news, mut events) = mpsc::channel::<Vec<SenderEvent>>(64);
     let listening = async {
-        while let Some(heard) = told.recv().await {
+        while let Some(heard) = events.recv().await {
             let kept = heard.iter().filter(|it| matches!(it, SenderEvent::Kept(_))).count();
             count(u32::try_from(kept).expect("few packs"));
         }

@@ -100,7 +100,7 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
 /// token.
 pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &Machine) -> Result<(), DaemonError> {
     check(&settings)?;
-    // Checked first, so that a wrong URL does not cost the token.
+    // Checked first, so that a wrong URL does not use up the join token.
     if let Some(url) = settings.store.clone() {
         let clock = Arc::clone(&machine.clock);
         blocking(move || repositories::open_store(&url, clock)).await?;

@@ -134,8 +134,8 @@ impl Collector<'_> {
         self.delete(packs.iter().map(|it| (StoredFile::Pack(it.pack), it.bytes)), may_go_on)
     }
 
-    /// Stores an order's erasures and tombstones. First removes from the order the unproven snapshots that this depot
-    /// holds.
+    /// Stores an order's erasures and tombstones. A snapshot is *unproven* if it counts as collected only because one
+    /// depot reported that. If this depot still holds such a snapshot, its deletion is first removed from the order.
     pub fn accept(&self, order: &mut ExtendedOrder) -> Result<(), BackendError> {
         self.depot.update_erasures(self.source, &order.erasures)?;
         if !order.unproven.is_empty() {
@@ -144,7 +144,7 @@ impl Collector<'_> {
         if order.version > 0 { self.depot.update_tombstones(self.source, &order.tombstones) } else { Ok(()) }
     }
 
-    /// The journal segments that an order releases.
+    /// The journal segments that an order allows this depot to delete.
     pub fn expired_segments(&self, order: &ExtendedOrder) -> Result<Vec<StoredSegment>, BackendError> {
         let Some(first) = order.journal.numbers().next() else { return Ok(Vec::new()) };
         let mut segments = self.depot.backend().list_segments(self.source, first)?;
@@ -174,8 +174,8 @@ impl Collector<'_> {
         Ok(swept)
     }
 
-    /// Deletes the expired segments. A lock on an absorbed segment is not reported: its transactions are retained
-    /// anyway.
+    /// Deletes the expired segments. An Object Lock on a segment that a later snapshot has absorbed is not reported,
+    /// because that snapshot retains the transactions anyway.
     pub fn sweep_journal(
         &self,
         order: &ExtendedOrder,

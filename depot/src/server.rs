@@ -10,8 +10,9 @@
 //! trusted: the coordinator decides whether an agent may upload packs of a source, and each pack must match what the
 //! agent declared. No peer can change or remove stored data. The coordinator decides who may read, and what is deleted.
 //!
-//! **Each source has one writer at a time.** A newer upload replaces the previous one and resumes from the files that
-//! it left. Missing data is replicated from peer depots only while the source has no other writer.
+//! **Each source has one writer at a time**, which holds the source's *writer slot*. A newer upload replaces the
+//! previous one and resumes from the files that it left. Missing data is replicated from peer depots only while the
+//! source has no other writer.
 
 mod arrivals;
 mod capacity;
@@ -180,7 +181,7 @@ pub trait Group: Send + Sync {
     /// Whether the manifest committed at `sequence` has this head. Fails if the coordinator has no snapshot there.
     async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal>;
 
-    /// Registers a head again that the cluster may have lost.
+    /// Re-registers a manifest head that the cluster might have lost.
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal>;
 
     /// Registers this depot's signed receipt for packs.
@@ -212,7 +213,7 @@ pub trait Group: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// The sources of which this depot has confirmed snapshots. A coordinator that records no damage lists none.
+    /// The sources for which this depot has confirmed snapshots. A coordinator that records no damage lists none.
     async fn checks(&self) -> Result<Vec<SourceCheck>, Refusal> {
         Ok(Vec::new())
     }
@@ -242,7 +243,7 @@ pub trait Group: Send + Sync {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no keys"))
     }
 
-    /// Registers erasures and withdrawals again that the cluster has lost.
+    /// Re-registers erasures and withdrawals that the cluster has lost.
     async fn restore_erasures(&self, _source: SourceId, _entries: &[ErasureEntry]) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator stores no erasures"))
     }
@@ -524,8 +525,8 @@ impl Server {
         Ok(events)
     }
 
-    /// Runs `work` on a thread, as the only writer of a source. Its argument resolves when an agent's upload preempts
-    /// it.
+    /// Runs `work` on a thread, as the only writer of a source. The argument of `work` resolves when an agent's upload
+    /// preempts the work.
     async fn as_writer<T: Send + 'static>(
         &self,
         source: SourceId,

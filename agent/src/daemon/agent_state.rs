@@ -35,8 +35,8 @@ use crate::uploader::{UploadStatus, Uploader};
 /// The file with the cached backup policies.
 const POLICY_CACHE_FILE: &str = "promises.json";
 const POLICY_CACHE_BYTES_MAX: u64 = 64 << 20;
-/// The file holds all sources, so one run's start or end may stay unsaved per this many sources. After a crash, an
-/// offline agent then takes a few backups early.
+/// Each save rewrites the policies of all sources, so saves are batched: for every this many sources, one start or end
+/// of a run can stay unsaved. After a crash, an offline agent then takes a few backups early.
 const SOURCES_PER_UNSAVED_CHANGE: usize = 32;
 
 /// The shared state of a running agent.
@@ -162,14 +162,14 @@ impl AgentState {
             }
         }
         let host_group = |source| self.folder().source(source).ok().flatten().and_then(|kept| kept.facts.host_group);
-        let told = listed.into_iter().map(|(it, _)| ReportedSource {
+        let reported = listed.into_iter().map(|(it, _)| ReportedSource {
             source: it.source,
             host_group: host_group(it.source).unwrap_or(HostGroup(it.source.0)),
             contract: it.contract,
             is_active: it.is_active,
         });
-        let told = told.collect();
-        let has_changed = self.policy_cache().learn(told, self.now());
+        let reported = reported.collect();
+        let has_changed = self.policy_cache().learn(reported, self.now());
         if has_changed || self.unsaved_changes.load(Ordering::Relaxed) > 0 {
             self.update_policy_cache(|_, _| ());
         }
@@ -298,8 +298,8 @@ impl AgentState {
         SourceClient::new(Arc::clone(&self.members), Arc::clone(&self.context.machine.entropy), source)
     }
 
-    /// Stops a source's uploader and closes its spool. The next run reads all of its files again. The caller must hold
-    /// the source's lock.
+    /// Stops a source's uploader and closes its spool. The next run reads all of the source's files again. The caller
+    /// must hold the source's lock.
     pub(super) async fn release(&self, source: SourceId) {
         let uploader = self.uploaders.lock().unwrap_or_else(PoisonError::into_inner).remove(&source);
         if let Some((_, uploader)) = uploader {
@@ -315,8 +315,8 @@ impl AgentState {
         self.is_stopping.load(Ordering::Relaxed)
     }
 
-    /// Stops backups and uploaders. Unfinished uploads stay in the spool, and the next process queries the depots for
-    /// them.
+    /// Stops backups and uploaders. Unfinished uploads stay in the spool, and the next process asks the depots what
+    /// they have already received.
     pub(super) async fn stop(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
         let source_locks: Vec<SourceLock> =

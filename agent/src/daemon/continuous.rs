@@ -6,8 +6,11 @@
 //!                 snapshot ◄── absorbs ───┘
 //! ```
 //!
-//! Nothing is acknowledged while a snapshot is taken. Afterwards the follower reads the log again from that snapshot, so
-//! an interval never depends on the one before it. `state` and `interval` make the decisions, and are pure.
+//! An *interval* is the journal from one snapshot, its *base*, to the next. It is saved locally in *parts*, and each
+//! part is uploaded as a *segment*. A *mark* is a journal entry that confirms that the schema was unchanged up to that
+//! point. No log position is acknowledged to the database server while a snapshot is taken. Afterwards the follower
+//! reads the log again from that snapshot, so an interval never depends on the one before it. `state` and `interval`
+//! make the decisions, and are pure.
 
 mod control;
 mod follower;

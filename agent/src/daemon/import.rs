@@ -1,4 +1,4 @@
-//! Presents a dump in a sandbox as its database at the time of the dump.
+//! Presents a sandbox into which a dump was loaded as if it were the original database at the time of the dump.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -244,7 +244,7 @@ impl JobContext {
         self.folder.source(id)?.ok_or(JobError::Unknown(id))
     }
 
-    /// The description of the source with a name, if it is configured here.
+    /// The description of the named source, if it is configured here.
     pub(super) fn describe(&self, name: &str) -> Result<Option<SourceDescription>, JobError> {
         let Some(source) = self.folder.named(name)? else { return Ok(None) };
         let id = source.facts.id;
@@ -294,7 +294,7 @@ impl JobContext {
         self.transaction_log(source).attempt(what)?.remove(source.facts.id).attempt(what)
     }
 
-    /// Drops a source's slots, except the one at its current URL if it is followed.
+    /// Drops a source's replication slots. If the source is still followed, keeps the slot at its current URL.
     pub(super) fn release_unused_slots(&self, id: SourceId, is_followed: bool) -> Result<(), Failure> {
         match self.folder.source(id) {
             Ok(Some(source)) if is_followed => self.folder.release_former_slots(&source, &|it| self.drop_slot(it)),

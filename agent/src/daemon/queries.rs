@@ -43,7 +43,7 @@ pub(super) async fn run(agent: Arc<AgentState>, job: Arc<Job>) {
         let refreshed = agent.refresh_policy(job.source).await;
         return job.finish(&agent, refreshed.and_then(|()| Report::new(&(), &(), 0)));
     }
-    // The other jobs take the source's lock, because they use its cache directory as a backup does.
+    // All jobs except these two kinds take the source's lock, because they use its cache directory as a backup does.
     let _source_lock = if matches!(kind, JobKind::Inspect | JobKind::Continuous) {
         None
     } else {

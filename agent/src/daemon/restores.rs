@@ -1,4 +1,5 @@
-//! Decides which reported restores have written into a source. An operator's host does not know the source's address.
+//! Decides which reported restores have written into a source. The agent has to decide this, because the operator's
+//! host does not know the source's address.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use super::job::JobContext;
 use crate::registered::RegisteredSource;
 
 impl JobContext {
-    /// Removes the restores into other databases from the context. Opens no connection.
+    /// Keeps in `known` only the restores whose target is this source's database, or is not recorded. Opens no
+    /// connection.
     pub fn with_own_restores(&self, source: &RegisteredSource, mut known: ComparisonContext) -> ComparisonContext {
         let own = || {
             let (url, options) = (&source.secrets.url, self.settings.connect_options(Arc::clone(&self.machine.clock)));

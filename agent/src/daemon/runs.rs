@@ -3,7 +3,8 @@
 //! An offline run, which the agent starts while there is no leader, does not wait.
 //!
 //! A run succeeds once its snapshot is committed, and keeps waiting as long as depots accept its packs. If none does
-//! for a while, the run fails, so that it frees its slot on the host; the upload continues without it.
+//! for a while, the run fails, so that it stops counting against the host's concurrency limit; the upload continues
+//! without the run.
 
 use super::requests::{Job, Report};
 use crate::report::Failed;

@@ -190,7 +190,7 @@ mod tests {
         assert_eq!(parse::<Settings>(&to_text(&hooked).unwrap()).unwrap(), hooked);
         assert!(
             parse::<Settings>(&format!("{short}[hooks.crm]\nfreeze = [\"/bin/a\"]\n")).is_err(),
-            "nothing thaws it"
+            "a freeze hook needs a thaw hook"
         );
     }
 }

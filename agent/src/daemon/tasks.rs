@@ -77,7 +77,7 @@ async fn try_sync(agent: &Arc<AgentState>, only: Option<SourceId>) -> Result<boo
 fn local_sources(agent: &AgentState, only: Option<SourceId>) -> Result<LocalSources, FolderError> {
     let sources = only.map_or_else(|| agent.folder().sources_with_files(), |source| Ok([source].into()))?;
     let epochs = sources.iter().map(|source| (*source, agent.folder().epoch_of(*source))).collect();
-    // Checked after the epochs: a backup that starts later reads the same keyring or a newer one.
+    // Check for running backups after reading the epochs: a backup that starts later uses those epochs or newer ones.
     let busy =
         sources.into_iter().filter(|source| only.is_none() && agent.try_source_lock(*source).is_none()).collect();
     Ok(LocalSources { epochs, busy, erased: BTreeSet::new(), takes_erasures: only.is_none() })

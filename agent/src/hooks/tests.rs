@@ -55,9 +55,9 @@ fn hooks_run_in_order_and_receive_the_event_on_stdin() {
     around.end(Ok(SnapshotId([7; 16])));
     around.end(Err(Code::SpoolFull));
     assert_eq!(logged_words(at), ["before", "after", "finally", "failure", "finally"]);
-    let told: serde_json::Value = serde_json::from_slice(&std::fs::read(at.join("told")).unwrap()).unwrap();
-    assert_eq!((&told["event"], &told["source"]), (&"after".into(), &"cmdb".into()));
-    assert_eq!(told["snapshot"], "07".repeat(16));
+    let input: serde_json::Value = serde_json::from_slice(&std::fs::read(at.join("told")).unwrap()).unwrap();
+    assert_eq!((&input["event"], &input["source"]), (&"after".into(), &"cmdb".into()));
+    assert_eq!(input["snapshot"], "07".repeat(16));
 }
 
 #[test]

@@ -37,8 +37,8 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(15);
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(10);
 /// The bounds on the heartbeat interval that the leader requests.
 const HEARTBEAT_INTERVAL: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
-/// Capacity of the outgoing queue: enough for a `Hello` and every run's result. When it is full, heartbeats and
-/// progress reports are dropped; a result closes the stream, and is sent on the next one.
+/// Capacity of the outgoing queue: enough for a `Hello` and every run's result. When the queue is full, heartbeats and
+/// progress reports are dropped. If a result does not fit, the stream is closed and the result is sent on the next one.
 const MESSAGES_MAX: usize = 2 * RUNS_MAX;
 
 /// Opens mutually authenticated connections to members.
@@ -235,7 +235,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         // The delay doubles once per pass over the members, so that a dead member does not delay the others.
         let members = u32::try_from(self.host.dial.members(&self.host.members).len()).unwrap_or(u32::MAX);
         let whole = BACKOFF.0.saturating_mul(1 << (failures / members.max(1)).min(10)).min(BACKOFF.1);
-        // Without randomness all agents wait equally long, which is no worse than a slow member.
+        // If the random number generator fails, wait the full delay without jitter. That is no worse than a slow
+        // member.
         let share = random_array::<1>(self.host.entropy.as_ref()).map_or(255, |[byte]| byte);
         whole / 2 + whole / 2 * u32::from(share) / 255
     }
@@ -289,8 +290,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
             None => return Ok((StreamEnd::Lost, false)),
         };
         let (out, queue) = mpsc::channel(MESSAGES_MAX);
-        let said = self.book.connected();
-        if !self.apply_effects(said, Some(&out))? {
+        let on_connect = self.book.connected();
+        if !self.apply_effects(on_connect, Some(&out))? {
             return Ok((StreamEnd::Lost, false));
         }
         let mut client = AgentsClient::new(channel);
@@ -320,8 +321,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
                             is_accepted = true;
                             self.presence.send_replace(true);
                         }
-                        Ok(Incoming::Said(said)) => {
-                            let effects = self.book.heard(said);
+                        Ok(Incoming::Said(received)) => {
+                            let effects = self.book.heard(received);
                             if !self.apply_effects(effects, Some(out))? {
                                 return Ok((StreamEnd::Lost, is_accepted));
                             }

@@ -164,8 +164,8 @@ impl RunTable {
     }
 
     /// Handles a message from the leader.
-    pub fn heard(&mut self, said: LeaderMessage) -> Vec<Effect> {
-        match said {
+    pub fn heard(&mut self, message: LeaderMessage) -> Vec<Effect> {
+        match message {
             LeaderMessage::Start(order) => self.start(order),
             LeaderMessage::CallOff(run) => self.cancel(run),
             LeaderMessage::EndNoted(run) | LeaderMessage::EndRefused { run, is_over: true } => self.forget(run),
@@ -287,8 +287,8 @@ impl RunTable {
 
     fn end(&mut self, run: RunId, end: RunEnd) -> Vec<Effect> {
         self.runs.insert(run, Entry::Ended(end));
-        let said = self.is_connected.then_some(Effect::Ended(run, end));
-        std::iter::once(Effect::Keep).chain(said).collect()
+        let report = self.is_connected.then_some(Effect::Ended(run, end));
+        std::iter::once(Effect::Keep).chain(report).collect()
     }
 }
 

@@ -38,7 +38,7 @@ fn run_starts_once_despite_duplicate_orders() {
     assert_eq!(
         book.heard(LeaderMessage::Start(order(1))),
         [Effect::Ended(run(1), end)],
-        "it is over, and was not noted"
+        "the result is not acknowledged yet"
     );
     assert_eq!(book.heard(LeaderMessage::EndNoted(run(1))), [Effect::Keep]);
     assert_eq!(book, RunTable::default().after_connecting());
@@ -58,9 +58,9 @@ fn result_is_sent_on_every_stream_until_acknowledged() {
     book.heard(LeaderMessage::Start(order(1)));
     book.disconnected();
     assert_eq!(book.ended(run(1), LOST), [Effect::Keep]);
-    let said = [Effect::Hello(vec![run(1)]), Effect::Ended(run(1), LOST)];
-    assert_eq!(book.connected(), said);
-    assert_eq!(book.connected(), said);
+    let expected = [Effect::Hello(vec![run(1)]), Effect::Ended(run(1), LOST)];
+    assert_eq!(book.connected(), expected);
+    assert_eq!(book.connected(), expected);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn cancelled_run_ends_as_cancelled_unless_it_succeeded() {
     let done = RunEnd::Snapshot(SnapshotId([9; 16]));
     assert_eq!(book.ended(run(1), RunEnd::Failed(30)).last(), Some(&Effect::Ended(run(1), RunEnd::CalledOff)));
     assert_eq!(book.ended(run(2), done).last(), Some(&Effect::Ended(run(2), done)));
-    assert_eq!(book.heard(LeaderMessage::CallOff(run(3))), [Effect::Ended(run(3), RunEnd::CalledOff)], "nobody has it");
+    assert_eq!(book.heard(LeaderMessage::CallOff(run(3))), [Effect::Ended(run(3), RunEnd::CalledOff)], "unknown run");
 }
 
 #[test]
@@ -83,11 +83,11 @@ fn a_newer_run_of_a_source_begins_when_the_older_one_has_ended() {
     book.heard(LeaderMessage::Start(order_of(1, 7)));
     assert_eq!(book.heard(LeaderMessage::Start(order_of(3, 7))), [Effect::Keep, Effect::Stop(run(1))]);
     assert!(book.is_at_work(&run(1)) && !book.is_at_work(&run(3)));
-    assert_eq!(book.heard(LeaderMessage::Start(order_of(3, 7))), [], "it waits");
+    assert_eq!(book.heard(LeaderMessage::Start(order_of(3, 7))), [], "the newer run waits");
     assert_eq!(
         book.heard(LeaderMessage::Start(order_of(8, 8))),
         [Effect::Keep, Effect::Begin(order_of(8, 8))],
-        "of another"
+        "a run of another source starts at once"
     );
     let ended = Effect::Ended(run(1), RunEnd::CalledOff);
     assert_eq!(book.ended(run(1), RunEnd::Failed(30)), [Effect::Keep, ended, Effect::Begin(order_of(3, 7))]);
@@ -112,7 +112,7 @@ fn newer_waiting_run_replaces_the_older_one() {
         [Effect::Keep, Effect::Ended(run(2), RunEnd::CalledOff)]
     );
     book.heard(LeaderMessage::CallOff(run(3)));
-    assert_eq!(book.ended(run(1), LOST).last(), Some(&Effect::Ended(run(1), RunEnd::CalledOff)), "nobody waits");
+    assert_eq!(book.ended(run(1), LOST).last(), Some(&Effect::Ended(run(1), RunEnd::CalledOff)), "no run waits");
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn rejected_result_is_resent_as_a_failure_or_forgotten() {
     book.ended(run(1), RunEnd::Snapshot(SnapshotId([9; 16])));
     let refused = LeaderMessage::EndRefused { run: run(1), is_over: false };
     assert_eq!(book.heard(refused), [Effect::Keep, Effect::Ended(run(1), failed)]);
-    assert_eq!(book.heard(refused), [], "it is said again on the next stream, and not at once");
+    assert_eq!(book.heard(refused), [], "the result is resent only on the next stream");
     assert_eq!(book.connected(), [Effect::Hello(vec![run(1)]), Effect::Ended(run(1), failed)]);
     assert_eq!(book.heard(LeaderMessage::EndRefused { run: run(1), is_over: true }), [Effect::Keep]);
     assert_eq!(book, RunTable::default().after_connecting());
@@ -254,6 +254,6 @@ proptest! {
             _ => Vec::new(),
         };
         let is_lost = |run: &RunId| !known.contains(run) && !noted.contains(run);
-        prop_assert!(!begun.keys().any(is_lost), "a run is neither known nor noted");
+        prop_assert!(!begun.keys().any(is_lost), "a run is neither tracked nor acknowledged");
     }
 }

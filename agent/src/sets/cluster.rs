@@ -1,4 +1,4 @@
-//! The barrier of a recovery set at the coordinator's leader.
+//! The barrier of a recovery set whose members synchronise through the coordinator's leader.
 
 use std::sync::Arc;
 use std::time::Duration;

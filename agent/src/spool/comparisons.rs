@@ -1,7 +1,7 @@
 //! Stores the report on each spooled snapshot's comparison until the coordinator has it.
 //!
-//! A report holds no class names. The newest one stays after its delivery if it names findings, for
-//! the rebuild of a room's coordinator.
+//! A report holds no class names. If the newest report has findings, it is kept after delivery, because rebuilding a
+//! room's coordinator needs it.
 
 use std::sync::Arc;
 
@@ -72,7 +72,8 @@ pub(super) fn write(disk: &Arc<dyn Disk>, source: SourceId, report: &ComparisonR
     durable_replace(disk, &path(source, report.sequence), &serde_json::to_vec(report).unwrap_or_default())
 }
 
-/// The report on a snapshot, if the spool has an intact one. Otherwise the next report names the open findings.
+/// The report on a snapshot, if the spool has an intact one. A lost report is tolerated, because the next one lists the
+/// open findings again.
 pub fn spooled_comparison(
     disk: &dyn Disk,
     source: SourceId,

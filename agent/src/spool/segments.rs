@@ -34,7 +34,7 @@ fn path(source: SourceId, name: SegmentName) -> String {
 struct Spooled {
     /// The segment's size; 0 if it was evicted.
     bytes: u64,
-    /// The time up to which the journal is complete without this segment; `None` if an earlier process wrote it.
+    /// The time up to which the earlier segments cover the journal; `None` if an earlier process wrote this segment.
     caught_up_before: Option<MonotonicTime>,
     signed_by: BTreeSet<DepotId>,
 }
@@ -172,7 +172,8 @@ impl SegmentSpool {
         Ok(Self { spool, source })
     }
 
-    /// Returns the default, which confirms nothing, if the spool was closed and can't be listed again.
+    /// Runs `work` on the source's segments. If the spool was closed and can't be listed again, returns `T::default()`,
+    /// which reports nothing as confirmed.
     fn with<T: Default>(&self, work: impl FnOnce(&mut SpooledJournal) -> T) -> T {
         self.spool.lock().journal(self.spool.disk.as_ref(), self.source).map(work).unwrap_or_default()
     }

@@ -115,7 +115,7 @@ impl SourceIndex {
             packs.push(WaitingPack { pack, bytes: entry.len, root, is_in_doubt: true });
         }
         let changes = watch::channel(0).0;
-        let mut shelf = Self {
+        let mut index = Self {
             source,
             packs,
             held: BTreeSet::new(),
@@ -126,12 +126,12 @@ impl SourceIndex {
             strays_removed: 0,
             needs_full_snapshot: false,
         };
-        let strays = shelf.take_strays();
-        let passed = shelf.deliver(delivered);
+        let strays = index.take_strays();
+        let passed = index.deliver(delivered);
         for (path, _) in strays.into_iter().chain(passed) {
             disk.remove(&path)?;
         }
-        Ok(shelf)
+        Ok(index)
     }
 
     pub(super) fn read_delivered(disk: &dyn Disk, source: SourceId) -> Result<u64, SpoolError> {

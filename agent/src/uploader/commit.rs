@@ -8,8 +8,8 @@ use crate::spool::SpoolError;
 impl<O: CoordinatorClient> Uploader<O> {
     /// Commits a snapshot, and returns whether it is protected.
     ///
-    /// If retention has pruned it meanwhile, the next spooled snapshot that the coordinator knows proves its commit, because
-    /// each head names the hash of the one before.
+    /// Retention might have pruned the snapshot since an earlier upload committed it. If the coordinator knows a later
+    /// spooled snapshot, that proves the commit, because each head contains the hash of the previous head.
     pub(super) async fn commit(&mut self, round: &mut UploadSession, wanted: u64) -> Result<bool, UploadError> {
         let (manifests, mut sequence) = (self.spool.manifests(), wanted);
         while round.known_committed < wanted {

@@ -31,7 +31,8 @@ pub(super) enum Step {
 pub(super) struct Delivery {
     /// The sequence number of the snapshot on which the new snapshots build.
     base: u64,
-    /// Whether snapshots that a depot has skipped stay until it has their base, which another depot still holds.
+    /// Whether skipped snapshots stay in the spool until the depot that skipped them has their base. Set while some
+    /// other depot still holds that base.
     pub(super) keeps_skipped: bool,
     depots: BTreeMap<DepotId, Depot>,
     snapshots: BTreeMap<u64, Snapshot>,
@@ -239,7 +240,8 @@ impl Depot {
         let mut waiting = snapshots.range(self.sent + 1..);
         let (sequence, snapshot) = waiting.find(|(_, snapshot)| !self.lacks_base || snapshot.stands_alone)?;
         let has_before = self.kept >= self.sent;
-        // The snapshot of an unchanged source has no packs, and must not arrive before the depot says that it lacks the base.
+        // Wait until the depot has reported whether it has the base. The snapshot of an unchanged source has no packs
+        // to wait for, so its manifest would otherwise be sent too early.
         let has_packs = self.is_ready && self.has_signed(snapshot);
         if snapshot.commit != Commit::Done || self.is_unavailable || !has_before || !has_packs {
             return None;
@@ -287,7 +289,7 @@ mod tests {
         delivery.add(1, vec![pack(1)], true);
         delivery.mark_unavailable(A);
         delivery.mark_unavailable(B);
-        assert_eq!(delivery.steps(), [], "nobody has it");
+        assert_eq!(delivery.steps(), [], "no depot has the packs");
         delivery.ready(A, true);
         delivery.signed(A, [pack(1)]);
         assert_eq!(delivery.steps(), [Step::Commit(1)]);
@@ -318,14 +320,14 @@ mod tests {
         delivery.kept(A, 1);
         assert_eq!(delivery.delivered_to_available(), Some(1));
         delivery.mark_unavailable(A);
-        assert_eq!(delivery.delivered_to_available(), None, "nobody is there who could pass it on");
+        assert_eq!(delivery.delivered_to_available(), None, "no depot is available to replicate from");
     }
 
     #[test]
     fn unresponsive_depot_blocks_a_commit_until_it_is_marked_unavailable() {
         let mut delivery = Delivery::to([A, B], 0);
         delivery.add(1, vec![pack(1)], true);
-        assert_eq!(delivery.behind(), [], "nobody has signed");
+        assert_eq!(delivery.behind(), [], "no depot has signed");
         delivery.signed(A, [pack(1)]);
         assert_eq!((delivery.behind(), delivery.steps()), (vec![B], vec![]));
         delivery.mark_unavailable(B);
@@ -347,7 +349,7 @@ mod tests {
         delivery.committed(1);
         assert_eq!(delivery.steps(), [Step::SendManifest(A, 1)]);
         delivery.kept(A, 1);
-        assert_eq!((delivery.steps(), delivery.delivered_to_available()), (vec![], None), "its share is kept");
+        assert_eq!((delivery.steps(), delivery.delivered_to_available()), (vec![], None), "kept for the lagging depot");
         delivery.signed(B, [pack(1)]);
         delivery.add(2, vec![pack(2)], false);
         delivery.signed(A, [pack(2)]);

@@ -31,7 +31,7 @@ impl ResidencyError {
 /// Stores the route's policy, removes the depots that it refuses, and reports the result to the coordinator.
 pub async fn check_route(
     policies: &PolicyStore,
-    office: &mut impl CoordinatorClient,
+    client: &mut impl CoordinatorClient,
     source: SourceId,
     route: &mut Route,
 ) -> Result<(), ResidencyError> {
@@ -62,7 +62,7 @@ pub async fn check_route(
                 "the coordinator's policy lock is rejected, and the pinned one applies"
             );
         }
-        if let Err(error) = office.report_policy(report).await {
+        if let Err(error) = client.report_policy(report).await {
             tracing::info!(%source, %error, "failed to report the check of a policy");
         }
     }

@@ -57,6 +57,6 @@ mod tests {
         (2..=8).for_each(|ten| speed.note(at(ten * 10), 1_000 + (ten - 1) * 10_000));
         assert_eq!(speed.time_for(500), Some(Duration::from_millis(500)));
         (9..=16).for_each(|ten| speed.note(at(ten * 10), 71_000));
-        assert_eq!((speed.time_for(500), speed.time_for(0)), (None, Some(Duration::ZERO)), "nothing moves");
+        assert_eq!((speed.time_for(500), speed.time_for(0)), (None, Some(Duration::ZERO)), "no throughput");
     }
 }

@@ -37,7 +37,7 @@ impl Contents for SpoolReader {
         match object {
             Object::Pack(pack) => {
                 if let Some(pace) = &self.pace {
-                    // The limiter lets the first request pass at once, whatever its size.
+                    // Wait in small steps, because the limiter lets the first request pass at once, whatever its size.
                     let step = usize::try_from(pace.step()).unwrap_or(usize::MAX);
                     (0..len).step_by(step).for_each(|sent| pace.wait_for((len - sent).min(step) as u64));
                 }

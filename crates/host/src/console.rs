@@ -9,7 +9,7 @@ pub const WORKER_NAME: &str = "console-worker";
 
 static PROBLEM: Mutex<Option<Problem>> = Mutex::new(None);
 
-/// Whether this is a console thread. The kernel passes a thread's name on to the unnamed threads that it starts, so
+/// Whether this is a console thread. An unnamed thread inherits the kernel's name of the thread that started it, so
 /// this includes a page's parallel readers.
 pub fn is_worker() -> bool {
     match std::thread::current().name() {

@@ -1,5 +1,5 @@
-//! Learns the addresses of coordinator members that joined after this host, so that it survives the loss of those in its
-//! configuration.
+//! Learns the addresses of coordinator members that joined after this host, so that the host keeps working if all
+//! members in its configuration are lost.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

@@ -101,18 +101,18 @@ async fn spend_token(
     machine: &Machine,
 ) -> Result<Identity, HostError> {
     let (Enrolling { token, endpoints, newcomer }, path) = (enrolling, home.path());
-    let desk = EnrolmentService::new(&token, endpoints, machine)?;
-    let description = desk.describe().await?;
+    let service = EnrolmentService::new(&token, endpoints, machine)?;
+    let description = service.describe().await?;
     if renewed.is_some_and(|own| own.to_string() != description.identity) {
         return Err(HostError::IdentityExists { path: path.to_owned() });
     }
     let id = requested_identity(home, &description, newcomer.role(), machine)?;
     let pending = home.pending("", id)?;
     let joins = newcomer.joins(pending.id().subject);
-    let chain = desk.enrol(pending.request().as_der(), joins).await?;
+    let chain = service.enrol(pending.request().as_der(), joins).await?;
     let own = pending.into_identity(chain);
     let own = own.map_err(|source| HostError::Identity { path: path.to_owned(), source })?;
-    home.write_roots("", &desk.roots()?.to_pem())?;
+    home.write_roots("", &service.roots()?.to_pem())?;
     home.write_identity("", &own)?;
     home.forget_pending("")?;
     Ok(own)

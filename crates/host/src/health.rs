@@ -86,8 +86,8 @@ fn router<H: Health>(health: H) -> Router {
         .with_state(health)
 }
 
-fn text_response(good: &'static str, said: Result<(), &'static str>) -> Response {
-    match said {
+fn text_response(good: &'static str, result: Result<(), &'static str>) -> Response {
+    match result {
         Ok(()) => good.into_response(),
         Err(why) => unavailable(why),
     }

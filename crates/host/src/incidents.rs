@@ -35,11 +35,11 @@ pub async fn report(members: &Members, Incident { kind, suspect, source, code }:
         source: source.map(|source| source.0.to_vec()).unwrap_or_default(),
         code: code.number().into(),
     };
-    let told = members.ask(REPORT_TIMEOUT, |channel| {
+    let sent = members.ask(REPORT_TIMEOUT, |channel| {
         let asked = asked.clone();
         async move { Ok(IncidentsClient::new(channel).report(asked).await?.into_inner().failure.map_or(Ok(()), Err)) }
     });
-    if let Err(error) = told.await {
+    if let Err(error) = sent.await {
         tracing::warn!(kind = kind.word(), %suspect, %code, %error, "failed to record an incident in the audit log");
     }
 }

@@ -44,7 +44,8 @@ impl Notify {
         }
     }
 
-    /// Configures the notifier for a role that its process may restart. It then does not report that it is stopping.
+    /// Configures the notifier for a role that can be restarted within its process. The notifier then does not tell the
+    /// service manager when the role stops.
     #[must_use]
     pub fn for_role(self) -> Self {
         Self { is_for_role: true, ..self }

@@ -37,8 +37,8 @@ pub async fn renewed(
     if standing() == CertificateStatus::Fresh {
         return Ok(());
     }
-    // Commands and `up` share a directory, and only the most recent certificate can be renewed after a long time
-    // offline.
+    // Lock the directory and reload the identity, because commands and `up` share them. After a long time offline, only
+    // the most recently issued certificate can be renewed.
     let directory = File::open(home.path());
     let is_busy = directory.as_ref().is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)));
     if let Ok(saved) = home.identity("") {
@@ -126,7 +126,7 @@ pub async fn ask(
                 Some(certificate_reply::Result::Chain(chain)) => {
                     return Ok(CertificateChain::from_der(&chain.leaf, &chain.issuer));
                 }
-                // Another member may have a higher limit.
+                // Try the other members too: one might accept certificates for longer after their expiry.
                 Some(certificate_reply::Result::Failure(failure)) if failure.code == EXPIRED => expired = Some(failure),
                 Some(certificate_reply::Result::Failure(failure)) => last = failure.message,
                 None => "an empty answer".clone_into(&mut last),

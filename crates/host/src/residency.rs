@@ -5,8 +5,8 @@
 //!   DIR/residency/<source>.json    the source's rules, and its pinned lock
 //! ```
 //!
-//! A file that can't be read stops uploads and replication, because it may hold a lock. A file that can't be written does
-//! not: the copy in memory applies, and the write is repeated.
+//! An unreadable file stops uploads and replication, because it might hold a policy lock. A failed write stops nothing:
+//! the copy in memory applies, and the write is retried.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -107,7 +107,7 @@ impl Transport {
     }
 }
 
-/// The subject id of a member whose id is 16 hexadecimal digits, which are the last digits of the subject id.
+/// Converts a member id of 16 hexadecimal digits to the subject id that ends in those digits.
 fn subject_of(member: &str) -> Option<SubjectId> {
     format!("{member:0>32}").parse().ok().filter(|_| member.len() == 16)
 }

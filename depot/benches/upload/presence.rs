@@ -49,9 +49,9 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
             let epoch = round as u64 + 1;
             let opening =
                 Opening { source: SOURCE, upload: UploadId([u8::try_from(epoch).expect("few"); 16]), epoch, base: 0 };
-            let mut said = Vec::new();
-            ToDepot::Open(opening).encode(&mut said);
-            lane.outgoing.write_all(&said).await.expect("a way");
+            let mut encoded = Vec::new();
+            ToDepot::Open(opening).encode(&mut encoded);
+            lane.outgoing.write_all(&encoded).await.expect("a way");
             read_frame(&mut lane.incoming).await.expect("an answer");
             let questions: Vec<Vec<u8>> = (0..REQUESTS_PER_ROUND)
                 .map(|at| question(round * REQUESTS_PER_ROUND + at, (packs, one_in), root_of))

@@ -156,9 +156,9 @@ impl CoordinatorClient {
             });
             let page = page.await?;
             self.keeps_state.store(page.keeps_state, Ordering::Relaxed);
-            for mut told in page.charges {
-                let confirmed = std::mem::take(&mut told.confirmed);
-                charges.push((charge(told, page.repair_bytes_per_s)?, confirmed));
+            for mut info in page.charges {
+                let confirmed = std::mem::take(&mut info.confirmed);
+                charges.push((charge(info, page.repair_bytes_per_s)?, confirmed));
             }
             if page.next_after.is_empty() {
                 return Ok(charges);
@@ -234,8 +234,8 @@ impl server::Group for CoordinatorClient {
                 })
             }
         });
-        let told = judged.await?;
-        welcome(told)
+        let info = judged.await?;
+        welcome(info)
     }
 
     async fn judge_reading(
@@ -256,8 +256,8 @@ impl server::Group for CoordinatorClient {
                 })
             }
         });
-        let told = judged.await?;
-        welcome(told)
+        let info = judged.await?;
+        welcome(info)
     }
 
     async fn charges(&self) -> Result<Vec<Assignment>, Refusal> {

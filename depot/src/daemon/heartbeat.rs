@@ -52,7 +52,8 @@ impl Heartbeats {
     /// Sends heartbeats in a loop. Never returns.
     pub(super) async fn send(mut self) {
         let (mut beat, mut verifying) = (HeartbeatRequest::default(), JoinSet::new());
-        // A new leader does not know that this depot was down, and its disk may have been replaced.
+        // Verify at every start: the disk might have been replaced, and a new leader does not know that this depot was
+        // down.
         verifying.spawn(verify(Arc::clone(&self.group), Arc::clone(&self.server), false));
         let mut orders_version = 0;
         loop {

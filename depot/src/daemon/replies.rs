@@ -15,40 +15,40 @@ pub(super) fn invalid_response() -> Refusal {
 }
 
 /// Converts a source's keys, domain, quota and policy.
-pub fn welcome(told: depots::Welcome) -> Result<SourceInfo, Refusal> {
+pub fn welcome(reply: depots::Welcome) -> Result<SourceInfo, Refusal> {
     let key = |bytes: &Vec<u8>| VerifyingKey::read(bytes).map_err(|_| invalid_response());
-    let policy = (!told.policy.is_empty()).then(|| serde_json::from_slice(&told.policy));
-    let keys = (!told.keys.is_empty()).then(|| serde_json::from_slice(&told.keys));
+    let policy = (!reply.policy.is_empty()).then(|| serde_json::from_slice(&reply.policy));
+    let keys = (!reply.keys.is_empty()).then(|| serde_json::from_slice(&reply.keys));
     Ok(SourceInfo {
         keys: keys.transpose().map_err(|_| invalid_response())?,
         policy: policy.transpose().map_err(|_| invalid_response())?,
-        signer: key(&told.signer)?,
-        former_signers: told.former_signers.iter().map(key).collect::<Result<_, _>>()?,
-        domain: DomainId(told.domain.try_into().map_err(|_| invalid_response())?),
-        quota_left: (told.quota_bytes > 0).then(|| told.quota_bytes.saturating_sub(told.stored_bytes)),
-        run: told.run.try_into().ok().map(RunId),
+        signer: key(&reply.signer)?,
+        former_signers: reply.former_signers.iter().map(key).collect::<Result<_, _>>()?,
+        domain: DomainId(reply.domain.try_into().map_err(|_| invalid_response())?),
+        quota_left: (reply.quota_bytes > 0).then(|| reply.quota_bytes.saturating_sub(reply.stored_bytes)),
+        run: reply.run.try_into().ok().map(RunId),
     })
 }
 
 /// Converts the assignment of a source to this depot, which may replicate it at up to `bytes_per_s_max`.
-pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Assignment, Refusal> {
-    let (signer, domain, former_signers) = (told.signer, told.domain, told.former_signers);
+pub fn charge(reply: depots::Charge, bytes_per_s_max: u64) -> Result<Assignment, Refusal> {
+    let (signer, domain, former_signers) = (reply.signer, reply.domain, reply.former_signers);
     let holder = |it: depots::Holder| {
         let depot = DepotId(it.depot.try_into().map_err(|_| invalid_response())?);
         Ok(Holder { depot, name: it.name, address: it.address })
     };
     Ok(Assignment {
-        source: SourceId(told.source.try_into().map_err(|_| invalid_response())?),
+        source: SourceId(reply.source.try_into().map_err(|_| invalid_response())?),
         welcome: welcome(depots::Welcome { signer, domain, former_signers, ..depots::Welcome::default() })?,
-        newest: told.newest,
-        epoch: told.epoch,
-        is_uncounted: told.is_uncounted,
-        unsigned: told.unsigned,
-        unconfirmed: told.unconfirmed,
-        is_elsewhere: told.is_elsewhere,
-        urgency: told.urgency,
+        newest: reply.newest,
+        epoch: reply.epoch,
+        is_uncounted: reply.is_uncounted,
+        unsigned: reply.unsigned,
+        unconfirmed: reply.unconfirmed,
+        is_elsewhere: reply.is_elsewhere,
+        urgency: reply.urgency,
         bytes_per_s_max,
-        holders: told.holders.into_iter().map(holder).collect::<Result<_, Refusal>>()?,
+        holders: reply.holders.into_iter().map(holder).collect::<Result<_, Refusal>>()?,
     })
 }
 

@@ -5,8 +5,9 @@
 //!                      └─► scrub.json, metrics
 //! ```
 //!
-//! Each of the two files has one writer: operators write the request, and the depot writes its progress. If no peer has
-//! a copy, a damaged file is counted and left in place, because most of it can still be read.
+//! A *slice* is one of the 256 groups into which the stored files are divided, and a *round* reads every slice once.
+//! `scrub-request` and `scrub.json` each have one writer: operators write the request, and the depot writes its
+//! progress. If no peer has a copy, a damaged file is counted and left in place, because most of it can still be read.
 
 mod journal;
 mod round;
@@ -173,7 +174,7 @@ impl<'a> Scrubber<'a> {
         self.damaged_files() - self.damaged.values().map(|damage| damage.packs.len()).sum::<usize>()
     }
 
-    /// Queues the incompletely scrubbed slices again if the number of files that hide others has fallen.
+    /// Queues the incompletely scrubbed slices again if fewer damaged files now hide other files.
     fn requeue_incomplete_slices(&mut self, hiding_before: usize) {
         if self.hiding_files() < hiding_before {
             self.rescan.append(&mut self.incomplete_slices);
@@ -247,9 +248,9 @@ impl<'a> Scrubber<'a> {
             let others = neighbours.holders(&charge);
             match server.mend(charge, others, damage.clone()).await {
                 Ok(left) => {
-                    let mended = damage.files().saturating_sub(left.files());
-                    if mended > 0 {
-                        tracing::warn!(%source, files = mended, "damaged files were replaced with intact copies");
+                    let repaired = damage.files().saturating_sub(left.files());
+                    if repaired > 0 {
+                        tracing::warn!(%source, files = repaired, "damaged files were replaced with intact copies");
                         server.recheck_damage();
                     }
                     if left.files() > 0 {
@@ -260,7 +261,7 @@ impl<'a> Scrubber<'a> {
                             "no other depot can supply the files that are damaged here"
                         );
                     }
-                    self.round.mended = self.round.mended.saturating_add(mended as u64);
+                    self.round.mended = self.round.mended.saturating_add(repaired as u64);
                     *damage = left;
                 }
                 Err(refusal) if refusal.may_pass() => {

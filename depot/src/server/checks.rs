@@ -34,7 +34,7 @@ const TIME_SHARE: u32 = 100;
 const RETRY_MIN: Duration = Duration::from_secs(5);
 const RETRY_MAX: Duration = Duration::from_mins(10);
 
-/// A source of which this depot has confirmed snapshots.
+/// A source for which this depot has confirmed snapshots.
 #[derive(Clone, Debug)]
 pub struct SourceCheck {
     /// The source.

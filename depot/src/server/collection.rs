@@ -119,7 +119,8 @@ impl Collections {
 impl Progress {
     /// Returns the packs without a manifest that no upload will ever commit.
     fn orphans(&mut self, unnamed: Vec<StoredPack>, order: &Order) -> Vec<StoredPack> {
-        // This order is older than the listing, so its time is recorded only for packs that an earlier pass has seen.
+        // The order was fetched before the packs were listed, so a newly seen pack might not have existed at the
+        // order's time. Record that time only for packs that an earlier pass has seen.
         let since = |it: &StoredPack| (it.pack, self.unnamed.get(&it.pack).map(|ms| ms.unwrap_or(order.cluster_ms)));
         self.unnamed = unnamed.iter().map(since).collect();
         let is_due = |ms: u64| {
@@ -173,7 +174,8 @@ impl Server {
             is_surplus
         };
         if order.role == Role::Surplus && !order.unabsorbed().is_empty() {
-            // A substitute depot may hold only segments. The replicas learn of it from its inventory.
+            // A depot that stood in for another might hold nothing but segments. Trigger an inventory, from which the
+            // replicas learn of this copy.
             self.examined.forget(source);
         }
         let mut report = Report { version: order.version, ..Report::default() };
@@ -260,7 +262,8 @@ struct Pass {
 }
 
 impl Pass {
-    /// Opens the source's repository and updates its tombstones. A new replica gets them before it copies anything.
+    /// Opens the source's repository and updates its tombstones. A new replica gets the tombstones before it copies
+    /// anything.
     fn open(&mut self) -> Result<Option<Depot>, Refusal> {
         let SourceOrder { source, ref welcome, ref mut order } = self.ordered;
         let depot = if order.role == Role::Replica && order.version > 0 {

@@ -26,7 +26,7 @@ impl ServerContext {
     ) -> Result<(), Refusal> {
         let mut sequences = sequences.to_vec();
         if sequences.len() > 1 {
-            // The coordinator would keep the confirmation of a pruned snapshot for ever.
+            // Skip pruned snapshots, because the coordinator would keep their confirmations for ever.
             let prunable = depot.tombstones(source)?.prunable();
             sequences.retain(|it| !prunable.contains(*it));
         }
@@ -41,8 +41,8 @@ impl ServerContext {
 
 /// Returns the sequence numbers in `stored` to confirm, given those that the coordinator lists as `unconfirmed`.
 ///
-/// The declaration that this depot confirms manifests comes last, so that the depot never stops counting as a copy of
-/// older snapshots.
+/// `CONFIRMS_MANIFESTS` tells the coordinator to count this depot only for confirmed manifests. It comes last, so that
+/// the depot's copies of older snapshots count throughout.
 pub(super) fn requested(stored: &[u64], unconfirmed: &[u64]) -> Vec<u64> {
     if unconfirmed.contains(&CONFIRMS_MANIFESTS) {
         return stored.iter().copied().chain([CONFIRMS_MANIFESTS]).collect();

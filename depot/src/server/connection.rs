@@ -80,7 +80,7 @@ impl Server {
     async fn relay(&self, mut connection: Connection, opening: Opening, events: mpsc::Sender<UploadMessage>) {
         let Connection { peer, incoming, outgoing, .. } = &mut connection;
         let lane = self.next_lane();
-        let (replies, said) = mpsc::channel(REPLIES_MAX);
+        let (replies, queued) = mpsc::channel(REPLIES_MAX);
         if events.send(UploadMessage::Joined(lane, replies)).await.is_err() {
             return;
         }
@@ -95,7 +95,7 @@ impl Server {
         };
         let end = tokio::select! {
             biased;
-            written = write_replies(outgoing, said) => if written.is_ok() { LaneEnd::HungUp } else { LaneEnd::Gone },
+            written = write_replies(outgoing, queued) => if written.is_ok() { LaneEnd::HungUp } else { LaneEnd::Gone },
             refusal = self.until_unauthorised(peer, || self.authorise(peer, &opening)) => {
                 refusal.map_or(LaneEnd::Gone, LaneEnd::Refused)
             }
@@ -179,12 +179,12 @@ async fn read_agent_frame(incoming: &mut Incoming) -> io::Result<Option<ToDepot>
 }
 
 /// Writes the upload's replies until the upload closes this connection's channel.
-async fn write_replies(outgoing: &mut Outgoing, mut said: mpsc::Receiver<ToAgent>) -> io::Result<()> {
+async fn write_replies(outgoing: &mut Outgoing, mut queued: mpsc::Receiver<ToAgent>) -> io::Result<()> {
     let mut bytes = Vec::new();
-    while let Some(frame) = said.recv().await {
+    while let Some(frame) = queued.recv().await {
         bytes.clear();
         frame.encode(&mut bytes);
-        while let Ok(frame) = said.try_recv() {
+        while let Ok(frame) = queued.try_recv() {
             frame.encode(&mut bytes);
         }
         outgoing.write_all(&bytes).await?;

@@ -1,4 +1,4 @@
-//! Restores the erasures and withdrawals that this depot stores to a cluster that has lost them.
+//! Sends this depot's stored erasures, and withdrawals of erasures, back to a cluster that has lost them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

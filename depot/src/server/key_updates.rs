@@ -1,7 +1,7 @@
 //! Applies the signed keyring of a key domain to the keyrings that a depot stores. No pack is modified.
 //!
-//! The first signed keyring is trusted because it comes from the coordinator, which has made its publisher prove
-//! possession of a key. Every later keyring must have the same authority.
+//! The first signed keyring is trusted because it comes from the coordinator, which accepts a keyring only from a
+//! client that proves possession of a key. Every later keyring must have the same authority.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -68,7 +68,7 @@ impl StoredKeyring {
         let has_spare = !matches!(stored, Ok(None));
         let stored = stored.ok().flatten().unwrap_or_default();
         let json =
-            stored.split_first_chunk().filter(|(said, json)| **said == digest(depot, json)).map(|(_, json)| json);
+            stored.split_first_chunk().filter(|(hash, json)| **hash == digest(depot, json)).map(|(_, json)| json);
         if let Some(keyring) = json.and_then(|json| shared_if_equal(depot, json)) {
             return Ok(Some(Self { keyring, files: KeyringState::Intact }));
         }

@@ -1,5 +1,5 @@
-//! The depot's background maintenance: collects garbage, replicates missing data of assigned sources, registers data
-//! again that the cluster has lost, and challenges peers to prove that they hold their packs.
+//! The depot's background maintenance: collects garbage, replicates missing data of assigned sources, re-registers data
+//! that the cluster has lost, and challenges peers to prove that they hold their packs.
 //!
 //! This module schedules those tasks: at startup, when an upload finds a gap, and periodically. The server implements
 //! them.
@@ -148,8 +148,8 @@ impl Maintenance {
                 continue;
             }
             let unread = self.replicate_segments(&charge, unabsorbed.remove(&source).unwrap_or_default()).await;
-            // Skip these peers: copying their snapshots would allow them to be removed along with their uncopied
-            // segments.
+            // Skip the peers whose segments could not be read. Once its snapshots are copied, such a peer could be
+            // removed, and its segments would be lost.
             charge.holders.retain(|it| !unread.contains(&it.depot));
             let others = self.neighbours.holders(&charge);
             if challenged_source == Some(source)

@@ -172,7 +172,7 @@ async fn answer_all(
         let sent = match response? {
             Ok(Response::Frame(answer)) => write_answer(outgoing, &answer).await.map(Ok)?,
             Ok(Response::Segments(page)) => {
-                // A peer that copies segments may have no other depot to get them from.
+                // Block deletion even for a peer depot: it might have no other depot from which to copy the segments.
                 journal_read.get_or_insert_with(|| server.begin_read(source));
                 outgoing.write_all(&SegmentFrame::Listed(page).to_bytes()).await?;
                 outgoing.flush().await.map(Ok)?

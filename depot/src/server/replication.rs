@@ -137,7 +137,8 @@ impl Replicator {
         let pruned = if keeps_manifests { Sequences::default() } else { tombstones.prunable() };
         let mut lacking: Vec<u64> = lacking.without(&pruned).numbers().collect();
         self.collected = tombstones.collected;
-        // The only depot of a source would otherwise request a lost manifest for ever.
+        // Without peers, skip collected snapshots. A source's only depot would otherwise request their lost manifests
+        // for ever.
         lacking.retain(|sequence| !self.others.is_empty() || !self.collected.contains(*sequence));
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         if self.charge.is_uncounted {

@@ -1,4 +1,4 @@
-//! Registers snapshots again that this depot holds and the cluster has lost.
+//! Re-registers snapshots that this depot holds and the cluster has lost.
 //!
 //! ```text
 //!   cluster   1 ── 2                   recovered from an older copy of its state, or new
@@ -6,8 +6,9 @@
 //!                       └────┴──► in the order of an upload: receipt, head, confirmation
 //! ```
 //!
-//! Nothing changes in the depot. The cluster may refuse a snapshot, because its agent has continued meanwhile. A receipt
-//! that the cluster requests is signed at most once an hour, because some of the packs may be gone here.
+//! Nothing changes in the depot. The cluster can refuse a snapshot, because the source's agent has continued the chain
+//! meanwhile. A receipt that the cluster requests is signed at most once an hour, because some of the packs may be gone
+//! here.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -110,7 +111,8 @@ impl Reregistration {
             reminded.newest = *sequence;
         }
         if reminded.has_regained && !self.charge.is_uncounted {
-            // The cluster requests confirmations only from assigned depots, and assigns those that have confirmed most.
+            // Confirm without being asked: the cluster requests confirmations only from assigned depots, and it assigns
+            // the depots that have confirmed the most snapshots.
             let known: Vec<u64> = here.into_iter().filter(|sequence| *sequence <= reminded.newest).collect();
             let sequences = requested(&known, &[CONFIRMS_MANIFESTS]);
             threads::wait_for(

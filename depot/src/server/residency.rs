@@ -73,13 +73,15 @@ fn require(ruling: Ruling<'_>, what: impl FnOnce() -> String) -> Result<(), Refu
 }
 
 impl Server {
-    /// Refuses data that this depot may not store. Without a reply from the coordinator, the last known policy applies.
+    /// Refuses data that this depot is not allowed to store. Without a reply from the coordinator, the last known
+    /// policy applies.
     pub(super) fn check_storage(&self, source: SourceId, welcome: Option<&SourceInfo>) -> Result<(), Refusal> {
         let local = self.policies.update(source, welcome.and_then(|it| it.policy.as_ref()))?;
         require(local.own_storage(self.site.id), || "a copy in this depot".to_owned())
     }
 
-    /// Refuses a depot that may not store a source, and an operator whose declared countries may not decrypt it.
+    /// Refuses a read by a depot that is not allowed to store the source, or by an operator in whose declared countries
+    /// decrypting it is not allowed.
     pub(super) fn check_reader(
         &self,
         source: SourceId,
@@ -117,7 +119,7 @@ impl Server {
         let last = last.filter(|it| it.was_allowed == directive.is_allowed);
         let retry_at = last.and_then(|it| it.retry_at).filter(|at| *at > now);
         let removes = directive.may_remove && retry_at.is_none() && !local.own_storage(self.site.id).is_allowed();
-        // The coordinator does not know of packs for which it has no receipt.
+        // Also examine unlisted sources periodically: the coordinator does not know of packs without a receipt.
         let is_unknown =
             !directive.is_listed && last.is_none_or(|it| now.since(it.at).as_millis() >= INTERVAL_MS.into());
         if !(removes || directive.is_due || is_unknown) {

@@ -257,7 +257,8 @@ impl SegmentStore {
     fn usage(&self) -> Result<Usage, Refusal> {
         let (now, cached) = (self.site.clock.monotonic(), locked(&self.state).usage);
         let is_fresh = |it: &Usage| it.counted.is_some_and(|at| now.since(at) < USAGE_MAX_AGE);
-        // A listing delays the segment, and an outdated count of segments is never too low.
+        // Reuse an outdated count while it is below the quota: it is never too low, and a new listing would delay the
+        // segment.
         let suffices =
             |it: &Usage| self.site.limits.source_bytes_max.is_none() && Some(it.segments) < self.welcome.quota_left;
         if let Some(usage) = cached.filter(|it| is_fresh(it) || suffices(it)) {

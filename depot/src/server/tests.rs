@@ -361,14 +361,14 @@ fn dial(server: &Arc<Server>, agent: u8) -> Connection {
 
 /// Runs an upload connection until it ends. Returns its result and the notifications that it produced.
 async fn carry(shipping: &Shipping<Spool>, lane: Connection) -> (Result<(), LaneOver>, Vec<SenderEvent>) {
-    let (news, mut told) = mpsc::channel(1_000);
+    let (news, mut seen) = mpsc::channel(1_000);
     let carried = tokio::time::timeout(TIMEOUT, shipping.carry(lane.incoming, lane.outgoing, &news)).await;
     drop(news);
     let mut heard = Vec::new();
-    while let Some(news) = told.recv().await {
+    while let Some(news) = seen.recv().await {
         heard.extend(news);
     }
-    (carried.expect("it comes to an end"), heard)
+    (carried.expect("the upload ends in time"), heard)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -378,7 +378,7 @@ async fn a_snapshot_arrives_with_its_manifest_and_a_receipt() {
     let shipping = world.shipping(1, false);
     shipping.add(UploadItem::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
-    let (carried, told) = carry(&shipping, dial(&server, 1)).await;
+    let (carried, seen) = carry(&shipping, dial(&server, 1)).await;
     carried.unwrap();
     world.assert_intact();
     let receipts = world.cluster.receipts.lock().unwrap();
@@ -389,7 +389,7 @@ async fn a_snapshot_arrives_with_its_manifest_and_a_receipt() {
     let packs: BTreeMap<PackId, MerkleRoot> = world.packs.iter().map(|pack| (pack.pack, pack.root)).collect();
     assert_eq!(receipt.packs, packs.into_iter().collect::<Vec<_>>());
     assert!(
-        told.contains(&SenderEvent::Ready { has_base: true }) && told.contains(&SenderEvent::Kept(Object::Manifest(1)))
+        seen.contains(&SenderEvent::Ready { has_base: true }) && seen.contains(&SenderEvent::Kept(Object::Manifest(1)))
     );
     assert_eq!(world.read(), world.bytes() + world.manifest.bytes.len() as u64);
 }
@@ -697,7 +697,7 @@ async fn a_snapshot_that_the_cluster_lost_is_registered_again_with_a_receipt() {
     let confirmations = std::mem::take(&mut *world.cluster.confirmations.lock().unwrap());
     assert!(confirmations.iter().any(|it| it.packs.len() == 2 && it.packs.contains(&declaration)));
     world.cluster.receipts.lock().unwrap().clear();
-    // A repeated request is answered only once, because a pack may be missing from this depot.
+    // A repeated request yields only one receipt: if a pack were missing here, the requests would never stop.
     for _ in 0..2 {
         server.remind(&Assignment { unsigned: vec![1], ..world.charge() }).await.unwrap();
         assert_eq!(signed(&world.cluster), world.packs.len());

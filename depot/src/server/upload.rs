@@ -138,7 +138,7 @@ impl Upload {
             let next = tokio::select! {
                 biased;
                 _ = &mut *cancelled => Ok(None),
-                said = tokio::time::timeout(IDLE_TIMEOUT, events.recv()) => said,
+                received = tokio::time::timeout(IDLE_TIMEOUT, events.recv()) => received,
             };
             let event = match next {
                 Ok(Some(UploadMessage::Event(Event::Lost(lane)))) => {
@@ -179,8 +179,8 @@ impl Upload {
 }
 
 impl Executor {
-    /// Before this depot signs its first receipt for a source, tells the coordinator not to count the depot by packs
-    /// alone.
+    /// Before this depot signs its first receipt for a source, tells the coordinator to count a copy here only once its
+    /// manifest is confirmed, and not on the receipts for its packs alone.
     async fn declare_confirmations(&mut self) {
         let Opening { source, epoch, base, .. } = self.opening;
         if base == 0 || !self.has_base {

@@ -103,7 +103,7 @@ fn packs_that_a_later_snapshot_needs_are_retained_as_long_as_the_snapshot() {
     locking(60).extend_retention(&packs[..2]).unwrap();
     let after = packs.map(ends);
     assert!(after[0] > before[0] && after[1] > before[1], "{before:?} {after:?}");
-    assert_eq!(after[2], before[2], "what nobody needs runs out");
+    assert_eq!(after[2], before[2], "an unneeded pack's lock is not extended");
     assert_eq!(locking(30).read_pack(packs[0], 0, 7).unwrap(), b"records");
 
     // S3 requires a checksum of the body, and a signature over every `x-amz-*` header; moto does not check this.
@@ -129,7 +129,7 @@ fn packs_that_a_later_snapshot_needs_are_retained_as_long_as_the_snapshot() {
     locking(30).extend_retention(&packs[..2]).unwrap();
     locking(60).extend_retention(&packs).unwrap_err();
     proxy.set(&[]);
-    assert!(locking(60).extend_retention(&[pack(9)]).is_err(), "a pack that is not there can't be promised");
+    assert!(locking(60).extend_retention(&[pack(9)]).is_err(), "a missing pack can't be locked");
 }
 
 #[test]

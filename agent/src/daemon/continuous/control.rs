@@ -35,7 +35,7 @@ pub(super) struct Signals {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Recovery {
     pub confirmed: Option<WallTime>,
-    /// The base and the number of segments that lead to the newest mark, and its time.
+    /// The newest mark: its base snapshot's sequence number, the number of segments up to the mark, and its time.
     pub tip: Option<(u64, u64, WallTime)>,
     pub breaches: Breaches,
 }
@@ -44,10 +44,10 @@ pub(super) struct Recovery {
 pub(super) struct Shared {
     pub signals: Signals,
     pub is_running: bool,
-    /// The newest request for a mark that was answered, and the newest that succeeded.
+    /// The numbers of the newest request for a mark that was answered (`answered`), and that succeeded (`synced`).
     pub answered: u64,
     pub synced: u64,
-    /// Set while the follower needs a snapshot, to the [`Signals::captures`] that it has considered.
+    /// `Some` while the follower needs a snapshot. Holds the value of [`Signals::captures`] that the follower last saw.
     pub awaits_snapshot: Option<u64>,
     /// The start and the reason of the open gap.
     pub gap: Option<(WallTime, String)>,
@@ -76,7 +76,7 @@ impl Control {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Held while a slot is created or dropped: two URLs may lead to the same server.
+    /// Held while a replication slot is created or dropped: two URLs may lead to the same server.
     pub(super) fn lock_slots(&self) -> MutexGuard<'_, ()> {
         self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -188,7 +188,7 @@ impl<'a> Session<'a> {
         self.save()
     }
 
-    /// Reads until a gap, which it returns, or until another step may be due.
+    /// Reads the log until there is a gap or another step might be due. Returns the gap, if any.
     fn follow(&mut self, signals: Signals) -> Result<Option<Gap>, Failure> {
         let log = self.log()?;
         let Some(interval) = &mut self.state.interval else { return Ok(None) };
@@ -227,7 +227,8 @@ impl<'a> Session<'a> {
             }
             let timeout = if unconfirmed.is_some() { Duration::from_millis(1) } else { READ_TIMEOUT };
             let entry = reader.next(timeout).or_else(|error| self.fail(error))?;
-            // A reader may put an unrequested mark directly before a gap, which does not mean that it has caught up.
+            // A reader can emit an unrequested mark directly before a gap. Such a mark does not show that the reader
+            // has caught up.
             if let Some((request, saved)) = unconfirmed.take().filter(|_| !matches!(entry, Some(Entry::Gap(_)))) {
                 self.confirm(reader, request, saved, captures)?;
                 is_pending = false;
@@ -256,7 +257,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Saves the last idle mark, which `status` may have shown as a recovery point.
+    /// Returns the read error, after saving the last idle mark: `status` might have shown that mark as a recovery
+    /// point.
     fn fail<T>(&mut self, error: SourceError) -> Result<T, Failure> {
         self.save()?;
         Err(error).attempt(|| READ_FAILED)
@@ -267,7 +269,7 @@ impl<'a> Session<'a> {
         !current.is_ok_and(|it| it.has_login_of(&self.source) && !is_masking(&it.facts.profile))
     }
 
-    /// Saves the state after an idle mark if a save is due, and returns whether it was.
+    /// Saves the state after an idle mark if a save is due, and returns whether it saved.
     fn save_idle_mark(&mut self, request: MarkRequest) -> Result<bool, Failure> {
         let is_awaited = request.sync > self.follower.control.lock().synced;
         let is_due = is_awaited || self.saved_at.is_none_or(|at| request.at.since(at) >= IDLE_SAVE_INTERVAL);
@@ -277,7 +279,7 @@ impl<'a> Session<'a> {
         Ok(is_due)
     }
 
-    /// Reports a mark to the server, the uploader and a waiting backup.
+    /// Reports a mark to the database server, the uploader and a waiting backup.
     fn confirm(
         &self,
         reader: &mut dyn LogReader,
@@ -357,7 +359,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// Adds the offset of this host's clock to that of the server.
+/// Adds this host's clock offset and its error to those that the mark records for the database server.
 fn corrected(context: &JobContext, mark: Mark) -> Mark {
     let (ahead_us, error_us) = context.corrected.as_ref().and_then(CorrectedClock::ahead).unwrap_or_default();
     Mark { ahead_us: mark.ahead_us.saturating_add(ahead_us), error_us: mark.error_us.saturating_add(error_us), ..mark }

@@ -1,7 +1,8 @@
 //! Splits the entries of the open interval into parts.
 //!
-//! The serialised fields describe only finished parts and idle marks. After a crash, reading resumes after the last
-//! commit in those; the next `Begin` discards the rest of an interrupted transaction.
+//! The serialised fields describe only finished parts and idle marks (marks with no change since the previous one).
+//! After a crash, reading resumes after the last commit that they cover; the next `Begin` discards the rest of an
+//! interrupted transaction.
 
 use std::mem::take;
 
@@ -36,7 +37,7 @@ pub(super) struct Interval {
     /// A binlog reader may estimate commit times, and reports their error only with its next mark.
     #[serde(default)]
     is_binlog: bool,
-    /// Whether such a reader ended before that mark, and left transactions in a part.
+    /// Whether a binlog reader left transactions in a part, and ended before the mark with their error bound.
     #[serde(skip)]
     has_lost_error_bound: bool,
     #[serde(skip)]
@@ -115,7 +116,7 @@ impl Interval {
         Ok(part)
     }
 
-    /// Returns the last part. No mark will confirm the buffered transactions, so it omits them.
+    /// Returns the last part. No mark will confirm the buffered transactions, so the part omits them.
     pub(super) fn end(&mut self, gap: Gap) -> Vec<u8> {
         self.discard_buffer();
         self.gap = Some((gap.reason.clone(), gap.to_string()));

@@ -43,8 +43,8 @@ pub(in crate::daemon) struct SnapshotJournal<'a> {
 }
 
 impl<'a> SnapshotJournal<'a> {
-    /// Starts a backup. The follower first gets to create or advance its slot, which back-to-back snapshots would
-    /// otherwise prevent.
+    /// Starts a backup. First gives the follower time to create or advance its replication slot, which back-to-back
+    /// snapshots would otherwise prevent.
     pub(in crate::daemon) fn begin(context: &'a JobContext, options: &JobOptions<'a>, control: &'a Control) -> Self {
         let (cancel, source) = (&options.progress.stop, options.source);
         control.sync(OPEN_TIMEOUT, cancel);
@@ -165,7 +165,7 @@ impl JobContext {
             if let Some(policy) = options.policy.filter(|_| has_journal) {
                 control.lock().is_running = true;
                 scope.spawn(move || Follower { context: self, control, source, policy, outlet: None }.run());
-                // The log may hold days of changes.
+                // Use the long timeout, because the log can hold days of changes.
                 control.sync(CLOSE_TIMEOUT, &options.progress.stop);
             }
             self.take_snapshot(options, known, scan, markers, on_findings, Some(control))

@@ -7,7 +7,7 @@
 //!   cache/<source>/journal/recovery        the newest recovery point, and the breaches of the RPO
 //! ```
 //!
-//! Losing them causes a gap and a new snapshot.
+//! Losing these files causes a gap and a new snapshot.
 
 use std::collections::BTreeMap;
 

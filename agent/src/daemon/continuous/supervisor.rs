@@ -1,4 +1,5 @@
-//! Keeps a follower and an uploader running for each continuous source, and drops the slots that are no longer needed.
+//! Keeps a follower and an uploader running for each continuous source, and drops the replication slots that are no
+//! longer needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
@@ -75,7 +76,8 @@ pub(in crate::daemon) async fn supervise(agent: Arc<AgentState>) {
     tokio::join!(learn, tick);
 }
 
-/// Applies a source's current policy. If it is no longer followed, waits briefly until its slot is dropped.
+/// Applies a source's current policy. If the source is no longer followed, waits briefly until its replication slot is
+/// dropped.
 pub(in crate::daemon) async fn refresh(agent: &Arc<AgentState>, source: SourceId) {
     agent.fetch_policies().await;
     let control = agent.followers().control(source);
@@ -184,7 +186,7 @@ impl Supervised {
         })
     }
 
-    /// Saves the recovery point often enough that a crash neither hides a breach nor looks like one.
+    /// Saves the recovery point often enough that a crash neither hides an RPO breach nor is mistaken for one.
     fn save_if_due(&mut self, agent: &Arc<AgentState>, source: SourceId, rpo_s: u64) {
         let Some(confirmed) = self.control.lock().recovery.confirmed else { return };
         if self.saved.is_none_or(|saved| confirmed.0.abs_diff(saved.0) / 1_000_000 >= rpo_s / 4) {

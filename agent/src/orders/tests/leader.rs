@@ -37,7 +37,7 @@ struct AgentStream {
 
 impl AgentStream {
     async fn receive(&mut self) -> AgentMessage {
-        let message = within(self.said.message()).await.unwrap().expect("the stream goes on");
+        let message = within(self.said.message()).await.unwrap().expect("the stream is open");
         message.message.expect("a message")
     }
 
@@ -80,7 +80,7 @@ impl Agents for ScriptedLeader {
 
     async fn follow(&self, request: Request<Streaming<FromAgent>>) -> Result<Response<Orders>, Status> {
         let (orders, queue) = mpsc::channel(16);
-        self.0.send(AgentStream { said: request.into_inner(), orders }).await.expect("the test goes on");
+        self.0.send(AgentStream { said: request.into_inner(), orders }).await.expect("the test is running");
         Ok(Response::new(Box::pin(ReceiverStream::new(queue))))
     }
 
@@ -132,7 +132,7 @@ impl Agents for ScriptedLeader {
 }
 
 async fn within<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(20), future).await.expect("it takes too long")
+    tokio::time::timeout(Duration::from_secs(20), future).await.expect("timed out")
 }
 
 async fn listen() -> (SocketAddr, mpsc::Receiver<AgentStream>) {
@@ -161,7 +161,7 @@ struct ForwardingRunner(mpsc::Sender<(RunOrder, RunHandle)>);
 
 impl Runner for ForwardingRunner {
     fn begin(&self, order: RunOrder, handle: RunHandle) {
-        self.0.try_send((order, handle)).expect("the test goes on");
+        self.0.try_send((order, handle)).expect("the test is running");
     }
 }
 
@@ -229,7 +229,7 @@ async fn run_starts_reports_progress_and_ends_over_one_stream() {
     stream.send_message(Message::EndNoted(EndNoted { run: run(1).0.to_vec() })).await;
     drop(stream);
     let (_, _, held) = welcome(&mut streams).await;
-    assert_eq!(held, 0, "what was noted is forgotten");
+    assert_eq!(held, 0, "acknowledged runs are dropped");
     agent.stop.send_replace(true);
     within(agent.task).await.unwrap();
 }

@@ -39,7 +39,7 @@ const SHARED_METRICS: [&str; 3] =
     ["strongroom_certificate_expires_seconds", "strongroom_clock_offset_seconds", "strongroom_clock_error_seconds"];
 
 impl Page {
-    /// Adds the metrics of one of a host's roles. Those that other roles have too get the label `role`.
+    /// Adds the metrics of one of a host's roles. Metrics that several roles export get the label `role`.
     pub fn add_role(&mut self, role: &str, page: Self) {
         for mut metric in page.metrics {
             metric.labels.extend(SHARED_METRICS.contains(&metric.name).then(|| ("role", role.to_owned())));

@@ -33,7 +33,7 @@ impl<H: Health> RoleHealth for H {
 
 const NOT_RUNNING: &str = "a role is starting, or waits for free space";
 
-/// Holds the health of one role while that role runs. An empty slot is alive, but not ready.
+/// Holds the health of one role while that role runs. While it is empty, it reports the role as alive but not ready.
 #[derive(Clone, Default)]
 pub struct HealthSlot {
     host_address: Option<String>,
@@ -50,7 +50,7 @@ impl Drop for Occupied {
 }
 
 impl HealthSlot {
-    /// An empty slot of the host that serves this address.
+    /// Creates an empty slot. `host_address` is the address of the host's health port, if it has one.
     pub fn of_host(host_address: Option<String>) -> Self {
         Self { host_address, role: Arc::default() }
     }

@@ -21,7 +21,8 @@ use super::{Kind, Problem};
 
 /// How long a line counts as a problem after its last occurrence. Every failing operation is retried sooner.
 const LIFETIME: Duration = Duration::from_mins(15);
-/// The crates of the roles, which may share a process. A line of any other crate is reported by all of them.
+/// The crates of the roles, which may share a process. Every role reports the log lines of all crates that are not
+/// listed.
 const CRATES: [(Role, &str); 3] = [
     (Role::Coordinator, "strongroom_coordinator"),
     (Role::Depot, "strongroom_depot"),

@@ -14,9 +14,9 @@ pub const FULL_BELOW_BYTES: u64 = 1 << 20;
 /// A volume is low if its usable space is below both of these limits.
 const LOW_PERCENT: u64 = 15;
 const LOW_BYTES: u64 = 5 << 30;
-/// It is also low if it will be full within this time.
+/// A volume is also low if it will be full within this time.
 const WARNING_DAYS: u64 = 21;
-/// The number of daily samples from which its growth is estimated.
+/// The number of daily samples from which a volume's growth is estimated.
 const SAMPLES_MIN: usize = 4;
 const SAMPLES_MAX: usize = 8;
 const DAY: Duration = Duration::from_hours(24);
@@ -29,7 +29,7 @@ pub struct VolumeWatch {
 }
 
 impl VolumeWatch {
-    /// Watches the volume of a disk, of which the daemon leaves `reserved_bytes` free.
+    /// Watches the volume that holds `disk`. The daemon leaves `reserved_bytes` of that volume free.
     pub fn new(disk: Arc<dyn Disk>, reserved_bytes: u64) -> Self {
         Self { disk, reserved_bytes: reserved_bytes.max(FULL_BELOW_BYTES), samples: Mutex::default() }
     }

@@ -71,7 +71,8 @@ impl SegmentUpload {
         Ok(upload)
     }
 
-    /// Lists the segments that the depot signs for, from the first one of `from_base` at least up to `last`.
+    /// Fetches the depot's signed listing of segments. It starts after the snapshot `from_base`, and can extend beyond
+    /// `last`.
     pub async fn list(&mut self, from_base: u64, last: SegmentName) -> Result<Vec<StoredSegment>, UploadError> {
         let (mut stored, mut after) = (Vec::new(), SegmentName::before(from_base));
         loop {

@@ -1,8 +1,8 @@
 //! Keeps a surplus or forbidden copy until every replica has copied its unabsorbed segments.
 //!
-//! The coordinator releases a copy based only on the receipts of snapshots, and a forbidden depot may not read its
-//! peers. Each replica therefore acknowledges the listing that it has copied. It does so on every pass, so nothing
-//! needs to survive a restart.
+//! The coordinator releases a copy based only on the receipts of snapshots, and a depot that the residency policy
+//! forbids is not allowed to read from its peers. Each replica therefore acknowledges the listing that it has copied.
+//! It does so on every pass, so nothing needs to survive a restart.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -22,8 +22,8 @@ use crate::server::collection::locked;
 /// The sequence number that marks an acknowledgement. No snapshot has it.
 pub(in crate::server) const ACKNOWLEDGEMENT: u64 = u64::MAX;
 
-/// Returns the segment name that acknowledges a listing. A replica sends it as the start of another listing, which is
-/// empty.
+/// Returns the segment name that acknowledges a listing. To send it, a replica requests a listing that starts at this
+/// name, and gets an empty reply.
 pub(super) fn acknowledgement(profile: CipherSuite, listed: &[StoredSegment]) -> SegmentName {
     let names: String = listed.iter().map(|it| it.name.file_name()).collect();
     let hash = labelled_hash(profile, "segment listing", names.as_bytes());

@@ -29,7 +29,8 @@ const fn is_outage(code: Code) -> bool {
 }
 
 impl Server {
-    /// Copies the segments after `bases` that are missing here or `corrupt`. Returns the peers that could not be read.
+    /// Copies the segments that follow the snapshots in `bases`, if they are missing here or listed in `corrupt`.
+    /// Returns the peers that could not be read.
     pub(crate) async fn replicate_segments(
         &self,
         charge: &Assignment,
@@ -57,7 +58,8 @@ impl Server {
         copied.await?
     }
 
-    /// Reads the segments after `bases`. Returns the corrupt ones, and one name for each hole in a chain.
+    /// Reads the segments that follow the snapshots in `bases`. Returns the corrupt ones, and one name for each hole in
+    /// a chain.
     pub(crate) async fn scrub_segments(
         &self,
         ordered: &ExtendedSourceOrder,

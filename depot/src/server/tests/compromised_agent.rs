@@ -30,11 +30,11 @@ fn stored_files(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
 
 /// Sends bytes on a new connection, and returns the depot's replies until the depot closes it. If this end closed
 /// first, the depot might not process the bytes.
-async fn exchange(server: &Arc<Server>, said: &[u8]) -> Vec<ToAgent> {
+async fn exchange(server: &Arc<Server>, sent: &[u8]) -> Vec<ToAgent> {
     let Connection { mut incoming, mut outgoing, .. } = dial(server, 1);
     let speaking = async {
         // The depot may close the connection before everything is sent.
-        drop(outgoing.write_all(said).await);
+        drop(outgoing.write_all(sent).await);
     };
     let hearing = async {
         let mut heard = Vec::new();
@@ -47,11 +47,11 @@ async fn exchange(server: &Arc<Server>, said: &[u8]) -> Vec<ToAgent> {
 }
 
 /// Opens an upload, sends bytes, and closes the connection.
-async fn send_and_close(server: &Arc<Server>, said: &[u8]) {
+async fn send_and_close(server: &Arc<Server>, sent: &[u8]) {
     let mut lane = dial(server, 1);
     lane.outgoing.write_all(&frames(&[ToDepot::Open(opening(9))])).await.unwrap();
     read_frame(&mut lane.incoming).await.unwrap().unwrap();
-    lane.outgoing.write_all(said).await.unwrap();
+    lane.outgoing.write_all(sent).await.unwrap();
     strongroom_platform::transport::close_in_order(lane.incoming, lane.outgoing).await;
 }
 
@@ -69,9 +69,9 @@ fn frames(frames: &[ToDepot]) -> Vec<u8> {
 
 /// Encodes the frames that upload an object with a declared length of `bytes`.
 fn encode_object(object: Object, content: &[u8], bytes: u64) -> Vec<u8> {
-    let mut said = frames(&[ToDepot::Begin { object, bytes, offset: 0 }]);
-    said.extend(content.chunks(200_000).flat_map(|piece| frames(&[ToDepot::Data(piece.to_vec())])));
-    said
+    let mut sent = frames(&[ToDepot::Begin { object, bytes, offset: 0 }]);
+    sent.extend(content.chunks(200_000).flat_map(|piece| frames(&[ToDepot::Data(piece.to_vec())])));
+    sent
 }
 
 fn whole(object: Object, content: &[u8]) -> Vec<u8> {
@@ -99,22 +99,22 @@ fn broken_frames(world: &World) -> Vec<Attempt> {
     vec![
         ("a pack without an end", frames(&[begin(Object::Pack(new), u64::MAX, 0)])),
         ("an empty pack", frames(&[begin(Object::Pack(new), 0, 0)])),
-        ("a pack that begins behind its end", frames(&[begin(Object::Pack(new), 100, 101)])),
-        ("a pack that goes on where nothing is", frames(&[begin(Object::Pack(new), 10_000, 5_000)])),
-        ("bytes of nothing", frames(&[ToDepot::Data(vec![1; 100])])),
-        ("more bytes than were said", encode_object(Object::Pack(new), &[1; 5_000], 4_000)),
+        ("an offset beyond the pack's end", frames(&[begin(Object::Pack(new), 100, 101)])),
+        ("resuming a pack that was never begun", frames(&[begin(Object::Pack(new), 10_000, 5_000)])),
+        ("data without an object", frames(&[ToDepot::Data(vec![1; 100])])),
+        ("more bytes than declared", encode_object(Object::Pack(new), &[1; 5_000], 4_000)),
         ("two packs at once", frames(&[begin(Object::Pack(new), 9_000, 0), begin(Object::Pack(pack), 9_000, 0)])),
-        ("a receipt for a pack that ends otherwise", frames(&[ToDepot::Settle(vec![(pack, MerkleRoot([0; 32]))])])),
+        ("a receipt for a pack with another root", frames(&[ToDepot::Settle(vec![(pack, MerkleRoot([0; 32]))])])),
         ("a receipt for what is not here", frames(&[ToDepot::Settle(vec![(new, root)])])),
         ("a receipt for packs in two orders", frames(&[ToDepot::Settle(vec![(new, root), (PackId([1; 16]), root)])])),
-        ("a question about nothing", frames(&[ToDepot::Ask(Vec::new())])),
-        ("a question about too much", raw(2, 48 * 4_097, &vec![0; 48 * 4_097])),
-        ("a frame without an end", raw(4, 300_000, &[0; 1_000])),
+        ("an empty lookup", frames(&[ToDepot::Ask(Vec::new())])),
+        ("an oversized lookup", raw(2, 48 * 4_097, &vec![0; 48 * 4_097])),
+        ("an oversized frame", raw(4, 300_000, &[0; 1_000])),
         ("a frame of an unknown kind", raw(200, 4, &[0; 4])),
-        ("what only a depot says", {
-            let mut said = Vec::new();
-            ToAgent::Kept(Object::Pack(new)).encode(&mut said);
-            said
+        ("a frame that only depots send", {
+            let mut sent = Vec::new();
+            ToAgent::Kept(Object::Pack(new)).encode(&mut sent);
+            sent
         }),
         (
             "to read in the middle of an upload",
@@ -167,7 +167,7 @@ fn forgeries(world: &World) -> Vec<Attempt> {
         ("no manifest at all", whole(Object::Manifest(2), b"{}")),
         ("no keyring at all", whole(Object::Keyring, b"{}")),
         ("the keyring of another source", whole(Object::Keyring, other_source.as_bytes())),
-        ("a keyring without an end", encode_object(Object::Keyring, &keyring, 1 << 40)),
+        ("an oversized keyring", encode_object(Object::Keyring, &keyring, 1 << 40)),
         ("a keyring that outgrows its bound when it is written", whole(Object::Keyring, &bloated(&keyring))),
         ("a keyring that lacks the recovery keys", whole(Object::Keyring, &fresh_keyring(&world.cluster.signer))),
     ]
@@ -200,8 +200,8 @@ async fn a_compromised_agent_cannot_replace_files_or_get_receipts_for_absent_pac
     // Any broken connection can end with half a frame.
     send_and_close(&server, &frames(&[ToDepot::Data(vec![0; 1_000])])[..15]).await;
     let mut tried = 0;
-    for (epoch, (what, said)) in (10..).zip(attempts) {
-        let heard = exchange(&server, &[frames(&[ToDepot::Open(opening(epoch))]), said].concat()).await;
+    for (epoch, (what, sent)) in (10..).zip(attempts) {
+        let heard = exchange(&server, &[frames(&[ToDepot::Open(opening(epoch))]), sent].concat()).await;
         let got = heard.iter().find(|it| matches!(it, ToAgent::Receipt(_) | ToAgent::Kept(_)));
         assert_eq!(got, None, "{what}");
         assert_eq!(world.cluster.agent_reported(what).await, IncidentKind::RefusedUpload, "{what}");
@@ -229,8 +229,8 @@ async fn a_compromised_agent_cannot_access_other_sources_or_read() {
         encode_request(FetchRequest::Packs { after: None }),
         frames(&[ToDepot::Ask(vec![(world.packs[0].pack, world.packs[0].root)])]),
     ];
-    for said in openings {
-        let heard = exchange(&server, &said).await;
+    for sent in openings {
+        let heard = exchange(&server, &sent).await;
         assert!(matches!(heard[..], [ToAgent::Refused { may_retry: false, .. }]), "{heard:?}");
         world.cluster.agent_reported("an opening").await;
     }
@@ -247,7 +247,7 @@ async fn a_forged_pack_cannot_replace_a_corrupt_pack_of_a_snapshot() {
         &[frames(&[ToDepot::Open(opening(9))]), whole(Object::Pack(pack), &world.forged(SOURCE, pack))].concat(),
     )
     .await;
-    world.cluster.agent_reported("a pack in the place of a rotten one").await;
+    world.cluster.agent_reported("a pack that replaces a corrupt one").await;
     assert!(stored_files(&world.disk) == before);
 }
 
@@ -268,10 +268,10 @@ async fn a_stalled_depot_applies_backpressure_after_a_few_frames() {
     let gate = world.cluster.gate.lock().await;
     let SealedPack { pack, root, .. } = world.packs[0];
     let flood = whole(Object::Pack(pack), &world.spool.objects[&Object::Pack(pack)]).repeat(8);
-    let said = [frames(&[ToDepot::Open(opening(9)), ToDepot::Settle(vec![(pack, root)])]), flood].concat();
-    let (mut lane, mut left) = (dial(&server, 1), said.as_slice());
+    let sent = [frames(&[ToDepot::Open(opening(9)), ToDepot::Settle(vec![(pack, root)])]), flood].concat();
+    let (mut lane, mut left) = (dial(&server, 1), sent.as_slice());
     drop(tokio::time::timeout(Duration::from_secs(1), lane.outgoing.write_all_buf(&mut left)).await);
-    assert!(said.len() - left.len() < 5 << 20, "{} of {} bytes are left", left.len(), said.len());
+    assert!(sent.len() - left.len() < 5 << 20, "{} of {} bytes are left", left.len(), sent.len());
     drop(gate);
     tokio::time::timeout(TIMEOUT, lane.outgoing.write_all(left)).await.unwrap().unwrap();
 }
@@ -284,8 +284,8 @@ async fn final_frame_after(world: &World, change: impl FnOnce()) -> Option<ToAge
         async || read_frame(&mut incoming).await.unwrap().map(|(head, it)| ToAgent::decode(head, &it).unwrap());
     let [first, second] = [0, 1].map(|at| Object::Pack(world.packs[at].pack));
     let half = encode_object(second, &world.spool.objects[&second][..500], world.packs[1].bytes);
-    let said = [frames(&[ToDepot::Open(opening(9))]), whole(first, &world.spool.objects[&first]), half];
-    outgoing.write_all(&said.concat()).await.unwrap();
+    let sent = [frames(&[ToDepot::Open(opening(9))]), whole(first, &world.spool.objects[&first]), half];
+    outgoing.write_all(&sent.concat()).await.unwrap();
     while hear().await.unwrap() != ToAgent::Kept(first) {}
     change();
     tokio::time::pause();

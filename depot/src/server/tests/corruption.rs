@@ -29,7 +29,7 @@ fn corruption_of_any_byte_of_a_keyring_or_its_spare_is_detected_and_repaired() {
             assert_eq!(world.disk.read(&path, u64::MAX).unwrap(), sound);
         }
     }
-    assert!(unseen > 100, "a keyring by itself does not show that it has rotted");
+    assert!(unseen > 100, "corruption can't be detected from the keyring alone");
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn a_keyring_written_by_hand_is_used_and_gets_a_spare() {
     }
     world.disk.remove(&keyring_paths()[0]).unwrap();
     store_keyring(&depot, &first).unwrap();
-    assert_eq!(depot.read_keyring().unwrap(), Some(grown(&first)), "an earlier one takes nothing away");
+    assert_eq!(depot.read_keyring().unwrap(), Some(grown(&first)), "an older keyring removes no key");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -57,9 +57,9 @@ async fn a_keyring_with_a_corrupt_spare_is_trusted_only_if_a_peer_has_the_same()
         disk.create_dir_all("keys").unwrap();
         replace(&disk, &path, text.as_bytes());
         replace(&disk, &spare, b"rot");
-        let mend = |others| other.mend(world.charge(), others, Damage { keyring: true, ..Damage::default() });
-        assert_eq!(mend(Vec::new()).await.unwrap().files(), 1);
-        assert_eq!(mend(vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap().files(), left);
+        let repair = |others| other.mend(world.charge(), others, Damage { keyring: true, ..Damage::default() });
+        assert_eq!(repair(Vec::new()).await.unwrap().files(), 1);
+        assert_eq!(repair(vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap().files(), left);
     }
 }
 

@@ -26,11 +26,11 @@ impl Way for DishonestDepot {
                 let question = FetchRequest::decode(head, &content).unwrap();
                 let answers =
                     if matches!(question, FetchRequest::Open(_)) { vec![FetchResponse::Ready] } else { lie(&question) };
-                let mut said = Vec::new();
+                let mut encoded = Vec::new();
                 for answer in answers {
-                    answer.encode(&mut said);
+                    answer.encode(&mut encoded);
                 }
-                drop(outgoing.write_all(&said).await);
+                drop(outgoing.write_all(&encoded).await);
             }
         });
         Ok(here)
@@ -152,7 +152,7 @@ const TAMPERING_CASES: [(&str, Tamper, Option<IncidentKind>); 10] = [
     ("nothing", |_, _| {}, None),
     ("its manifest is still on the way", |_, disk| disk.remove(&manifest_path(2)).unwrap(), None),
     ("acknowledged without storing", |world, disk| disk.remove(&newest(world)).unwrap(), Some(MissingCopy)),
-    ("kept the name alone", |world, disk| replace(disk, &newest(world), &[]), Some(MissingCopy)),
+    ("kept an empty file", |world, disk| replace(disk, &newest(world), &[]), Some(MissingCopy)),
     (
         "rolled back",
         |world, disk| [newest(world), manifest_path(2)].iter().for_each(|path| disk.remove(path).unwrap()),
@@ -226,5 +226,5 @@ async fn one_challenge_detects_and_reports_a_depot_that_violates_its_receipt() {
     assert_eq!(counted, [(OTHER, ChallengeResult::Kept), (OTHER, ChallengeResult::Lost)]);
     replace(&own, &newest(&world), &world.forged(SOURCE, world.packs[1].pack));
     let honest = with_history(&world, &SimDisk::from_seed(9), &manifests);
-    assert_eq!(challenge(OTHER, &honest).await, [].into(), "whose own copy is wrong accuses nobody");
+    assert_eq!(challenge(OTHER, &honest).await, [].into(), "a depot with a bad copy reports no peer");
 }

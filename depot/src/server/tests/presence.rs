@@ -28,8 +28,8 @@ async fn only_missing_or_truncated_packs_are_sent_after_a_bulk_lookup() {
     assert!(world.packs.iter().all(|it| depot.backend().is_known_absent(it.pack)));
     let server = world.serve_at(depot);
     assert_eq!(upload_packs(&world, &server, 1).await, world.bytes());
-    assert_eq!(upload_packs(&world, &server, 2).await, 0, "what came is known");
-    assert_eq!(upload_packs(&world, &world.serve(), 3).await, 0, "nothing is ruled out unseen");
+    assert_eq!(upload_packs(&world, &server, 2).await, 0, "received packs are not sent again");
+    assert_eq!(upload_packs(&world, &world.serve(), 3).await, 0, "the lookup checks the disk");
 
     let server = world.serve_at(recovered(&world));
     let (gone, short) = (&world.packs[0], &world.packs[1]);
@@ -48,7 +48,7 @@ async fn packs_that_were_copied_in_by_hand_are_sent_once_more_at_worst() {
     assert_eq!(upload_packs(&world, &server, 2).await, world.bytes() - seen.bytes().unwrap());
     assert!(
         world.disk.list(&format!("incoming/{SOURCE}")).unwrap().iter().all(|part| part.len == 0),
-        "none lies twice"
+        "no pack is stored twice"
     );
     assert_eq!(upload_packs(&world, &server, 3).await, 0);
 }

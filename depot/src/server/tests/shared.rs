@@ -63,13 +63,13 @@ async fn is_extended_in_place_and_read_by_source(world: &World, room: &Depot, da
     world.serve_at(replica.clone()).fill(world.charge(), others).await.unwrap();
     world.assert_intact_at(&replica);
 
-    let (stranger, domain) = (SourceId([9; 16]), DomainId([9; 16]));
-    daemon.repositories.of(stranger, domain, CipherSuite::Fips).unwrap();
+    let (foreign, domain) = (SourceId([9; 16]), DomainId([9; 16]));
+    daemon.repositories.of(foreign, domain, CipherSuite::Fips).unwrap();
     let (all, failed) = daemon.repositories.all();
-    assert_eq!((all.iter().map(|it| it.source).collect(), failed), (vec![SOURCE, EARLIER, stranger], 0));
+    assert_eq!((all.iter().map(|it| it.source).collect(), failed), (vec![SOURCE, EARLIER, foreign], 0));
     let found = repositories(daemon.directory.path().to_str().unwrap()).unwrap();
     let names: Vec<&str> = found.iter().map(|it| it.name.as_str()).collect();
-    assert_eq!(names, [names[0], &format!("{}/{domain}/{stranger}", names[0])]);
+    assert_eq!(names, [names[0], &format!("{}/{domain}/{foreign}", names[0])]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
