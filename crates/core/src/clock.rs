@@ -12,8 +12,8 @@
 //!
 //! The interval contains the true time if more than half of the queried members are correct: their clocks are within
 //! the error that they report, or [`MEMBER_ERROR`] if they report none. Faulty members need not be known and are not
-//! identified, so a faulty majority is trusted. The machine's monotonic clock may drift by [`DRIFT_PPM`]. No safety
-//! property depends on any of this, and nothing is kept across a restart.
+//! identified, so a faulty majority is trusted. The machine's monotonic clock is assumed to drift by at most
+//! [`DRIFT_PPM`]. No safety property depends on any of this, and nothing is kept across a restart.
 
 mod bound;
 mod estimate;
@@ -60,7 +60,8 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// The suspend or clock jump since an earlier reading that invalidates estimates made then, if any.
+    /// The suspend or clock jump since the `earlier` reading, if there was one. It invalidates estimates made before
+    /// it.
     pub fn broken_since(&self, earlier: &Self) -> Option<ClockDiscontinuity> {
         let slept = self.asleep.saturating_sub(earlier.asleep);
         if slept > SLEEP_MIN {

@@ -1,15 +1,15 @@
 //! The backup policy of a source: its objectives, and when its runs may start.
 //!
 //! ```text
-//!   Contract ──validate(zones)──► Terms ──► crate::schedule
-//!   as written, untrusted         checked, zones resolved
+//!   BackupPolicy ──validate(zones)──► ValidatedPolicy ──► crate::schedule
+//!   as written, untrusted             checked, zones resolved
 //! ```
 //!
 //! This module defines the policy as it appears in configuration and in the replicated state, and the validation that
-//! turns it into [`ValidatedPolicy`]. The planner accepts only [`ValidatedPolicy`], so it never sees an unchecked number, an empty set of
-//! weekdays or an unknown time zone. A policy contains no clock and no time zone data. The caller supplies the zone
-//! data; UTC and fixed offsets work without it. Nothing is persisted here: the catalogue stores policies, and [`ValidatedPolicy`]
-//! are rebuilt from them.
+//! turns it into a [`ValidatedPolicy`]. The planner accepts only a [`ValidatedPolicy`], so it never sees an unchecked
+//! number, an empty set of weekdays or an unknown time zone. A policy contains no clock and no time zone data. The
+//! caller supplies the zone data; UTC and fixed offsets work without it. Nothing is persisted here: the catalogue
+//! stores policies, and each [`ValidatedPolicy`] is rebuilt from a stored policy.
 
 mod bounds;
 mod labels;
@@ -55,7 +55,7 @@ pub use zone::{NotAZone, ZoneName};
 #[doc(hidden)]
 pub use self::{BackupPolicy as Contract, BackupPolicyError as ContractError, ValidatedPolicy as Terms};
 
-/// A depot's reason for refusing packs beyond `quota_bytes`. The code is that of a full volume.
+/// A depot's reason for refusing packs beyond `quota_bytes`. The error code is `NoSpace`, as for a full volume.
 pub const QUOTA_REACHED: &str = "the source has reached the quota of its backup policy";
 
 /// The backup policy of one source.

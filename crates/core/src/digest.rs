@@ -4,8 +4,8 @@
 //! one kind is never valid as another kind. There are two cipher suites: keyed BLAKE3 (the BLAKE3 paper, §2.3) and
 //! HMAC-SHA-256 (RFC 2104, FIPS 198-1). The suite is fixed when the repository is created.
 //!
-//! Border hashes only distribute leaf borders and protect nothing, so both suites use SipHash-2-4 under a secret
-//! subkey.
+//! Border hashes only decide where the leaves and nodes of a tree end, and protect nothing, so both suites use
+//! SipHash-2-4 under a secret subkey.
 
 use std::hash::Hasher as _;
 
@@ -135,7 +135,8 @@ pub struct IdFunctions {
 }
 
 impl IdFunctions {
-    /// Derives the functions from a source's id key: each subkey is the keyed hash of its label.
+    /// Derives the functions from a source's id key: each subkey is the keyed hash of a fixed string that names its
+    /// purpose.
     pub fn new(profile: CipherSuite, key: &IdKey) -> Self {
         let root = KeyedHash::new(profile, key.expose());
         let subkey = |label: &str| root.digest(format!("strongroom v1 {label}").as_bytes());

@@ -31,7 +31,8 @@ impl FeatureLevel {
     pub const ACCESS: Self = Self(7);
     /// The results of drills, and an audit event with the result of each backup run.
     pub const DRILLS: Self = Self(8);
-    /// Certificate denials that outlast a long absence, and the renewal of a certificate whose record has been pruned.
+    /// Certificate denials that still apply after the certificate's holder has been offline for a long time, and the
+    /// renewal of a certificate whose record has been pruned.
     pub const LONG_ABSENCE: Self = Self(9);
     /// Damaged copies, requests to check them, the deadlines of scheduled drills, and suspect snapshots.
     pub const DAMAGE: Self = Self(10);

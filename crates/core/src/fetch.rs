@@ -38,7 +38,7 @@ pub enum Part {
     Pack(PackId),
 }
 
-/// The countries in which a reader may be located, as one bit per two-letter code.
+/// The countries in which a reader might be located, as one bit per two-letter code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReaderPlace([u32; 26]);
 
@@ -99,8 +99,8 @@ pub enum FetchResponse {
     Manifests(Vec<u64>),
     /// Packs and their lengths, ascending by id. If there are [`LISTED_MAX`], more may follow.
     Packs(Vec<(PackId, u64)>),
-    /// Response to [`FetchRequest::Read`]: the file's total length, or `None` if it is missing. The requested bytes follow
-    /// in `Piece` frames.
+    /// Response to [`FetchRequest::Read`]: the file's total length, or `None` if the file is missing. The requested
+    /// bytes follow in `Piece` frames.
     Found(Option<u64>),
     /// The next part of the requested bytes.
     Piece(Vec<u8>),

@@ -13,8 +13,9 @@
 //!   object       = kind (1)  varint(body length)  body
 //! ```
 //!
-//! This module uses no keys or secrets: other modules compute ids and encrypt. A reader parses a frame only after it
-//! has been decrypted and authenticated, and still enforces the bounds in [`crate::limits`].
+//! An object's *slot* is its index within its frame. This module uses no keys or secrets: other modules compute ids and
+//! encrypt. A reader parses a frame only after it has been decrypted and authenticated, and still enforces the bounds
+//! in [`crate::limits`].
 
 mod builder;
 mod envelope;

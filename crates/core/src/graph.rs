@@ -13,7 +13,7 @@
 //!                                              └─────────── plan(class) ──► the columns that a check reads
 //! ```
 //!
-//! `large` holds the contents of the record's blob cells, in order, as `field_values` takes them.
+//! `large` holds the contents of the record's blob cells, in order, as the connector crate's `field_values` takes them.
 
 pub mod rules;
 mod names;

@@ -224,7 +224,7 @@ id!(
     32
 );
 id!(
-    /// Hash of the label of allowed locations. Ciphertext is bound to it.
+    /// Hash of the text that names the allowed storage locations, such as `DE FR`. Ciphertext is bound to it.
     PlacesHash,
     32
 );

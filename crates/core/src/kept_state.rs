@@ -154,7 +154,7 @@ mod tests {
         for len in [0, 16, 30, file.len() - 1] {
             assert!(read_to_end(&file[..len]).is_err(), "{len}");
         }
-        assert!(read_to_end([file.as_slice(), b"x"].concat().as_slice()).is_err(), "something follows");
+        assert!(read_to_end([file.as_slice(), b"x"].concat().as_slice()).is_err(), "trailing data");
         for at in file.len() - content.len()..file.len() {
             let mut changed = file.clone();
             changed[at] ^= 0x01;

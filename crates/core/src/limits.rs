@@ -40,20 +40,20 @@ pub const NODE_CHILDREN_MAX: usize = 4096 + 4096 / 2;
 /// more records than any disk.
 pub const TREE_LEVELS_MAX: u8 = 8;
 
-/// Maximum number of forms in one delta chain. The base-4 rule needs at most three per digit, so this covers 4^21
-/// generations.
+/// Maximum number of stored forms (one full form and its deltas) in one delta chain. A chain needs at most three deltas
+/// per base-4 digit of the generation number (see `tree/lineage.rs`), so this covers 4^21 generations.
 pub const CHAIN_FORMS_MAX: usize = 64;
 
-/// Maximum number of forms that a reader examines for one leaf or node. Hints rarely collide by chance, but an attacker
-/// can create any number of collisions.
+/// Maximum number of forms that a reader examines for one leaf or node. Hints, the id prefixes by which forms are
+/// looked up, rarely collide by chance, but an attacker can create any number of collisions.
 pub const PART_FORMS_MAX: usize = 1024;
 
-/// Maximum plaintext that a search for one leaf or node decrypts. This allows for one that returned to the same content
-/// every hour for seven years, with each form in a frame of the usual size.
+/// Maximum plaintext that a search for one leaf or node decrypts. This allows for a leaf or node that returned to the
+/// same content every hour for seven years, with each form in a frame of the usual size.
 pub const PART_OPENED_BYTES_MAX: u64 = 8 << 30;
 
-/// Maximum number of locations that a reader examines for one hint, for the same reason. Limits the memory of their
-/// list.
+/// Maximum number of locations that a reader examines for one hint, for the same reason. This limits the memory for the
+/// list of locations.
 pub const PART_PLACES_MAX: usize = 1 << 16;
 
 /// Size of a reader's cache of leaf records, enough for several hundred typical leaves. A leaf is often the base of the

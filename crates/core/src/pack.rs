@@ -16,7 +16,7 @@
 //! Each pack has a fresh data key, is written once from start to end, and is never encrypted again. After a crash it is
 //! discarded, and its contents go into a new pack under a new key. The agent's local snapshot cache uses the same
 //! format under the host key. All input is untrusted until it is authenticated. The reader recomputes object ids and
-//! does not trust hints.
+//! does not trust hints, the id prefixes by which the directory lists objects.
 
 mod directory;
 mod header;

@@ -1,8 +1,8 @@
 //! Profiles: declarative descriptions of a product, and their application to the classes of a source.
 //!
 //! This module is pure: it takes a profile as a parsed document, and a source as the schemas of its classes. A class is
-//! excluded from a snapshot only if a rule selects it by name or pattern. A class that an included class refers to by a
-//! declared foreign key is always included.
+//! excluded from a snapshot only if a rule selects it by name or pattern. If an included class has a declared foreign
+//! key to another class, that class is always included too.
 //!
 //! ```text
 //!  document ──► Profile ──check──► usable      schemas ──► fit ──► Scope ─┐

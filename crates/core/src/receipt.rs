@@ -43,7 +43,8 @@ pub fn packs_root(profile: CipherSuite, packs: &[(PackId, MerkleRoot)]) -> Merkl
     hasher.finish()
 }
 
-/// The sequence number under which a depot declares that it confirms its manifests of a source. Chains start at 1.
+/// A reserved sequence number, which no manifest has because chains start at 1. With a receipt for this number, a depot
+/// declares that it sends receipts for the source's manifests.
 pub const CONFIRMS_MANIFESTS: u64 = 0;
 
 /// The entry by which a receipt names a manifest instead of a pack. Its id is derived from the source and the sequence

@@ -7,12 +7,12 @@
 //!                             └ each source is evaluated: ready │ waiting, with a reason and a time │ refused
 //! ```
 //!
-//! This module is stateless. The history is in the views, and the leader writes the plan's decisions to the log before
-//! any run starts. If a leader fails, its plan is computed again.
+//! This module is stateless. The history is in the views (one `SourceView` per source), and the leader writes the
+//! plan's decisions to the log before any run starts. If a leader fails, its plan is computed again.
 //!
 //! Two measures of time are kept separate. *Durations* (overdue time, backoff, run time) use cluster time. *Calendars*
-//! (slots, windows, blackouts) necessarily use the wall clock. A jump of the wall clock can only make a run early or
-//! late:
+//! (windows, blackouts and scheduled times, which are called *slots*) necessarily use the wall clock. A jump of the
+//! wall clock can only make a run early or late:
 //!
 //! - A period is started at most `attempts_max` times, and never again after a success.
 //! - A source's periods only increase, so a clock that goes back repeats none of them.

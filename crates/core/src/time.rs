@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(WallTime::parse("2026-11-22 12:00:00+00"), Some(noon));
         assert_eq!(WallTime::parse("2026-11-22 13:00:00.000001+01"), Some(WallTime(noon.0 + 1)));
         assert_eq!(WallTime::parse(&noon.to_rfc3339()), Some(noon));
-        assert_eq!(WallTime::parse("2026-11-22 12:00:00"), None, "no offset, no time");
+        assert_eq!(WallTime::parse("2026-11-22 12:00:00"), None, "an offset is required");
     }
 
     #[test]

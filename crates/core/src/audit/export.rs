@@ -9,10 +9,10 @@
 //!   {"line":"end", …}             counts, and the SHA-256 of all lines before
 //! ```
 //!
-//! Each checkpoint directly follows the events that it covers. A single pass with the memory of a [`super::Frontier`]
-//! can therefore verify any number of them, and a modification can be located between two checkpoints. Each line has
-//! one canonical form: a parsed line is serialised again and must give the same bytes, including the line feed. This
-//! also ensures that the readable fields match the event's bytes.
+//! Each checkpoint directly follows the events that it covers. A single pass that keeps only a [`super::Frontier`] in
+//! memory can therefore verify any number of checkpoints, and a modification can be located between two checkpoints.
+//! Each line has one canonical form: a parsed line is serialised again and must give the same bytes, including the line
+//! feed. This also ensures that the readable fields match the event's bytes.
 //!
 //! An event is authentic if the checkpoint after it is, and a checkpoint is authentic if a trusted key signed it. The
 //! end line is unsigned. It detects truncation, and damage to bytes that no signature covers. The exporter can still

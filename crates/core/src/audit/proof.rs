@@ -43,7 +43,7 @@ pub enum ProofError<E: std::error::Error + 'static> {
 /// Why a path fails verification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProofRefuted {
-    /// The leaf lies beyond the log, or the older log is larger than the newer one.
+    /// The leaf is beyond the end of the log, or the older log is larger than the newer one.
     #[error("{asked} is beyond the end of an audit log of {size} events")]
     OutOfRange {
         /// The leaf, or the older size.
@@ -292,7 +292,7 @@ impl Steps {
     }
 
     /// Moves up one step; `None` at the root. A subtree at the right edge without a sibling rises until it has a left
-    /// one.
+    /// sibling.
     const fn up(&mut self) -> Option<Side> {
         if self.last == 0 {
             return None;

@@ -2,7 +2,7 @@
 //!
 //! Both signers sign whatever they are given. The caller must check that a checkpoint extends all those signed before,
 //! and must store it durably before publishing it, because two contradictory checkpoints can't be withdrawn. Seeds come
-//! from the caller, and a key signs only notes.
+//! from the caller, and a key must not sign anything but notes.
 
 use super::keys::{KeyName, SignatureKind, VerifierKey, cosigned};
 use super::note::NoteSignature;
@@ -35,8 +35,8 @@ impl LogSigner {
     }
 }
 
-/// A witness, whose signature states that it saw a checkpoint that extends all it saw of the log before. The caller
-/// must check that, and must store the checkpoint durably before releasing the signature.
+/// A witness. Its signature states that a checkpoint extends every checkpoint of that log that the witness saw before.
+/// The caller must check that, and must store the checkpoint durably before releasing the signature.
 pub struct Cosigner {
     pair: SigningKey,
     key: VerifierKey,

@@ -1,11 +1,11 @@
 //! Keyed content-defined chunking.
 //!
 //! This is `FastCDC` (Xia et al., USENIX ATC 2016 and IEEE TPDS 2020): a gear hash rolls over the bytes, chunks have a
-//! minimum and a maximum length, and boundaries are less likely before the target length than after it. The difference
-//! is the key: all 256 words of the gear table, and the mixing applied before the hash is tested, are derived from a
-//! 256-bit secret of the source. Chunk lengths are also encrypted. Both are needed, because secret tables have been
-//! recovered from visible lengths. `docs/design/decisions/encryption.md#keyed-chunking` explains why this is a custom
-//! implementation.
+//! minimum and a maximum length, and boundaries are less likely before the target length than after it. Unlike the
+//! published algorithm, it is keyed: all 256 words of the gear table, and the mixing applied before the hash is tested,
+//! are derived from a 256-bit secret of the source. Chunk lengths are also encrypted. Both are needed, because secret
+//! tables have been recovered from visible lengths. `docs/design/decisions/encryption.md#keyed-chunking` explains why
+//! this is a custom implementation.
 //!
 //! ```text
 //!   ├── minimum: skipped ──┼── 2^-18 a byte ──┼ target length ┼── 2^-14 a byte ──┤ maximum

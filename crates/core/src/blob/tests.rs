@@ -133,5 +133,5 @@ fn a_list_that_is_longer_than_expected_is_refused_before_a_chunk_is_read() {
     for expected in [BlobLength::Exactly(299_999), BlobLength::Exactly(300_001), BlobLength::AtMost(299_999)] {
         assert_eq!(decode(expected), Err(BlobError::WrongLength { blob, bytes: 300_000, expected }));
     }
-    assert!(!BlobLength::Exactly(u64::MAX).admits(u64::MAX), "no cell makes a reader take all memory");
+    assert!(!BlobLength::Exactly(u64::MAX).admits(u64::MAX), "a huge declared length is rejected");
 }

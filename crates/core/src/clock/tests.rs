@@ -192,7 +192,7 @@ fn the_interval_contains_the_true_time_despite_a_faulty_minority_and_clock_jumps
         claims.extend(simulate(seed, &mut World::new(seed, members, liars), true));
     }
     let (_, known) = summarise(&claims);
-    assert!(known >= 60, "there was a claim at {known} % of all moments only");
+    assert!(known >= 60, "an estimate existed only {known} % of the time");
 }
 
 #[test]
@@ -225,8 +225,8 @@ fn there_is_no_estimate_without_an_agreeing_majority() {
         ClockBehaviour::Wrong { off: -SECOND },
     ];
     let (mut keeper, answers) = (Timekeeper::new(3, world.reading()), world.round());
-    let nobody = keeper.estimate().at(&world.reading());
-    assert_eq!(nobody, Err(Unknown::TooFew { answered: 0, asked: 3 }));
+    let unanswered = keeper.estimate().at(&world.reading());
+    assert_eq!(unanswered, Err(Unknown::TooFew { answered: 0, asked: 3 }));
     let of_one: Vec<_> = answers.iter().copied().filter(|(member, _)| *member == 0).collect();
     keeper.look(world.reading());
     keeper.hear(&of_one);

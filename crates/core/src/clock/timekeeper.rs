@@ -1,9 +1,10 @@
 //! Combines the members' time responses into an estimate.
 //!
-//! The last few responses of each member are kept, and the currently narrowest one is used: the fastest, until it has
-//! aged too much (the clock filter of RFC 5905, section 10). A suspend or clock jump on this machine discards all
-//! earlier responses. So does a response that contradicts an earlier one from the same member, because either that
-//! member's clock was set, or this machine was paused without noticing.
+//! The last few responses of each member are kept, and the one that currently gives the narrowest interval is used.
+//! That is the fastest response, until its interval has widened too much with age (the clock filter of RFC 5905,
+//! section 10). A suspend or clock jump on this machine discards all earlier responses. So does a response that
+//! contradicts an earlier one from the same member, because either that member's clock was set, or this machine was
+//! paused without noticing.
 
 use std::collections::VecDeque;
 use std::fmt;

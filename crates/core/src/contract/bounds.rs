@@ -7,7 +7,8 @@ const DAY_S: u64 = 24 * 60 * 60;
 /// With an RPO under a minute, no run would finish before the next is due.
 pub(super) const RPO_S: (u64, u64) = (60, 366 * DAY_S);
 
-/// The shortest RPO with a journal. A segment and a heartbeat may each be five seconds old.
+/// The shortest RPO with a journal. The newest journal segment and the last heartbeat can each be up to five seconds
+/// old.
 pub const CONTINUOUS_RPO_S_MIN: u64 = 15;
 
 /// The default RPO with a journal. An election or an agent's restart does not breach it.

@@ -137,7 +137,7 @@ impl BackupPolicy {
 }
 
 impl ResidencyDefault {
-    /// Checks the lengths of its lists.
+    /// Checks the lengths of the lists.
     pub fn check_bounds(&self) -> Result<(), BackupPolicyError> {
         at_most("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;

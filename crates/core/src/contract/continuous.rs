@@ -30,8 +30,8 @@ impl BackupPolicy {
         matches!(self.cadence, Cadence::Continuous(_))
     }
 
-    /// The age at which the newest snapshot is overdue, in seconds. It is the RPO unless the policy is continuous; then it
-    /// is twice the longest interval, and a week more if windows or blackouts can delay a run.
+    /// The age at which the newest snapshot is overdue, in seconds. Without a journal, this is the RPO. With one, it is
+    /// at least twice the longest interval between snapshots, plus a week if windows or blackouts can delay a run.
     pub fn snapshot_rpo_s(&self) -> u64 {
         let Cadence::Continuous(snapshots) = &self.cadence else { return self.rpo_s };
         let interval_s = match snapshots {

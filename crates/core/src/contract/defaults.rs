@@ -47,20 +47,20 @@ pub struct ResidencyDefault {
 }
 
 impl ResidencyDefault {
-    /// All jurisdictions that it names.
+    /// All jurisdictions that this default names.
     pub fn named(&self) -> impl Iterator<Item = &Jurisdiction> {
         self.jurisdictions.iter().chain(&self.forbidden).chain(&self.restore_in)
     }
 }
 
 impl BackupPolicy {
-    /// Whether its allowed jurisdictions come from defaults.
+    /// Whether the policy's allowed jurisdictions come from defaults.
     pub fn inherits_jurisdictions(&self) -> bool {
         let first = self.defaults.iter().find(|default| !default.jurisdictions.is_empty());
         first.is_some_and(|default| default.jurisdictions == self.jurisdictions)
     }
 
-    /// All jurisdictions that it names, in any of its settings.
+    /// All jurisdictions that the policy names, in any of its settings.
     pub fn named_jurisdictions(&self) -> BTreeSet<&Jurisdiction> {
         let own = self.jurisdictions.iter().chain(&self.forbidden).chain(&self.restore_in);
         own.chain(self.defaults.iter().flat_map(ResidencyDefault::named)).collect()

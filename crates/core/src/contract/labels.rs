@@ -125,7 +125,7 @@ impl BackupPolicy {
         }
     }
 
-    /// The policy without the fields that a program of this level would reject.
+    /// The policy without the fields that a release at this feature level would reject.
     #[must_use]
     pub fn limited_to(mut self, level: FeatureLevel) -> Self {
         if level < FeatureLevel::GOVERNANCE {

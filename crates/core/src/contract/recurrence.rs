@@ -1,9 +1,9 @@
 //! The slots (scheduled times) of a schedule: finds the latest and the next, and counts those between two times.
 //!
 //! A slot is an instant, and its period is identified by that instant's minute, so a source's periods stay comparable
-//! when its policy changes. A local time that a clock change skips becomes a slot at the end of the gap, merged with
-//! any others that fall there. A local time that occurs twice is a slot only the first time. No computation iterates
-//! over the whole elapsed time, so a clock that is years ahead costs no more than a correct one.
+//! when its policy changes. If a clock change skips a scheduled local time, the slot moves to the end of that gap and
+//! merges with any other slots there. A local time that occurs twice is a slot only the first time. No computation
+//! iterates over the whole elapsed time, so a clock that is years ahead costs no more than a correct one.
 
 use std::fmt;
 
@@ -26,11 +26,11 @@ const WALL_S_MAX: i64 = 221_000_000_000;
 const SEARCH_DAYS: usize = 10;
 
 /// Number of weeks whose slots are counted individually. Earlier weeks of a longer span are counted by multiplication,
-/// which counts slots that merge at the end of a gap separately.
+/// so slots that a clock change merges into one are still counted separately there.
 const EXACT_WEEKS: i64 = 8;
 
-/// Number of zone transitions that are searched for the end of a gap. It is the first one, unless the zone changes its
-/// name at the same time.
+/// Number of zone transitions that are searched for the end of a gap in local time. The first transition ends the gap,
+/// unless the zone changes its name at the same time.
 const GAP_TRANSITIONS_MAX: usize = 4;
 
 /// Converts a wall clock time to Unix seconds, clamped to the range that calendar arithmetic supports.
@@ -149,8 +149,8 @@ impl Slots {
         None
     }
 
-    /// Whole weeks are skipped starting from a slot, because a slot is never in the second occurrence of a repeated
-    /// hour.
+    /// Skips whole weeks from the first slot instead of from `from`. Unlike `from`, a slot is never in the second
+    /// occurrence of an hour that a clock change repeats.
     fn count_between(&self, from: i64, to: i64) -> u64 {
         let Some(first) = self.next(from).filter(|slot| *slot < to) else { return 0 };
         let whole = ((to - first).div_euclid(WEEK_S) - EXACT_WEEKS).max(0);

@@ -14,7 +14,8 @@ use crate::contract::calendar::Span;
 const MONDAY_OFFSET_S: i64 = 3 * DAY_S;
 
 /// The maximum number of boundaries that a search crosses. A policy has at most a few thousand per year, and a
-/// validated policy opens within a fortnight. Only long blackouts delay that further, and each is a single boundary.
+/// validated policy allows a run within a fortnight. Only long blackouts delay that further, and each is a single
+/// boundary.
 const EDGES_MAX: usize = 4096;
 
 /// Whether runs may start at an instant.

@@ -1,7 +1,8 @@
 //! Retention rules for tags.
 //!
-//! A rule is stored in [`BackupPolicy::tags`] as `keep TAG DAYSd`, because another field would break callers' struct literals.
-//! No tag contains a space, so the two can't be confused, and a release without these rules rejects the policy.
+//! A rule is stored in [`BackupPolicy::tags`] as `keep TAG DAYSd`, because another field would break callers' struct
+//! literals. No tag contains a space, so a rule can't be mistaken for a tag, and a release without these rules rejects
+//! the policy.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +41,7 @@ impl BackupPolicy {
         self.tags = self.snapshot_tags().cloned().chain(entries).collect();
     }
 
-    /// Whether it keeps any tag for less time than an earlier policy.
+    /// Whether this policy keeps the snapshots with any tag for less time than an earlier policy.
     pub fn shortens_tag_rules(&self, before: &Self) -> bool {
         let rules = self.tag_rules();
         before.tag_rules().iter().any(|(tag, days)| rules.get(tag).is_none_or(|now| now < days))

@@ -1,8 +1,8 @@
 //! A validated backup policy with its time zones resolved.
 //!
-//! Only [`BackupPolicy::validate`] creates [`ValidatedPolicy`], so their holder need not validate again. They are only a cache: the
-//! catalogue stores policies, and members with different zone data may derive slightly different terms from the same
-//! policy. That can only make a run early or late, because periods are recorded by number.
+//! Only [`BackupPolicy::validate`] creates a [`ValidatedPolicy`], so code that holds one need not validate again. It is
+//! only a cache: the catalogue stores policies, and members with different zone data can derive slightly different run
+//! times from the same policy. That can only make a run early or late, because periods are recorded by number.
 
 use super::recurrence::{Recurrence, wall_seconds};
 use super::run_windows::RunWindows;

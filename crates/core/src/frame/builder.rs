@@ -13,7 +13,8 @@ const OBJECT_HEADER_MAX: usize = 11;
 /// A zstd block has its own entropy tables, which pay off from about this size.
 const BLOCK_BYTES_MIN: usize = 1024;
 
-/// Minimum size of a separate block for the bytes before a long column's values. Fewer share the column's block.
+/// The bytes before a long column's values get their own zstd block if there are at least this many. Otherwise they
+/// share the column's block.
 const LEAD_BYTES_MIN: usize = 256;
 
 /// The id and kind of the object in one slot of a frame.

@@ -156,8 +156,8 @@ impl Decompressor {
     }
 }
 
-/// Whether the bytes are exactly one standard zstd frame. The library also decodes sequences of frames, and legacy formats
-/// if another dependency enables them.
+/// Whether the bytes are exactly one standard zstd frame. The check is needed because the library also decodes
+/// sequences of frames, and legacy formats if another dependency enables them.
 pub(crate) fn is_one_frame(bytes: &[u8]) -> bool {
     bytes.starts_with(&zstd_safe::MAGICNUMBER.to_le_bytes())
         && zstd_safe::find_frame_compressed_size(bytes) == Ok(bytes.len())

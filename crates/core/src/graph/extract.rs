@@ -1,6 +1,7 @@
 //! Extracts a record's references, and the values by which other records can refer to it.
 //!
-//! This module only reads slots. The caller checks whether a target exists.
+//! This module only reads slots: the cells that a class's plan has extracted from a record. The caller checks whether a
+//! target exists.
 
 use serde_json::Value;
 
@@ -34,7 +35,8 @@ pub type LeadVisit<'v, E> = dyn FnMut(&PlannedReference, ReferenceTarget<'_>) ->
 /// Callback that receives a target set and the record's values in that set's columns.
 pub type SetVisit<'v, E> = dyn FnMut(SetId, &[u8]) -> Result<(), E> + 'v;
 
-/// Callback that receives an end: its rule's index, the key of the record that it belongs to, and which end it is.
+/// Callback that receives an end, such as one end of a cable: the index of the `EndsRule`, the key of the record that
+/// has the end, and the value that distinguishes it from that record's other ends.
 pub type EndVisit<'v, E> = dyn FnMut(usize, &[u8], &[u8]) -> Result<(), E> + 'v;
 
 /// Buffers that are reused across records.

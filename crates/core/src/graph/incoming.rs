@@ -50,8 +50,8 @@ impl ReferenceGraph {
     }
 }
 
-/// Whether a reference's target owns the referring record. Owner rules decide if the class has any. Otherwise it does
-/// if the source declares the reference and its columns are not nullable.
+/// Whether a reference's target owns the referring record. Owner rules decide if the class has any. Otherwise the
+/// target is the owner if the source declares the reference and the referring columns are not nullable.
 fn belongs(plan: &ClassPlan, reference: &PlannedReference) -> bool {
     if plan.references.iter().any(|known| known.owner) {
         return reference.owner;

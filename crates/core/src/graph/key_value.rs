@@ -1,8 +1,8 @@
 //! Normalised key values, in which a reference is compared with its target regardless of column types.
 //!
 //! `5`, `'5'` and `5.0` are the same key, and so are a UUID and its text. The values of several columns form a tuple. A
-//! tuple keeps enough information to be converted back into cells of the target. Only its digest omits the differences
-//! that the engine ignores in comparisons.
+//! tuple keeps enough information to be converted back into cells of the target. Differences that the engine ignores in
+//! comparisons, such as letter case, do not affect the tuple's digest.
 //!
 //! ```text
 //! 01 i64                     an integer            02 16 bytes           a UUID

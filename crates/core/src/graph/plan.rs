@@ -1,7 +1,8 @@
 //! The plan for extracting references from records. It is built once for all classes and used for every record.
 //!
 //! The plan stores the result of a [`GraphBuilder`](super::GraphBuilder) in the form that is cheapest per record: each
-//! relevant column of a class has a slot, and references are read from the slots. It holds no records.
+//! relevant column of a class has a *slot*, an index into a vector of one record's cells, and references are read from
+//! the slots. The plan holds no records.
 //!
 //! ```text
 //!  record ── cells() ──► slots ──┬─ references ──► target: a set · missing class · incomplete · empty
@@ -142,7 +143,8 @@ pub struct ClassPlan {
     pub(super) ends: Vec<PlannedEnd>,
     pub(super) needs: Vec<NeededEnds>,
     pub(super) tracked: Vec<(ColumnId, usize)>,
-    /// The sets of one `char(32)` column, in which Django stores a UUID without dashes. Its documents keep the dashes.
+    /// The target sets that consist of one `char(32)` column. Django stores a UUID there without dashes, but writes it
+    /// with dashes in JSON documents.
     pub(super) undashed_sets: Arc<[SetId]>,
 }
 

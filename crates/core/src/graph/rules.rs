@@ -47,7 +47,8 @@ use serde::{Deserialize, Serialize};
 
 use super::types::Template;
 
-/// A target class that means any class that has the key. For sources whose ids are unique across classes.
+/// A wildcard target class: the reference points to the record with that key, in whichever class. For sources whose ids
+/// are unique across classes.
 pub const ANY_CLASS: &str = "*";
 
 /// The reference rules of one product.
@@ -72,7 +73,8 @@ pub struct ReferenceRules {
     /// Classes whose records are edges.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<EdgeRule>,
-    /// Classes whose records need a number of ends in another class.
+    /// Classes whose records need a minimum number of ends, as a cable needs two. The ends are records of another
+    /// class.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ends: Vec<EndsRule>,
     /// Patterns of classes that store history, so that the targets of their references may have been deleted.
@@ -81,7 +83,7 @@ pub struct ReferenceRules {
 }
 
 impl ReferenceRules {
-    /// Removes what release 0.1.0 would reject.
+    /// Removes the parts of the rules that release 0.1.0 would reject.
     pub(crate) fn keep_first_release(&mut self) {
         self.generic.retain(|rule| rule.when.is_empty());
         self.embedded.retain(|rule| rule.when.is_empty() && !matches!(rule.holds, Holds::Value(_)));

@@ -209,7 +209,7 @@ fn generic_references_resolve_through_the_registry_and_its_overrides() {
         [found(["3", "-"]), found(["-", "1"]), found(["3", "0"])].concat(),
         vec![(name.into(), Target::Half); 3]
     );
-    assert_eq!([found(["-", "-"]), found(["6", "1"])].concat(), [], "empty, and a type that is not judged");
+    assert_eq!([found(["-", "-"]), found(["6", "1"])].concat(), [], "empty, and a type that is not checked");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::rules::RuleError;
 /// The target of a type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TypeTarget {
-    /// The key of a class.
+    /// The target set for the key of a class.
     Set(SetId),
     /// A class that exists but can't be checked, or that the rules exclude from checking.
     Elsewhere,

@@ -9,7 +9,8 @@ use crate::time::WallTime;
 
 const SECOND_US: i64 = 1_000_000;
 
-/// The range of instants that a typed time covers: a whole day for a date, one second for a time, less for a fraction.
+/// The range of instants that a time entered by a user covers: a whole day for a date, one second for a time, less for
+/// a fraction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
     /// The first instant.

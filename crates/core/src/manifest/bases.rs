@@ -11,12 +11,13 @@ use super::head::ManifestHead;
 use crate::codec::{Malformed, Reader, put_bytes, put_varint};
 use crate::id::{HeadHash, SnapshotRoot};
 
-/// A class list and a body of up to this size are not worth a dependency on another manifest.
+/// A manifest is self-contained if its class list and compressed body together have at most this size. A delta would
+/// not be worth the dependency on another manifest.
 const SELF_CONTAINED_BYTES: usize = 1_500;
-/// A delta of up to this size is not pushed: the next one repeats its changes.
+/// A delta of up to this size is not pushed onto the stack, so the next delta repeats its changes.
 const SMALL_DELTA_BYTES: usize = 768;
 
-/// The manifests on which a source's next one can be based. It holds their bodies unencrypted.
+/// The manifests that can be the base of a source's next manifest. This type holds their bodies unencrypted.
 #[derive(Clone, Default)]
 pub struct ManifestBases {
     /// The source's newest manifest.
@@ -103,7 +104,7 @@ impl ManifestBases {
         Ok(full)
     }
 
-    /// The sequence numbers on the stack, and the head at its top; `None` if it is empty.
+    /// The sequence numbers on the stack, and the head hash of the top entry; `None` if the stack is empty.
     pub(super) fn references(&self) -> Option<(Vec<u64>, HeadHash)> {
         Some((self.stack.iter().map(|base| base.sequence).collect(), self.stack.last()?.hash))
     }

@@ -6,7 +6,8 @@ use super::{ManifestBody, ManifestError};
 use crate::id::{BlobId, SnapshotId};
 use crate::time::WallTime;
 
-/// The interval of the journal that a snapshot has absorbed. Its blobs are not part of the snapshot root.
+/// The interval of the journal that a snapshot has absorbed: the entries since an earlier snapshot, stored as blobs.
+/// These blobs are not part of the snapshot root.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AbsorbedJournal {
     /// The snapshot over which the interval is replayed.
@@ -15,11 +16,12 @@ pub struct AbsorbedJournal {
     pub base_sequence: u64,
     /// The interval's entries, in order.
     pub parts: Vec<JournalPart>,
-    /// The corrected time of its last mark.
+    /// The corrected time of the interval's last mark. A mark is an entry that confirms that the schema was unchanged
+    /// up to that point.
     pub until: Option<WallTime>,
     /// Why the interval does not reach this snapshot.
     pub gap: Option<String>,
-    /// The result of comparing its replay with this snapshot.
+    /// The result of replaying the interval and comparing the outcome with this snapshot.
     pub check: JournalCheck,
 }
 

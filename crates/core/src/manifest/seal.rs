@@ -108,8 +108,8 @@ impl ManifestDraft {
         self.seal_after(ManifestBases::default(), body, recipient, signing_key, entropy).map(|(sealed, _)| sealed)
     }
 
-    /// Like [`Self::seal`], but writes a delta manifest if `bases` came with the preceding manifest and a delta is
-    /// worthwhile. Also returns the bases for the next one.
+    /// Like [`Self::seal`], but writes a delta manifest if `bases` was returned with the preceding manifest and a delta
+    /// is worthwhile. Also returns the bases for the next manifest.
     pub fn seal_after(
         self,
         mut bases: ManifestBases,

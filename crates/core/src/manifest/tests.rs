@@ -122,7 +122,7 @@ fn every_flipped_byte_and_every_truncation_is_an_error() {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
             assert!(verify(&changed, profile, Predecessor::None).is_err(), "byte {at}");
-            assert!(verify(&bytes[..at], profile, Predecessor::None).is_err(), "cut at {at}");
+            assert!(verify(&bytes[..at], profile, Predecessor::None).is_err(), "truncated at {at}");
         }
     }
 }
@@ -182,7 +182,7 @@ fn needed_packs_accumulate_along_the_chain() {
     let before = needed.clone();
     assert!(needed.apply(&with(&[], &[2], false)).is_err(), "dropped twice");
     assert!(needed.apply(&with(&[4], &[], false)).is_err(), "added twice");
-    assert_eq!(needed, before, "a head that does not fit changes nothing");
+    assert_eq!(needed, before, "an inconsistent head changes nothing");
     assert_eq!(needed.difference(&[pack(4), pack(5)]), (vec![pack(5)], vec![PackId([1; 16]), PackId([3; 16])]));
     needed.apply(&with(&[7], &[], true)).unwrap();
     assert_eq!(needed.packs().copied().collect::<Vec<_>>(), [pack(7)]);
@@ -228,8 +228,8 @@ fn a_standalone_head_requires_a_valid_signature() {
             let mut changed = bytes.to_vec();
             changed[at] ^= 1;
             assert!(SignedHead::verify(&changed, &key).is_err(), "byte {at}");
-            assert!(SignedHead::verify(&bytes[..at], &key).is_err(), "cut at {at}");
+            assert!(SignedHead::verify(&bytes[..at], &key).is_err(), "truncated at {at}");
         }
-        assert!(SignedHead::verify(&sealed.bytes, &key).is_err(), "a body has no business here");
+        assert!(SignedHead::verify(&sealed.bytes, &key).is_err(), "a trailing body is rejected");
     }
 }

@@ -109,7 +109,7 @@ pub struct VerifiedManifest {
     bases: Result<Vec<Arc<SealedBody>>, u64>,
 }
 
-/// A body with what is needed to decrypt it. The manifests that are based on it share it.
+/// An encrypted body and the fields needed to decrypt it. All delta manifests that depend on the body share one copy.
 #[derive(Debug)]
 struct SealedBody {
     key: WrappedKey,

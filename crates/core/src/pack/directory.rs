@@ -10,9 +10,9 @@
 //!     hint (6)*
 //! ```
 //!
-//! The layout is columnar, so that the kinds compress to almost nothing and an object costs little more than its hint.
-//! Frame lengths are stored only here, so without the key only the padded file size is visible. Readers validate the
-//! directory: the frames must exactly fill the space between header and footer.
+//! The layout is columnar, so that the kinds compress to almost nothing and an object costs little more than its hint
+//! (the first six bytes of its id). Frame lengths are stored only here, so without the key only the padded file size is
+//! visible. Readers validate the directory: the frames must exactly fill the space between header and footer.
 
 use crate::codec::{Reader, put_varint};
 use crate::frame::{CompressedFrame, ObjectKind};
@@ -69,7 +69,7 @@ impl Directory {
         &self.objects
     }
 
-    /// The objects of one frame, by slot.
+    /// The objects of one frame, in their order in the frame.
     pub fn objects_of(&self, frame: &FrameInfo) -> &[DirectoryEntry] {
         let first = frame.first_object as usize;
         self.objects.get(first..first + frame.objects as usize).unwrap_or_default()

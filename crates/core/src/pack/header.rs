@@ -4,13 +4,13 @@
 //!   magic          8   53 52 50 41 43 4b 0d 0a  "SRPACK\r\n"
 //!   version        2   1
 //!   compatible     4   flags that any reader may ignore; none yet
-//!   read-only      4   flags that a reader may ignore, but a writer may not; none yet
+//!   read-only      4   flags that a reader may ignore, but a writer must not; none yet
 //!   incompatible   4   bit 0: FIPS suite
 //!   pack id       16
 //!   source id     16
 //!   home domain   16
 //!   environment   32   hash of its name
-//!   places        32   hash of the label of allowed locations
+//!   places        32   hash of the text that names the allowed locations
 //!   wrap kind      1   1 HPKE to an epoch, 2 host key
 //!   epoch          4   0 under a host key
 //!   key id         8

@@ -111,7 +111,7 @@ fn every_flipped_byte_is_an_error_or_harmless_padding() {
             for flip in [1, 0x80] {
                 let mut changed = bytes.clone();
                 changed[at] ^= flip;
-                assert!(check_root(profile, &changed).is_err(), "byte {at} is under the root");
+                assert!(check_root(profile, &changed).is_err(), "the root covers byte {at}");
                 match read(&changed, &key) {
                     Err(_) => {}
                     Ok(read) => {

@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 pub struct LogRule {
     /// The fields with the key of the changed record.
     pub id: Vec<String>,
-    /// The field with its type: the name of a class, or a type that `references.types` or `types` resolves. Without
-    /// it, the entries are versions of the records of the log's own class.
+    /// The field with the changed record's type: the name of a class, or a type that `references.types` or `types`
+    /// resolves. If this is unset, the entries are versions of the records of the log's own class.
     pub r#type: Option<String>,
-    /// The classes of types, by the type's name or a pattern.
+    /// Maps the name of a type, or a pattern of names, to its class.
     pub types: BTreeMap<String, String>,
-    /// Classes with further columns of an entry, each with the entry's column that holds the key. Their fields are
-    /// written `CLASS.FIELD`.
+    /// Classes that hold further columns of a log entry. Each maps to the entry's column that holds the key of the
+    /// joined record. Fields of joined classes are written `CLASS.FIELD`.
     pub join: BTreeMap<String, String>,
     /// The field with the user, for entries in which the user field of `[[changes]]` is empty.
     pub user: Option<String>,
@@ -48,11 +48,11 @@ pub struct LogRule {
     pub fields: Vec<String>,
     /// Maps the log's field names to those of the changed record, where they differ by more than `_id`.
     pub columns: BTreeMap<String, String>,
-    /// The column of the changed record whose JSON members the log names, if it does not name columns.
+    /// For a log that names JSON members instead of columns: the changed record's column that holds the JSON document.
     pub document: Option<String>,
 }
 
-/// The record in whose log entries the changes of a dependent record appear.
+/// Identifies the owner of a dependent record. The dependent record's changes appear in its owner's log entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -68,7 +68,8 @@ pub struct LoggedWith {
     /// The owner's column that `column` equals, if that is not its key.
     #[serde(default)]
     pub equals: Option<String>,
-    /// Values also match if they continue with this separator.
+    /// A separator for hierarchical names. `column` also matches if it starts with the owner's value followed by this
+    /// separator.
     #[serde(default)]
     pub below: Option<String>,
     /// The log's names for the dependent records. Entries that are known to have changed none of them are ignored.
@@ -83,7 +84,7 @@ pub struct LoggedWith {
 pub struct LastModified {
     /// The user.
     pub by: String,
-    /// The time. A change that did not update it bypassed the application.
+    /// The time of the last edit. If a record changed but this field did not, the change bypassed the application.
     pub at: String,
     /// The number of edits, which shows whether there were others before the last one.
     #[serde(default)]

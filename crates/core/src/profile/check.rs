@@ -75,7 +75,8 @@ impl Profile {
         Ok(())
     }
 
-    /// Checks that a part depends only on an earlier part, and that the timeline shows no secret column.
+    /// Checks that each part of an entity depends only on an earlier part, and that the timeline shows no secret
+    /// column.
     fn check_entities(&self) -> Result<(), ProfileFault> {
         for rule in &self.entities {
             for (at, part) in rule.parts.iter().enumerate() {

@@ -12,12 +12,12 @@ pub struct EntityRule {
     pub label: String,
     /// The class of the roots, or a pattern of classes.
     pub class: String,
-    /// The field that holds its name.
+    /// The field that holds the entity's name.
     pub name: String,
     /// Whether all records of the class with the same name are one entity.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub grouped: bool,
-    /// Its records in other classes.
+    /// The entity's records in other classes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<EntityPart>,
 }
@@ -32,10 +32,11 @@ pub struct EntityPart {
     pub column: String,
     /// The column of the root that `column` equals.
     pub equals: String,
-    /// The class of an earlier part that has `equals`, instead of the root.
+    /// The class of an earlier part. If set, `equals` is a column of that part instead of the root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<String>,
-    /// Values also match if they continue with this separator.
+    /// A separator for hierarchical names. `column` also matches if it starts with the value of `equals` followed by
+    /// this separator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub below: Option<String>,
 }

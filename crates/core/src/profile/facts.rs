@@ -40,8 +40,9 @@ impl Profile {
     /// Returns the effective settings of a class.
     ///
     /// A name or pattern with a dot is matched against the full class name, and any other against the name without its
-    /// schema. Each key is taken from the most specific matching rule that sets it. Personal and secret columns are
-    /// merged from all matching rules. A class of row versions is masked and excluded like its table.
+    /// schema. Each setting is taken from the most specific matching rule that sets it. Personal and secret columns are
+    /// merged from all matching rules. The class that holds a system-versioned table's row history is masked and
+    /// excluded like the table itself.
     pub fn facts(&self, class: &str) -> ClassFacts {
         let Some(table) = ClassFacts::versioned_class(class) else { return self.merge_rules(class) };
         let table = self.merge_rules(&table);
@@ -93,7 +94,7 @@ fn first<T>(rules: &[&ClassRule], value: impl Fn(&ClassRule) -> Option<T>) -> Op
 }
 
 impl ClassFacts {
-    /// The suffix after a system-versioned table's name that names the class with all versions of its rows.
+    /// Appended to the name of a system-versioned table to name the class that holds all versions of the table's rows.
     pub const VERSIONS_SUFFIX: &str = "__system_history";
 
     /// For a class of row versions, the class of its table.

@@ -7,22 +7,22 @@ use serde::{Deserialize, Serialize};
 
 use super::pattern::{fits, is_pattern};
 
-/// Marks fields of the records that meet its conditions.
+/// Marks fields as personal or secret, in the records that meet the rule's conditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MaskRule {
-    /// Applies only if each of these fields has one of its values.
+    /// Applies only if each of these fields matches one of the values listed for it.
     pub when: BTreeMap<FieldPath, ValuePatterns>,
-    /// Does not apply if any of these fields has one of its values.
+    /// Does not apply if any of these fields matches one of the values listed for it.
     pub unless: BTreeMap<FieldPath, ValuePatterns>,
     /// Fields that get pseudonyms.
     pub personal: Vec<FieldPath>,
     /// Fields with credentials.
     pub secret: Vec<FieldPath>,
-    /// Fields in which copies and credentials are reported instead of replaced.
+    /// Fields in which credentials and copies of masked values are reported instead of replaced.
     pub keep: Vec<FieldPath>,
-    /// Columns that the class marks as personal or secret, and of which only the fields in these rules are masked.
+    /// Personal or secret columns that are not masked as a whole. Only the fields that mask rules list are masked.
     pub partial: Vec<String>,
     /// Texts that precede a person's name, anywhere in the class.
     pub prefixes: Vec<String>,

@@ -94,7 +94,8 @@ pub struct VersionTable {
     /// The column with the name of application or plugin. Empty if there is only the schema's version.
     #[serde(default)]
     pub name: String,
-    /// The column with its version, or `PREFIX*` if the names with that prefix end in their version.
+    /// The column with the version. Alternatively `PREFIX*`, which reads the version from the end of each name that
+    /// starts with `PREFIX`.
     pub version: String,
     /// The column whose highest value marks the last record. Empty if versions have no order, as with hashes.
     #[serde(default)]
@@ -102,7 +103,7 @@ pub struct VersionTable {
 }
 
 impl VersionTable {
-    /// The name under which a version is recorded if no column has one.
+    /// The name under which a version is recorded if the table has no name column.
     pub const UNNAMED: &'static str = "schema";
 
     /// Whether a class is this table. Case is ignored, because engines fold unquoted names differently.
@@ -110,7 +111,7 @@ impl VersionTable {
         [class, super::pattern::unqualified(class)].iter().any(|name| name.eq_ignore_ascii_case(&self.class))
     }
 
-    /// The prefix of the names that end in their version, if versions have no column.
+    /// The `PREFIX`, if `version` has the form `PREFIX*` instead of naming a column.
     pub fn prefix(&self) -> Option<&str> {
         self.version.strip_suffix('*').filter(|_| !self.name.is_empty())
     }
@@ -163,7 +164,7 @@ pub enum Role {
     /// Entered by people: irreplaceable.
     #[default]
     Curated,
-    /// Collected by machines, which can collect it again.
+    /// Collected automatically, so the records can be collected again.
     Discovered,
     /// Past events: append-only, and may refer to deleted records.
     History,

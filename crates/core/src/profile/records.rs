@@ -22,7 +22,7 @@ pub struct RecordRule {
     pub derived: Vec<String>,
     /// Derived columns that repeat a column of a referenced record, each with its path.
     pub copied: BTreeMap<String, String>,
-    /// Values of new records for columns that the snapshot lacks, by name or pattern.
+    /// The values that newly inserted records get in columns that the snapshot lacks, by column name or pattern.
     pub defaults: BTreeMap<String, String>,
     /// Columns whose values a later version of the product keeps in other columns.
     pub moved: Vec<MovedColumn>,
@@ -66,7 +66,7 @@ pub struct RecordRule {
     /// Masking with conditions and JSON paths.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mask: Vec<MaskRule>,
-    /// The person or team that is responsible for the records. Findings and reports name it.
+    /// The person or team that is responsible for the records. Findings and reports name this owner.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// Names or patterns of the columns whose values are not backed up.
@@ -152,7 +152,7 @@ pub struct UniqueRule {
     pub range: Option<OccupiedRange>,
 }
 
-/// The space that a record occupies, such as units of a rack. Each key is a column or a path.
+/// The space that a record occupies, such as units of a rack. Each field names a column or a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -161,10 +161,10 @@ pub struct OccupiedRange {
     pub start: String,
     /// Its length.
     pub length: String,
-    /// Ranges on different sides don't overlap.
+    /// The side that the record occupies, such as the front of a rack. Ranges on different sides don't overlap.
     #[serde(default)]
     pub side: Option<String>,
-    /// True if the record occupies every side.
+    /// The column or path whose value is true if the record occupies every side.
     #[serde(default)]
     pub all_sides: Option<String>,
 }
@@ -217,7 +217,7 @@ impl RecordRule {
         })
     }
 
-    /// Whether a column, or `column.member`, is a stamp or a part of one.
+    /// Whether a column, or `column.member`, is listed in `stamps`, or is part of a field listed there.
     pub fn is_stamp(&self, field: &str) -> bool {
         self.stamps.iter().any(|stamp| {
             let parts = field.split_at_checked(stamp.len());
@@ -227,7 +227,7 @@ impl RecordRule {
         })
     }
 
-    /// Whether changes of a column or JSON member are routine: it is volatile, or a stamp.
+    /// Whether changes of a column or JSON member are routine: it is listed in `volatile` or `stamps`.
     pub fn is_volatile(&self, field: &str) -> bool {
         self.is_stamp(field) || self.volatile.iter().any(|pattern| matches(pattern, field))
     }

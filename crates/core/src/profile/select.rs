@@ -1,7 +1,7 @@
 //! Decides which classes of a source a profile includes in snapshots.
 //!
-//! A class that an included class refers to by a declared foreign key is included too, transitively. Otherwise a
-//! restore could not satisfy the source's own constraints.
+//! If an included class has a declared foreign key to another class, that class is included too, transitively.
+//! Otherwise a restore could not satisfy the source's own constraints.
 
 use std::collections::BTreeMap;
 

@@ -117,7 +117,8 @@ impl RecordEncoder {
         self.scratch = scratch;
     }
 
-    /// Adds a value in the form that [`Codec::encode`] gives its text, for a source that reads typed values.
+    /// Adds a value that is already encoded, as [`Codec::encode`] would encode its text. For sources that read typed
+    /// values.
     #[inline]
     pub fn canonical(&mut self, index: usize, bytes: &[u8]) {
         let Some(field) = self.fields.get(index) else { return };

@@ -123,7 +123,8 @@ impl ClassSchema {
         self.columns.iter().find(|column| column.name == name)
     }
 
-    /// The column that a profile's rule names. PostgreSQL folds the names that MySQL keeps in mixed case.
+    /// The column with this name in any letter case, for the rules of a profile. PostgreSQL folds unquoted names to
+    /// lower case, while MySQL keeps them in mixed case.
     pub fn column_ignoring_case(&self, name: &str) -> Option<&Column> {
         self.column_named(name).or_else(|| self.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)))
     }

@@ -1,6 +1,7 @@
 //! Whether a source's next run is due according to its schedule, and when it will be.
 //!
-//! Only slots and periods are considered here. Windows, blackouts, backoff and concurrency limits are applied later.
+//! Only slots (scheduled times) and their periods are considered here. Windows, blackouts, backoff and concurrency
+//! limits are applied later.
 
 use super::readiness::StartReason;
 use super::retry::jitter_s;
@@ -47,8 +48,8 @@ fn new_period(view: &SourceView, last: &LastRun, slot: i64, now: &Now) -> Option
     is_again.then(|| DueRun { period: last.period.following(), attempt: 1, due: slot, reason: StartReason::Slot })
 }
 
-/// The earliest time at which a slot counts again after the clock has gone back before a source's last period. Waiting
-/// half of the shortest gap keeps the slot that has just run from running twice.
+/// The earliest time at which a slot can start a run again, after the clock was set back to before a source's last
+/// period. Waiting half of the shortest gap between slots keeps the slot that has just run from running twice.
 fn resume_after_clock_reset(view: &SourceView, last: &LastRun, now: &Now) -> Option<i64> {
     let half_s = view.terms.recurrence().gaps_s().0 / 2;
     now.wall_second_of(last.started).checked_add(half_s)

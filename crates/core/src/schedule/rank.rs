@@ -15,7 +15,8 @@ use super::readiness::StartReason;
 use super::view::{Now, SourceView};
 use crate::id::SourceId;
 
-/// A source that has not started for a day beyond its RPO goes ahead of all that are not starving.
+/// A source is starving once the time since its last start exceeds its RPO by this much. It then goes ahead of all
+/// sources that are not starving.
 pub const STARVING_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// A source's sort key in the queue. The smallest starts first.

@@ -24,7 +24,8 @@ pub(super) fn start_set_members(plan: &mut Plan, views: &BTreeMap<SourceId, &Sou
         let Some(trigger) = view.set().and_then(|set| triggers.get(set)) else { continue };
         if started.insert(view.source) {
             let unused = view.last_run.map_or(Period(0), |run| run.period.following());
-            // Sharing the attempt keeps failing members from resetting each other's retries.
+            // Each member takes the attempt number of the triggering run, so that failing members don't reset each
+            // other's retry counts.
             let period = Period::of_second(now.second()).max(unused);
             plan.start.push(StartRun { source: view.source, period, reason: StartReason::Slot, ..*trigger });
         }

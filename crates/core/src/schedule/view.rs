@@ -45,7 +45,7 @@ fn micros(ms: u64) -> i64 {
 pub struct SourceView {
     /// The source.
     pub source: SourceId,
-    /// The host or cluster of hosts whose load it shares.
+    /// The database host or hosts that the source shares with other sources, for concurrency limits.
     pub host_group: HostGroup,
     /// The validated backup policy.
     pub terms: Arc<ValidatedPolicy>,
@@ -120,12 +120,12 @@ pub struct RunRequest {
 }
 
 impl SourceView {
-    /// The name of its recovery set.
+    /// The name of the source's recovery set.
     pub fn set(&self) -> Option<&str> {
         self.terms.contract().set.as_ref().map(|set| set.name.as_str())
     }
 
-    /// Whether it is active, within its windows and outside its blackouts.
+    /// Whether the source is active, within its windows and outside its blackouts.
     pub fn may_run_at(&self, now: &Now) -> bool {
         self.standing == SourceStatus::Active && self.terms.run_windows().at(now.second()) == WindowState::Open
     }

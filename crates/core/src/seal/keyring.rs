@@ -314,12 +314,13 @@ impl Keyring {
         self.sources.iter().map(|entry| entry.id)
     }
 
-    /// The keys that may have signed a source's heads.
+    /// The keys that are registered to sign a source's manifest heads.
     pub fn signers(&self, source: SourceId) -> &[VerifyingKey] {
         self.sources.iter().find(|entry| entry.id == source).map_or(&[], |entry| &entry.signers)
     }
 
-    /// Unwraps every epoch that this key service can. Returns [`KeyringError::WrongKey`] if no wrap names the service.
+    /// Unwraps the private key of every epoch that this key service can decrypt. Returns [`KeyringError::WrongKey`] if
+    /// no wrap names the service.
     ///
     /// A depot or an agent may have added wraps, so a wrap that fails to decrypt is an error only if all of them fail.
     /// An unreachable service is an immediate error.

@@ -1,7 +1,7 @@
 //! Proof of possession: a signature by an epoch's own private key, which anyone with its public key can verify.
 //!
-//! It is made for one message, the certificate of a domain's first authority. An X25519 key signs as the Ed25519 key with
-//! the same scalar, which aws-lc can't do.
+//! Only one message is signed this way: the certificate of a domain's first authority. An X25519 key signs as the
+//! Ed25519 key with the same scalar. aws-lc can't do that, so this module uses `ed25519_dalek`.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};

@@ -14,7 +14,7 @@ pub struct Scope {
     pub domain: DomainId,
     /// Production, test, and so on.
     pub environment: EnvironmentHash,
-    /// The label of the locations in which the data may be stored.
+    /// The hash of the text that names the locations in which the data may be stored.
     pub places: PlacesHash,
 }
 

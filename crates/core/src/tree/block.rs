@@ -171,7 +171,8 @@ impl<'a> Column<'a> {
         Ok(Self { id, presence, kinds, lengths, values, at: 0 })
     }
 
-    /// Appends the column's cell of the next record, if it has one, and moves `previous` to it.
+    /// Appends the next record's cell in this column, if the record has one, and then sets `previous` to this column's
+    /// id.
     #[inline]
     fn put_next(&mut self, record: usize, previous: &mut ColumnId, out: &mut Vec<u8>) -> Result<(), Malformed> {
         if self.presence.is_some_and(|bits| packed(bits, 1, record) == 0) {

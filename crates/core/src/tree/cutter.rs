@@ -1,8 +1,8 @@
-//! Chooses borders: where one part of a tree ends and the next begins.
+//! Chooses borders: where one part (leaf or node) of a tree ends and the next begins.
 //!
-//! For a target size T, a part ends at the item with the smallest keyed hash among those that would give it between T/2
-//! and 3T/2 items. No border is forced by a size limit, so a change moves only nearby borders. If fewer than 3T/2 items
-//! remain, they all form the last part, so an append changes only that part.
+//! For a target size T, a part ends at the item with the smallest keyed hash among those that would give the part
+//! between T/2 and 3T/2 items. No border is forced by a size limit, so a change moves only nearby borders. If fewer
+//! than 3T/2 items remain, they all form the last part, so an append changes only that part.
 
 use std::collections::VecDeque;
 

@@ -36,7 +36,7 @@ type Pair = (usize, usize);
 pub struct DeltaHead {
     /// The generation of the part, at least 1.
     pub generation: u32,
-    /// The hint of the base.
+    /// The id prefix by which the base is looked up.
     pub base: Hint,
 }
 

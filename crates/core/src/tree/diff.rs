@@ -2,7 +2,7 @@
 //!
 //! At each level, parts whose ids occur in both trees are skipped. A key is in exactly one leaf of a tree, so a key in
 //! a leaf that only one tree has can't also be in a shared leaf. Comparing the remaining leaves is therefore exact.
-//! They are split into key ranges (*stretches*), which can be compared in parallel.
+//! They are split into key ranges (*stretches* in function names), which can be compared in parallel.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;

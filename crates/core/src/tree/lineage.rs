@@ -1,8 +1,8 @@
-//! Lineage: which earlier generation a part's delta is based on.
+//! Lineage: which earlier generation (version) of a leaf or node its delta is based on.
 //!
 //! The base of generation n is n with its lowest non-zero base-4 digit reduced by one. So a chain has at most three
-//! forms per digit, and a form repeats the changes of only a few generations. A part that is stored in full restarts at
-//! generation 0.
+//! deltas per digit, and a delta repeats the changes of only a few generations. A part that is stored in full restarts
+//! at generation 0.
 
 use super::params::PartId;
 

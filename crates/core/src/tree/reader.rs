@@ -1,9 +1,9 @@
 //! Reads trees: resolves ids to verified leaves and nodes.
 //!
-//! The reader requests stored forms from a [`PartSource`] by hint and follows delta chains. It accepts a part only if
-//! the id recomputed from its contents is the id in its parent. The base of a delta must be a full form, or the delta
-//! of exactly the generation that the lineage rule gives. So chains terminate, and a part that returned to an earlier
-//! content, and therefore has many forms under one hint, is read along a single chain.
+//! The reader requests stored forms from a [`PartSource`] by *hint*, the first six bytes of an id, and follows delta
+//! chains. It accepts a part only if the id recomputed from its contents is the id in its parent. The base of a delta
+//! must be a full form, or the delta of exactly the generation that the lineage rule gives. So chains terminate. A part
+//! whose content returns to an earlier state has many forms under one hint, but is still read along a single chain.
 //!
 //! Anyone who can write to a depot can add forms under any hint. So forms are loaded one at a time and each is released
 //! before the next, and every search is bounded. Memory use is limited to a part, its base and one or two frames,
@@ -27,7 +27,7 @@ use super::params::{PartId, Top};
 use search::Search;
 
 impl PartId {
-    /// The hint by which packs index the part.
+    /// The id prefix by which packs index the part.
     pub fn hint(&self) -> Hint {
         Hint(self.0.first_chunk().copied().unwrap_or_default())
     }
@@ -44,7 +44,7 @@ pub struct Body {
 }
 
 impl Body {
-    /// The object in a slot of a frame.
+    /// The object at index `slot` in a frame.
     pub const fn new(frame: Arc<Frame>, slot: u32) -> Self {
         Self { frame, slot }
     }

@@ -26,7 +26,7 @@ pub struct NodeBuilder<'a> {
 }
 
 impl<'a> NodeBuilder<'a> {
-    /// A scaffold for one class.
+    /// Creates a builder for one class.
     pub fn new(ids: &'a IdFunctions, params: TreeParams) -> Self {
         Self { ids, params, levels: Vec::new() }
     }

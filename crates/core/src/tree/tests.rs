@@ -315,7 +315,7 @@ fn a_cycle_of_bases_ends_in_an_error() {
 }
 
 #[test]
-fn a_scaffold_has_one_top_whatever_the_number_of_leaves() {
+fn a_tree_has_one_top_whatever_the_number_of_leaves() {
     let ids = ids();
     let params = TreeParams { leaf_records_target: 8, node_children_target: 8 };
     for leaves in [0_u32, 1, 2, 5, 12, 13, 100, 3000] {

@@ -217,8 +217,8 @@ impl Receiver {
 
     /// Handles an event, and returns the resulting effects.
     pub fn take(&mut self, event: Event) -> Vec<Effect> {
-        // Skip `answer` for data frames, which are frequent and never complete a request, and until all lookups have
-        // finished.
+        // Don't call `answer` for data frames, which are frequent and never complete a request. Don't call it while
+        // lookups are pending either.
         let is_bytes = matches!(event, Event::Heard(_, ToDepot::Data(_)));
         match event {
             _ if self.is_over() => {}

@@ -9,7 +9,8 @@
 //!
 //! This state machine decides the order of frames on each connection, and what to resend after one breaks: only data
 //! that the depot lacks. Its driver requests the next frame whenever a connection can take more, so bytes are read from
-//! the spool only when they can be sent. The driver is told the outcome of every object, in a reliable order.
+//! the spool only when they can be sent. The sender reports the outcome of every object to the driver, in a reliable
+//! order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -113,7 +114,7 @@ type Position = u64;
 enum ItemState {
     /// The object is to be sent from this offset.
     Queued(u64),
-    /// The depot may have any part of the pack, for example because its connection broke.
+    /// It is not known how much of the pack the depot has, for example because its connection broke.
     Unknown,
     /// A query about the pack was sent on this connection.
     Queried(LaneId),

@@ -123,10 +123,10 @@ fn everything_arrives_once_despite_failures() {
 }
 
 /// The depot's last frame after an agent has sent these frames on its only connection.
-fn last_response(said: Vec<ToDepot>) -> Option<ToAgent> {
+fn last_response(frames: Vec<ToDepot>) -> Option<ToAgent> {
     let (mut receiver, lane) = (Receiver::new(OPENING, false), LaneId(1));
     let mut effects = receiver.take(Event::Joined(lane));
-    for frame in said {
+    for frame in frames {
         effects.extend(receiver.take(Event::Heard(lane, frame)));
         while let Some(pack) = effects.iter().find_map(|effect| match effect {
             Effect::Look(pack, _) => Some(*pack),
@@ -136,19 +136,19 @@ fn last_response(said: Vec<ToDepot>) -> Option<ToAgent> {
             effects.extend(receiver.take(Event::Looked(pack, Found::Nothing)));
         }
     }
-    let mut said = effects.into_iter().rev().filter_map(|effect| match effect {
+    let mut responses = effects.into_iter().rev().filter_map(|effect| match effect {
         Effect::Send(_, frame) => Some(frame),
         _ => None,
     });
     assert_eq!(receiver.is_over(), receiver.is_idle());
-    said.next()
+    responses.next()
 }
 
 #[test]
 fn an_agent_that_violates_the_protocol_is_refused() {
     let pack = Object::Pack(PackId([1; 16]));
     let begin = |bytes, offset| ToDepot::Begin { object: pack, bytes, offset };
-    let breaches = [
+    let violations = [
         vec![ToDepot::Open(OPENING)],
         vec![ToDepot::Data(vec![1])],
         vec![begin(0, 0)],
@@ -159,9 +159,9 @@ fn an_agent_that_violates_the_protocol_is_refused() {
         vec![begin(2, 0), ToDepot::Data(vec![1; 3])],
         vec![ToDepot::Settle(packs(1..2))],
     ];
-    for said in breaches {
-        let word = last_response(said.clone());
-        assert!(matches!(word, Some(ToAgent::Refused { may_retry: false, .. })), "{said:?}: {word:?}");
+    for frames in violations {
+        let response = last_response(frames.clone());
+        assert!(matches!(response, Some(ToAgent::Refused { may_retry: false, .. })), "{frames:?}: {response:?}");
     }
     assert_eq!(last_response(vec![ToDepot::Ask(packs(1..3))]), Some(ToAgent::Holds(vec![Holding::Part(0); 2])));
     assert_eq!(last_response(vec![begin(2, 0), ToDepot::Data(vec![1; 2])]), Some(ToAgent::Ready { has_base: false }));

@@ -1,8 +1,8 @@
 //! The test vectors of `docs/spec/repository-format.md`, which any reader written from that document must reproduce.
 //!
-//! The BLAKE3 profile is deterministic given its random bytes, so its vectors are also regenerated and compared. The
-//! FIPS module generates its own nonces, so its vectors are only read. If a vector differs, the test prints the value
-//! that the document would need. Changing a vector changes the format.
+//! The BLAKE3 suite is deterministic given its random bytes, so its vectors are also regenerated and compared. The FIPS
+//! module generates its own nonces, so its vectors are only read. If a vector differs, the test prints the value that
+//! the document would need. Changing a vector changes the format.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -53,7 +53,7 @@ fn a_changed_byte_never_proves_a_different_event() {
         }
     }
     for len in 0..whole.len() {
-        assert!(whole.get(..len).is_none_or(|text| EventProof::parse(text).is_err()), "cut to {len}");
+        assert!(whole.get(..len).is_none_or(|text| EventProof::parse(text).is_err()), "truncated to {len}");
     }
 }
 
@@ -61,7 +61,7 @@ fn a_changed_byte_never_proves_a_different_event() {
 fn a_proof_for_another_event_index_or_log_is_refused() {
     let rows = rows(6);
     let head = rows.frontier.head();
-    let prove = |leaf, told| EventProof::prove(&rows, LeafIndex(leaf), event(told), signed(head)).unwrap();
+    let prove = |leaf, number| EventProof::prove(&rows, LeafIndex(leaf), event(number), signed(head)).unwrap();
     assert!(prove(3, 3).verify(&trusted()).is_ok());
     assert!(matches!(prove(3, 4).verify(&trusted()), Err(EventProofError::Path { .. })));
     let mut moved = prove(3, 3);

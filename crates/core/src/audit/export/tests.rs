@@ -130,13 +130,13 @@ fn an_earlier_checkpoint_is_extended_or_the_export_is_refused() {
     let lines = export(&[2, 5]);
     for size in 0..=5 {
         let report = check(&lines, Some(&checkpoint(head(size)))).unwrap();
-        assert_eq!(report.extends, Some(TreeSize(size)), "one needs no checkpoint in the export to be compared");
+        assert_eq!(report.extends, Some(TreeSize(size)), "the export needs no checkpoint of the same size");
     }
     for size in 0..=5_u64 {
         let other = TreeHead { size: TreeSize(size), root: TreeHash([7; 32]) };
         let (line, fault) = found(&lines, Some(&checkpoint(other)));
         assert!(matches!(fault, Fault::EarlierDiffers { size: TreeSize(found) } if found == size), "{fault:?}");
-        assert_eq!(line, 1 + size + u64::from(size > 2), "the line of the event that should lead to it");
+        assert_eq!(line, 1 + size + u64::from(size > 2), "the line at which the log reaches that size");
     }
     for size in [6, TREE_SIZE_MAX] {
         let later = checkpoint(TreeHead { size: TreeSize(size), root: head(6).root });
@@ -167,10 +167,10 @@ fn slow_every_changed_byte_is_detected() {
 fn truncation_and_lost_duplicated_or_inserted_bytes_are_detected() {
     let whole = export(&[1, 3]).concat().into_bytes();
     for at in 0..whole.len() {
-        assert!(check_bytes(&whole[..at]).is_err(), "cut to {at}");
+        assert!(check_bytes(&whole[..at]).is_err(), "truncated to {at}");
         assert!(check_bytes(&[&whole[..at], &whole[at + 1..]].concat()).is_err(), "without byte {at}");
         for byte in [whole[at], b' ', b'\r', b'\n', b'0'] {
-            assert!(check_bytes(&[&whole[..at], &[byte], &whole[at..]].concat()).is_err(), "{byte} put in at {at}");
+            assert!(check_bytes(&[&whole[..at], &[byte], &whole[at..]].concat()).is_err(), "{byte} inserted at {at}");
         }
     }
     for more in [&b" "[..], b"\n", b"{}\n", b"\xff"] {
@@ -196,7 +196,7 @@ fn lost_duplicated_or_moved_lines_are_detected() {
             swapped.swap(at, other);
             assert!(check(&swapped, None).is_err(), "lines {} and {} swapped", other + 1, at + 1);
         }
-        assert!(check(&lines[..at], None).is_err(), "cut behind line {at}");
+        assert!(check(&lines[..at], None).is_err(), "truncated after line {at}");
     }
 }
 
@@ -211,7 +211,7 @@ fn a_forgery_is_detected_and_its_line_reported() {
     let (line, fault) = of(|lines| lines[4] = lines[4].replace("anna", "otto"));
     assert!(line == 5 && matches!(fault, Fault::Line(LineFault::Form)), "a readable field: {fault:?}");
     let (line, fault) = of(|lines| lines[4] = substituted_event(2, 7));
-    assert_eq!(line, 7, "an event that says something else is found at the next checkpoint");
+    assert_eq!(line, 7, "a substituted event is detected at the next checkpoint");
     assert!(matches!(fault, Fault::RootDiffers { from: LeafIndex(2), size: TreeSize(4) }), "{fault:?}");
     let (line, fault) = of(|lines| drop(lines.remove(4)));
     assert!(line == 5 && matches!(fault, Fault::LeafOutOfPlace { expected: LeafIndex(2), found: LeafIndex(3) }));
@@ -236,7 +236,7 @@ fn a_forgery_is_detected_and_its_line_reported() {
 #[test]
 fn truncation_at_a_checkpoint_is_detected_with_a_newer_checkpoint() {
     let cut = forged(&export(&[2, 4, 5]), |lines| lines.truncate(7));
-    assert_eq!(check(&cut, None).unwrap().head, head(4), "nothing in the lines themselves tells");
+    assert_eq!(check(&cut, None).unwrap().head, head(4), "the truncated export is valid by itself");
     let (line, fault) = found(&cut, Some(&checkpoint(head(5))));
     assert!(line == 8 && matches!(fault, Fault::BelowEarlier { .. }), "{fault:?}");
 }

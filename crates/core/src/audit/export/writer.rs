@@ -27,7 +27,7 @@ pub enum ExportRefused {
         /// That log.
         found: KeyName,
     },
-    /// A checkpoint must directly follow the events that it covers, and there may be only one for each size.
+    /// A checkpoint must directly follow the events that it covers, and only one is allowed for each size.
     #[error("a checkpoint of {size} events can't follow {events} events")]
     OutOfPlace {
         /// The checkpoint's size.

@@ -44,7 +44,7 @@ impl Rows {
         let appended = self.frontier.append(leaf).unwrap();
         self.hashes.insert(TileCoordinate::leaf(appended.leaf), leaf);
         for (at, hash) in &appended.complete {
-            assert!(self.hashes.insert(*at, *hash).is_none(), "told once");
+            assert!(self.hashes.insert(*at, *hash).is_none(), "hash returned twice");
         }
         appended
     }
@@ -157,7 +157,7 @@ fn a_frontier_has_one_encoding() {
     let whole = Rows::of(&leaves(11)).frontier.encode();
     assert_eq!(whole.len(), 9 + 3 * 32);
     for len in 0..whole.len() {
-        assert!(Frontier::decode(&whole[..len]).is_err(), "cut to {len}");
+        assert!(Frontier::decode(&whole[..len]).is_err(), "truncated to {len}");
     }
     assert!(Frontier::decode(&[&whole[..], &[0]].concat()).is_err());
     assert!(Frontier::decode(&[&[2], &whole[1..]].concat()).is_err());

@@ -14,7 +14,7 @@ use crate::graph::resolved::Kind;
 use crate::graph::rules::{ANY_CLASS, ConventionalRule, EmbeddedRule, GenericRule, Holds, RuleError};
 use crate::graph::types::{TypeMap, TypeTarget};
 
-/// A reference whose slots are not assigned yet.
+/// A reference whose columns have no slots in the class's plan yet.
 struct NewReference<'r> {
     kind: Kind,
     name: String,

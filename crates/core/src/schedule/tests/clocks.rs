@@ -67,8 +67,8 @@ fn after_the_clock_goes_back_a_slot_waits_for_half_the_interval() {
     assert_eq!(start_of(&view, later(back, 2 * 60_000)), None);
     assert_eq!(start_of(&view, later(back, 30 * 60_000 - 1000)), None);
     assert!(start_of(&view, later(back, 30 * 60_000)).is_some());
-    let said = crate::schedule::explain(&view, later(back, 2 * 60_000)).next_start;
-    assert_eq!(said, Some(later(back, 30 * 60_000).wall));
+    let predicted = crate::schedule::explain(&view, later(back, 2 * 60_000)).next_start;
+    assert_eq!(predicted, Some(later(back, 30 * 60_000).wall));
 }
 
 #[test]

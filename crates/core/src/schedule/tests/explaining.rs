@@ -61,8 +61,8 @@ proptest! {
             let period = Period(u64::try_from(minute).unwrap());
             view.last_run = Some(LastRun { period, attempt, started, state });
         }
-        let said = explain(&view, now).next_start.unwrap();
-        let wait_ms = u64::try_from((said.0 - now.wall.0).max(0)).unwrap().div_ceil(1000);
+        let predicted = explain(&view, now).next_start.unwrap();
+        let wait_ms = u64::try_from((predicted.0 - now.wall.0).max(0)).unwrap().div_ceil(1000);
         for at_ms in (0..wait_ms).step_by(61_000).filter(|at_ms| at_ms + 1000 < wait_ms).chain(wait_ms.checked_sub(1001)) {
             prop_assert_eq!(start_of(&view, later(now, at_ms)), None, "{} ms before {} ms", wait_ms - at_ms, wait_ms);
         }

@@ -71,7 +71,7 @@ proptest! {
             let after = plan(world.now, world.views.iter(), &world.caps);
             overdue.retain(|view| after.debts.iter().any(|debt| debt.source == view.source));
             for view in &overdue {
-                prop_assert!(world.now.accrued.since(healed) < deadline_ms(view), "{} owes for ever", view.source);
+                prop_assert!(world.now.accrued.since(healed) < deadline_ms(view), "{} stays overdue", view.source);
             }
         }
     }

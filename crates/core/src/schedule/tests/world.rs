@@ -139,7 +139,7 @@ impl World {
         let view = self.views.iter().find(|view| view.source == start.source).unwrap();
         let contract = view.terms.contract();
         assert!(view.running().is_none(), "two runs at once");
-        assert!(view.last_run.is_none_or(|run| start.period >= run.period), "a period came again");
+        assert!(view.last_run.is_none_or(|run| start.period >= run.period), "a period was repeated");
         let (starts, is_done) = self.attempts.entry((start.source, start.period)).or_default();
         *starts += 1;
         assert!(!*is_done, "a period was run after its success");

@@ -1,7 +1,7 @@
 //! Compares and merges keyrings, without a key.
 //!
-//! Unsigned keyrings only grow. The keys of a signed one are replaced as a whole, by a later revision of its authority
-//! or of a successor that it has certified.
+//! Unsigned keyrings only grow. A signed keyring's keys are replaced as a whole by a later revision. That revision must
+//! be signed by the keyring's authority, or by a successor that the authority has certified.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,10 +64,11 @@ impl Keyring {
         sources
     }
 
-    /// Whether `next` may replace this keyring: it has all of its sources, and all of its wraps or a later revision of
-    /// them.
+    /// Whether `next` may replace this keyring: `next` has all of this keyring's sources, and either all of its wraps
+    /// or a later revision of them.
     pub fn grows_into(&self, next: &Self) -> bool {
-        // Either keyring may come from a compromised agent and have tens of thousands of entries.
+        // Use maps for the lookups, because either keyring could come from a compromised agent and have tens of
+        // thousands of entries.
         let epochs: BTreeMap<_, _> = next.epochs.iter().map(|epoch| (epoch.public.epoch(), epoch)).collect();
         let sources: BTreeMap<_, _> = next.sources.iter().map(|source| (source.id, source)).collect();
         let has_epoch = |epoch: &Epoch| {

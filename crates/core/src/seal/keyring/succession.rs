@@ -60,7 +60,7 @@ impl Keyring {
         self.succession.is_some()
     }
 
-    /// Certifies the authority of each epoch that has none. The keyring must be signed afterwards.
+    /// Certifies the authority of each epoch that has no certificate yet. The keyring must be signed afterwards.
     pub fn certify(&mut self, opened: &OpenKeyring, entropy: &dyn Entropy) -> Result<(), KeyringError> {
         let mut links = Vec::new();
         let predecessors = std::iter::once(None).chain(self.epochs.iter().map(Some));

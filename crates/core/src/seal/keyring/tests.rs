@@ -46,7 +46,7 @@ fn keyring(profile: CipherSuite, services: &[&TestService]) -> Keyring {
 #[test]
 fn only_the_recovery_keys_decrypt_the_id_key() {
     for profile in [CipherSuite::Blake3, CipherSuite::Fips] {
-        let (here, there, nobody) = (TestService::new("de", 1), TestService::new("fr", 2), TestService::new("us", 3));
+        let (here, there, unlisted) = (TestService::new("de", 1), TestService::new("fr", 2), TestService::new("us", 3));
         let mut ring = keyring(profile, &[&here, &there]);
         let source = SourceId([4; 16]);
         let signer = SigningKey::from_seed(profile, &[5; 32]).unwrap();
@@ -56,7 +56,7 @@ fn only_the_recovery_keys_decrypt_the_id_key() {
             let opened = ring.open(service).unwrap();
             assert_eq!(ring.id_key(source, &opened).unwrap().expose(), &[6; 32]);
         }
-        assert!(matches!(ring.open(&nobody), Err(KeyringError::WrongKey { .. })));
+        assert!(matches!(ring.open(&unlisted), Err(KeyringError::WrongKey { .. })));
         let impostor = TestService::new("de", 9);
         assert!(matches!(ring.open(&impostor), Err(KeyringError::Service(KeyServiceError::Damaged { .. }))));
         assert_eq!(ring.signers(source), [signer.verifying_key().clone()]);
@@ -86,7 +86,7 @@ fn forged_wraps_and_epochs_do_not_lock_out_the_real_key() {
     grown.rotate(&[Recovery { jurisdiction: "DE", service: &thief }], &Seeded::new(7)).unwrap();
     let false_wrap = grown.epochs[1].wraps[0].clone();
     grown.epochs[0].wraps.insert(0, false_wrap);
-    assert!(honest.grows_into(&grown), "a depot would take it");
+    assert!(honest.grows_into(&grown), "a depot would accept the forged keyring");
     assert!(grown.open(&service).unwrap().epochs.into_keys().eq([honest.newest_epoch().unwrap().id()]));
 }
 

@@ -1,4 +1,4 @@
-//! Searches for one part among the forms that are stored under its hint.
+//! Searches for one leaf or node among the full and delta forms that are stored under its hint (id prefix).
 //!
 //! This module enforces the limits of a search. The search is depth-first: it loads a form, searches for the form's
 //! base in the same way, passes the result up, and releases it before it loads the next form.
@@ -24,7 +24,7 @@ use crate::tree::lineage::base_generation;
 use crate::tree::node::Node;
 use crate::tree::params::PartId;
 
-/// A kind of part that has forms.
+/// A leaf or an inner node. Either is stored in full or as a delta.
 pub(super) trait Part: Sized {
     /// Whether it is a node above the leaves.
     const INNER: bool;
@@ -172,8 +172,8 @@ impl<'s, S: PartSource> Search<'s, S> {
         if generation.is_some_and(|wanted| wanted != head.generation) {
             return false;
         }
-        // A form of normal size stays in memory while its base is read. A large one is reloaded, since a chain may have
-        // many.
+        // A form of normal size stays in memory while its base is read. A large one is reloaded, since a chain can have
+        // many large forms.
         let mut waiting = Some(form).filter(|form| form.body.len() <= FRAME_BYTES_TARGET);
         let mut apply = |state: &mut SearchState<S::Error>, base: Arc<P>| {
             let Some(form) = waiting.take().or_else(|| self.open::<P>(place, state)) else { return false };

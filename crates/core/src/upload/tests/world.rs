@@ -112,7 +112,7 @@ impl World {
             }
             self.step();
         }
-        panic!("seed {}: it does not come to an end", self.seed);
+        panic!("seed {}: the upload does not finish", self.seed);
     }
 
     fn check_result(self) -> Stats {
