@@ -1,3 +1,3 @@
-//! The paths of earlier releases.
+//! Re-exports that keep the module paths of earlier releases working.
 
 pub use crate::random as dice;

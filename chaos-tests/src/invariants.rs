@@ -71,7 +71,7 @@ impl fmt::Display for InvariantViolation {
 
 impl std::error::Error for InvariantViolation {}
 
-/// Checks the responses to the actors, which send commands other than register operations.
+/// Checks the responses to the actors: the simulated clients that send administrative, enrolment and backup commands.
 #[derive(Default)]
 pub(crate) struct ActorChecks {
     /// The identities admitted by join tokens.
@@ -107,7 +107,7 @@ pub(crate) struct Invariants {
     /// The host whose member was made to diverge. Its state differs from the others' until the divergence is detected.
     divergent_host: Option<usize>,
     audit: Audit,
-    /// Checks the responses to clients other than the register clients.
+    /// Checks the responses to administrative, enrolment and backup commands.
     pub(crate) checks: ActorChecks,
     /// Tracks the clients' writes and their outcomes.
     pub(crate) effects: Effects,

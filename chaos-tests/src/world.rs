@@ -111,7 +111,7 @@ pub struct Report {
     pub batch_largest: usize,
     /// The injected faults, counted by kind.
     pub faults: BTreeMap<&'static str, u64>,
-    /// The successful commands other than register writes, counted by action.
+    /// The successful commands of the actors (see the `actors` module), counted by action.
     pub done: BTreeMap<&'static str, u64>,
 }
 

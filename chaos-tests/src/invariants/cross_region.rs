@@ -1,11 +1,11 @@
 //! An entry acknowledged under the commit rule *across regions* is stored in two regions, provided that disks honour
-//! fsync (`coordinator/src/state/rules.rs`).
+//! fsync (`coordinator/src/state/cluster/rules.rs`).
 //!
 //! Only entries after the last change of membership or rules are checked, because earlier ones may have been committed
-//! under the previous settings. The rule in the leader's state at the time of the response applies. A command that
-//! disables the rule exempts the entries queued before it only once it is itself committed and applied; a pending, lost
-//! or rejected command exempts nothing. Each half of a joint configuration is checked separately, since it votes
-//! separately.
+//! under the previous settings. The check uses the rule that is in the leader's state at the time of the response. A
+//! command that disables the rule exempts the entries queued before it only once it is itself committed and applied; a
+//! pending, lost or rejected command exempts nothing. Each half of a joint configuration is checked separately, since
+//! it votes separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -96,7 +96,7 @@ impl CrossRegion {
             };
             let (all, holding) = (self.regions(half.iter()), self.regions(half.iter().filter(has)));
             if all.len() > 1 && holding.len() < 2 {
-                let seen = format!("{at:?} was acknowledged, and lies in regions {holding:?} of {all:?}");
+                let seen = format!("{at:?} was acknowledged, and is in regions {holding:?} of {all:?}");
                 return Err(InvariantViolation::new("spread", seen));
             }
         }

@@ -50,7 +50,7 @@ impl Fences {
         let mut later = u64::MAX;
         for (_, row) in &listed {
             let (sequence, epoch) = (row.facts.sequence, row.epoch);
-            if epoch > later || self.heads.get(&sequence).is_some_and(|told| *told != epoch) {
+            if epoch > later || self.heads.get(&sequence).is_some_and(|known| *known != epoch) {
                 return Err(InvariantViolation::new(
                     "fences",
                     format!("head {sequence} is of epoch {epoch}, the next of {later}"),

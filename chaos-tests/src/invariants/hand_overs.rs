@@ -45,7 +45,7 @@ impl HandOvers {
         let lasted = now - std::mem::replace(began, now);
         self.transfers_after_faults += u32::from(is_healing);
         if lasted < least {
-            return Err(InvariantViolation::new("hand-overs", format!("a reign was handed over after {lasted} ns")));
+            return Err(InvariantViolation::new("hand-overs", format!("leadership was moved after {lasted} ns")));
         }
         if self.transfers_after_faults > TRANSFERS_AFTER_FAULTS_MAX {
             return Err(InvariantViolation::new(

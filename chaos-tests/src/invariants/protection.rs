@@ -59,9 +59,9 @@ impl Protection {
         if was_protected && !is_protected {
             return Ok(Some("was protected, and is not any more"));
         }
-        let told = |pack| self.receipts.get(pack).map_or(0, BTreeSet::len);
+        let receipt_count = |pack| self.receipts.get(pack).map_or(0, BTreeSet::len);
         if !is_protected {
-            let has_all = packs.iter().all(|pack| told(pack) >= COPIES);
+            let has_all = packs.iter().all(|pack| receipt_count(pack) >= COPIES);
             let fails = has_all && !has_stopped_waiting(rows, row)?;
             return Ok(fails.then_some("has all of its receipts, and is not protected"));
         }
@@ -79,8 +79,8 @@ impl Protection {
     }
 }
 
-/// Whether a snapshot has stopped waiting for protection. After a policy change, a snapshot stays merely durable if a
-/// later head dropped packs.
+/// Whether a snapshot has stopped waiting for protection. After a policy change, a snapshot stays merely captured
+/// and does not become protected if a later snapshot has dropped packs.
 fn has_stopped_waiting(rows: &Rows, row: SnapshotRow) -> Result<bool, Unreadable> {
     let place = (row.source, row.facts.sequence);
     let is_followed = rows.get::<Heads>(&row.source)?.is_some_and(|head| head.last_drop > row.facts.sequence);

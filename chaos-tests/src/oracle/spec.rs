@@ -35,8 +35,8 @@ pub trait Spec {
 
     /// Returns the initial state of an object, given all the responses that the search must explain.
     ///
-    /// The state may include lookahead information from the responses, so that [`Spec::step`] can reject early a step
-    /// that can't lead to a valid order. It must not cause any other step to be rejected.
+    /// The state may include lookahead information from the responses, so that [`Spec::step`] can immediately reject a
+    /// step that leads to no valid order. The lookahead must not cause any other step to be rejected.
     fn initial(&self, key: &Self::Key, answers: &[&Self::Output]) -> Self::State;
 
     /// Returns the state after `input` produced `output`, or `None` if a correct object can't give that response.
@@ -50,7 +50,7 @@ pub trait Spec {
     /// Omitting such an operation never makes a linearizable history non-linearizable.
     fn is_read(&self, input: &Self::Input, output: Option<&Self::Output>) -> bool;
 
-    /// Whether no operation of a key can observe the effect of `input`, whose answer was not seen.
+    /// Whether the effect of `input`, whose response was lost, is invisible to all operations on the same key.
     ///
     /// The search leaves such an operation out, as if it had never taken effect.
     fn is_unobserved(&self, _input: &Self::Input, _all: &[(&Self::Input, Option<&Self::Output>)]) -> bool {

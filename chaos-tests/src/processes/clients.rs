@@ -1,8 +1,9 @@
 //! Clients that put load on a cluster of processes and record a history.
 //!
-//! Each register is a jurisdiction, and its value is encoded in the jurisdiction's two country codes. A write with an
-//! unknown outcome stays indeterminate in the history while its client continues. A write known never to have been
-//! proposed is recorded as rejected, and its value must never be read.
+//! The clients read and write registers, which are objects that hold one value. Each register is stored as a
+//! jurisdiction, with the value encoded in its two country codes. A write with an unknown outcome stays indeterminate
+//! in the history while its client continues. A write known never to have been proposed is recorded as rejected, and
+//! its value must never be read.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -34,7 +35,7 @@ const OBJECTS: u64 = 3;
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// Maximum pause between a client's requests.
 const PAUSE_MS_MAX: u64 = 12;
-/// Number of country codes that encode one digit: half of all two-letter codes.
+/// The base in which values are encoded. Each of the two digits uses half of all two-letter country codes.
 const BASE: u64 = 13 * 26;
 
 /// A workload failure, which can't be distinguished from a bug in the cluster.

@@ -61,17 +61,17 @@ pub async fn play(cluster: &mut Cluster, seed: u64) -> Result<OperationCounters,
         wait_for_log(cluster, *number, RIGHT, 1).await?;
     }
     wait_for_writes(&load).await?;
-    let tally = load.finish().await?;
+    let counters = load.finish().await?;
     cluster.require_equal().await?;
     cluster.require_alive()?;
-    Ok(tally)
+    Ok(counters)
 }
 
 /// Waits until a member has logged `sentence` at least `times` times.
 async fn wait_for_log(cluster: &Cluster, number: usize, sentence: &str, times: usize) -> Result<(), PlanError> {
     until(PATIENCE, async || match cluster.has_said(number, sentence) {
-        Ok(said) if said >= times => Ok(()),
-        said => Err(format!("m{number} has said \"{sentence}\" {said:?} times instead of {times}")),
+        Ok(count) if count >= times => Ok(()),
+        count => Err(format!("m{number} has logged \"{sentence}\" {count:?} times instead of {times}")),
     })
     .await?;
     Ok(())

@@ -1,7 +1,7 @@
 //! A cluster of processes: the members' directories, the links between them, and the operator's actions.
 //!
-//! A slot for every possible member is allocated at the start, each with its own address and links to and from all
-//! other slots. A member that joins later is therefore reached in the same way as the first.
+//! A slot is the address reserved for one member, with links to and from all other slots. The slots of all possible
+//! members are allocated at the start. A member that joins later is therefore reached in the same way as the first.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -242,7 +242,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts a member whose disk was lost under its old identity, and requires it to exit with an error.
+    /// Restarts a member under its old identity after the loss of its disk, and requires it to exit with an error.
     pub async fn require_refused(&self, number: usize) -> Result<(), ClusterError> {
         let place = self.place(number)?;
         let mut process = Process::start(&place.folder, &place.log, None)?;
@@ -451,8 +451,8 @@ impl Cluster {
     fn install_issuer(&self, folder: &str) -> Result<(), ClusterError> {
         let path = |name: &str| self.root.join(name).to_string_lossy().into_owned();
         let (request, certificate, key) = (path("request.pem"), path("issuer.pem"), path(home::ROOT_KEY));
-        let said = program::run(&["issuer", "request", folder, "--output", &request])?;
-        let issuer = said.split_whitespace().next_back().unwrap_or_default();
+        let output = program::run(&["issuer", "request", folder, "--output", &request])?;
+        let issuer = output.split_whitespace().next_back().unwrap_or_default();
         program::run(&["issuer", "sign", issuer, &request, "--root-key", &key, "--output", &certificate])?;
         program::run(&["issuer", "install", folder, &certificate])?;
         Ok(())

@@ -1,9 +1,9 @@
 //! Fault plans for a cluster under load: a sequence of faults generated from a seed.
 //!
 //! Each fault is undone before the next, and all links are restored at the end. All members must then reach the same
-//! state, and the history must be linearizable. A numbered target is resolved against the membership at the time of the
-//! fault. In [`FaultCategory::All`], the first leader is also paused for a minute. Injected faults are counted, so that a test
-//! can require that they hit the leader.
+//! state, and the history must be linearizable. A `FaultTarget::Number` is resolved against the membership at the time
+//! of the fault. In [`FaultCategory::All`], the first leader is also paused for a minute. Injected faults are counted,
+//! so that a test can require that they hit the leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub use self::{FaultCategory as Theme, FaultTarget as Whom, InjectionCounts as H
 pub enum FaultCategory {
     /// Members are killed and restarted, or paused.
     Processes,
-    /// Links are cut: all links of one member, one direction only, or so that other members form a bridge.
+    /// Links are cut: all links of one member, one direction only, or only those between two members.
     Links,
     /// A short run: the leader is killed, the next leader is partitioned off, and another member is killed.
     KillsAndPartition,
@@ -128,7 +128,7 @@ pub enum PlanError {
     TooLate(#[from] WaitTimeout),
 }
 
-/// Generates the plan for a theme and a seed.
+/// Generates the plan for a category of faults and a seed.
 pub fn draw(theme: FaultCategory, seed: u64) -> Vec<Step> {
     let mut dice = SeededRng::new(seed, "processes");
     let step = |fault, lasts_ms| Step { fault, lasts: Duration::from_millis(lasts_ms) };

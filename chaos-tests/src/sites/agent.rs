@@ -113,11 +113,11 @@ impl AgentHost {
         };
         let shared = Arc::clone(&self.shared);
         let chance = |purpose| SeededRng::new(shared.seed ^ (state.lives << 40), purpose);
-        let office = AgentClient { coordinator: Arc::clone(&shared.coordinator), dice: chance("office") };
+        let client = AgentClient { coordinator: Arc::clone(&shared.coordinator), dice: chance("office") };
         let (reach, clock) = (Arc::clone(&self.links) as _, Arc::clone(&shared.log) as _);
-        let courier = Uploader::new(spool.clone(), shared.domain.keyring.clone(), office, (reach, clock));
+        let uploader = Uploader::new(spool.clone(), shared.domain.keyring.clone(), client, (reach, clock));
         let (mut tasks, dice) = (JoinSet::new(), chance("snapshots"));
-        tasks.spawn(courier.keep());
+        tasks.spawn(uploader.keep());
         tasks.spawn(Arc::clone(&shared).keep_taking(spool.clone(), dice));
         state.process = Some((spool, tasks));
     }

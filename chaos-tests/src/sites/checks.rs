@@ -40,8 +40,8 @@ impl Site {
     }
 
     /// Checks that the last snapshot to leave the spool is on every assigned depot that still has its original disk.
-    /// Skipped in runs with disk faults: a depot with read errors may report that it lacks the base, and then catches
-    /// up by replication.
+    /// Skipped in runs with disk faults: a depot with read errors may report that it lacks the preceding snapshot, and
+    /// then catches up by replication.
     pub(super) fn require_delivered(&self) -> Result<(), InvariantViolation> {
         if self.plan.has_disk_faults {
             return Ok(());
@@ -52,8 +52,8 @@ impl Site {
         let holders = self.depots.iter().filter(|depot| chosen.contains(&depot.id) && depot.has_first_disk());
         match holders.clone().find(lacks) {
             Some(depot) => {
-                let what = format!("the agent has let go of snapshot {place}, which depot {} lacks", depot.id);
-                Err(InvariantViolation::new("what is let go of is everywhere", what))
+                let what = format!("the agent has discarded snapshot {place}, which depot {} lacks", depot.id);
+                Err(InvariantViolation::new("delivered snapshots are stored", what))
             }
             None => Ok(()),
         }

@@ -133,7 +133,8 @@ impl Nemesis {
         depot.start(&site.coordinator, &site.depots, self.disk_fault())
     }
 
-    /// Replaces a depot's disk, but only if all other assigned depots have every snapshot. Nothing more is guaranteed.
+    /// Replaces a depot's disk, but only if all other assigned depots have every snapshot. Otherwise, the product does
+    /// not guarantee to survive the loss.
     async fn lose_disk(&mut self, site: &Site, depot: &DepotHost, number: usize) -> Result<(), InvariantViolation> {
         let others = site.depots.iter().filter(|other| other.id != depot.id);
         if !others.clone().all(|other| other.is_up() && site.has_all(other).is_ok()) {

@@ -38,7 +38,8 @@ use checks::Checker;
 use cluster::Cluster;
 use network::{Network, Region};
 
-/// The time allowed for protection to be restored. An agent waits an hour before it abandons a base that no depot has.
+/// The time allowed for protection to be restored. An agent waits an hour before it abandons a base snapshot that no
+/// depot has.
 const HEALING: Duration = Duration::from_hours(2);
 
 /// The backup policy and timing of a run.

@@ -266,13 +266,13 @@ impl CoordinatorClient for AgentClient {
         let known = self.coordinator.ask(|_| Ok(())).map(|()| self.coordinator.chosen());
         let chosen = known.map_err(|refusal| Unanswered::Silent { last: refusal.what })?;
         let hosts = self.coordinator.depots.iter().filter(|host| chosen.contains(&host.id));
-        let mut told: Vec<Destination> = hosts.map(|host| host.destination()).collect();
+        let mut targets: Vec<Destination> = hosts.map(|host| host.destination()).collect();
         if let Some(wrong_key_depot) =
-            told.iter_mut().find(|it| Some(it.depot) == self.coordinator.state().wrong_key_depot)
+            targets.iter_mut().find(|it| Some(it.depot) == self.coordinator.state().wrong_key_depot)
         {
             wrong_key_depot.key = self.coordinator.domain.signing.verifying_key().clone();
         }
-        Ok(told)
+        Ok(targets)
     }
 
     async fn report(&mut self, incident: Incident) {

@@ -1,7 +1,7 @@
 //! Actors that send the commands of a real deployment: tokens, operators, backup policies, runs, uploads and heads.
 //!
-//! The actors share some state about each other's progress. Like the register clients, each sends one request at a time
-//! and never treats a timeout as a failure. Their responses are checked by dedicated invariants.
+//! The actors share some state about each other's progress. Like the clients in the `clients` module, each actor sends
+//! one request at a time and never treats a timeout as a failure. Their responses are checked by dedicated invariants.
 //!
 //! ```text
 //!   administrator ── sites, source, operators, tokens, denials ──► two joiners per token: only one is admitted

@@ -1,8 +1,9 @@
 //! Simulated clients that write and read registers, one request at a time, and never treat a timeout as a failure.
 //!
 //! A write is retried with the same session and sequence number until it gets a response or its client gives up, which
-//! leaves it indeterminate in the history. Each register is a jurisdiction, and its value is encoded in the
-//! jurisdiction's country codes. Further clients ([`Actors`]) send all other kinds of commands in the same way.
+//! leaves it indeterminate in the history. A register is an object that holds one value. It is stored as a
+//! jurisdiction, with the value encoded in its country codes. Further clients ([`Actors`]) send all other kinds of
+//! commands in the same way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -373,7 +374,8 @@ impl World {
             (Some(Task::Write { operation, value, .. }), Reply::Redirect(_) | Reply::Refused)
                 if client.copies == 1 && value % 2 == 0 =>
             {
-                // The only copy was not proposed, so the client treats the rejection as final and does not retry.
+                // Only one copy of the request was sent, and it was not proposed, so the client treats the rejection as
+                // final and does not retry.
                 self.invariants.effects.refused(value);
                 client.guess = leader.unwrap_or((client.guess + 1) % hosts);
                 Some((operation, RegisterAnswer::Refused))

@@ -82,7 +82,7 @@ impl World {
             Some("slow") => self.begin_slowness(host),
             Some("fill") => self.fill(host),
             Some("break") => self.break_disk(host),
-            Some("rot") => self.rot(host),
+            Some("rot") => self.corrupt_storage(host),
             Some("lose") => self.lose_storage(host),
             Some("lie") => self.ignore_sync(host),
             Some("skew") => self.skew(host),

@@ -38,7 +38,8 @@ pub(super) struct Host {
     pub(super) inbox: VecDeque<Event>,
     /// The number of Raft snapshots received, which gives each a unique file name.
     pub(super) snapshots_received: u64,
-    /// The process's incarnation number. Events scheduled for an earlier incarnation are dropped.
+    /// The incarnation number, which distinguishes successive processes on this host. Events scheduled for an earlier
+    /// incarnation are dropped.
     pub(super) life: u64,
     /// The id of the member on this host's disk, once there is one.
     pub(super) id: Option<MemberId>,
@@ -52,7 +53,7 @@ pub(super) struct Host {
     pub(super) armed: Option<(usize, Fault)>,
     /// Disk faults for specific incarnations, by incarnation number.
     pub(super) planned_faults: BTreeMap<u64, (usize, Fault)>,
-    /// The failing disk of the last incarnation that had such a fault.
+    /// The fault-injecting disk of the most recent incarnation that was started with a disk fault.
     pub(super) struck: Option<Arc<FailpointDisk>>,
     /// The disk operations of each incarnation, if recording is enabled.
     pub(super) operation_logs: Option<BTreeMap<u64, Arc<FailpointDisk>>>,

@@ -225,7 +225,7 @@ impl World {
         let gone = now.voters.iter().chain(&now.learners).find(|id| !wanted.contains(id)).copied();
         let new = wanted.iter().find(|id| !now.has(**id)).copied();
         match (next_change(member), gone, new) {
-            // The leader's own rule chooses the learner to promote; the operator adds the voter that it replaces.
+            // `next_change` chooses the learner to promote. The operator names the voter that the learner replaces.
             (Some(Change::Promote { learner, .. }), _, _) => {
                 Some(Change::Promote { learner, removes: gone.filter(|gone| now.voters.contains(gone)) })
             }

@@ -84,11 +84,11 @@ impl World {
         let end = self.last_of(leader);
         self.submit_commit_rule(leader, 7, CommitRule::AnyMajority)?;
         self.run_until(self.now + PROGRESS_MAX)?;
-        // The rule change itself may have fitted within the limit.
+        // Allow one new entry, because the rule change may have fitted within the limit of uncommitted bytes.
         if self.last_of(leader) > end.map(LogIndex::next) {
             return Err(InvariantViolation::new(
                 "space",
-                "a leader that can agree on nothing takes more and more".to_owned(),
+                "a leader that can't commit keeps accepting proposals".to_owned(),
             ));
         }
         if self.clients.written() > before {
@@ -119,7 +119,7 @@ impl World {
         let before = (self.clients.read(), self.clients.written());
         self.run_until(self.now + PROGRESS_MAX)?;
         if (self.clients.read(), self.clients.written()) != before {
-            let seen = format!("what lies in one region was shown: {}", self.describe());
+            let seen = format!("entries stored in only one region were exposed: {}", self.describe());
             return Err(InvariantViolation::new("spread", seen));
         }
         self.network.reconnect_all();

@@ -1,7 +1,7 @@
 //! Permanent faults: corruption, lost disks, disks that ignore fsync, and member removal.
 //!
 //! The protocol does not guarantee to survive such faults on a majority. At most one member is therefore affected at a
-//! time, and it must be replaced by a voter before the next is. Any failed run thus indicates a bug.
+//! time, and it must be replaced by a voter before another member is affected. Any failed run thus indicates a bug.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,8 @@ const FRAME: &[u8] = b"SRL1";
 const SECTORS_MAX: u64 = 64;
 
 impl World {
-    /// Whether a host may get a permanent fault: every member is a running voter, and none is already affected.
+    /// Whether it is safe to give a host a permanent fault: every member is a running voter, and none is already
+    /// affected.
     fn may_damage(&self, number: HostNumber) -> bool {
         let Some(now) = self.newest_configuration().filter(|it| !it.is_joint()) else { return false };
         // A host whose replacement member is not yet a voter still counts as affected.
@@ -37,7 +38,7 @@ impl World {
                 .any(|host| host.is_damaged || host.disk_history != DiskHistory::Healthy || host.is_retiring)
     }
 
-    pub(super) fn rot(&mut self, number: HostNumber) {
+    pub(super) fn corrupt_storage(&mut self, number: HostNumber) {
         if !self.may_damage(number) {
             return;
         }

@@ -25,7 +25,8 @@ pub struct Plan {
     pub regions: Vec<usize>,
     /// The regions that are preferred for the leader, the most preferred first.
     pub preferred: Vec<usize>,
-    /// The number of register clients, each with at most one request in flight.
+    /// The number of clients that read and write registers (single-value objects). Each has at most one request in
+    /// flight.
     pub clients: usize,
     /// Whether additional actors send the other kinds of commands that a real deployment uses.
     pub has_staff: bool,
@@ -258,7 +259,7 @@ impl Plan {
         // Many clients on one register expose a stale read soonest.
         let (clients, objects) = if mutant == Mutant::ReadsUnasked { (6, 1) } else { (plan.clients, plan.objects) };
         let plan = match mutant {
-            // The first region has a majority by itself, and the leader.
+            // The first region contains both the leader and a majority of the members.
             Mutant::CommitInOneRegion => Self { hosts: 5, regions: vec![0, 0, 0, 1, 1], preferred: vec![0], ..plan },
             Mutant::WaiverBeforeMajority | Mutant::WaiverUnforeseen => {
                 Self { hosts: 3, regions: vec![0, 0, 1], preferred: vec![0], ..plan }

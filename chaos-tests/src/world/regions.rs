@@ -58,8 +58,8 @@ impl World {
 
     /// The minimum length of a leader term before a transfer to a preferred region, assuming the fastest clock.
     pub(super) fn leader_term_min(&self) -> u64 {
-        let reign_ticks = 2 * u64::from(self.plan.member.preference_ticks);
-        reign_ticks.saturating_sub(BOUNDARY_TICKS) * TICK / PACE_MAX
+        let term_ticks = 2 * u64::from(self.plan.member.preference_ticks);
+        term_ticks.saturating_sub(BOUNDARY_TICKS) * TICK / PACE_MAX
     }
 
     /// Whether the leader is in the most preferred region. True if no region is preferred.
@@ -87,7 +87,7 @@ impl World {
         self.submit_commit_rule(leader, known.commit.version, rule)
     }
 
-    /// Submits a commit rule change that expects version `seen`, which may not be the current version.
+    /// Submits a commit rule change that expects version `seen`, which can differ from the current version.
     pub(super) fn submit_commit_rule(
         &mut self,
         leader: HostNumber,

@@ -1,16 +1,16 @@
-//! Tests how `scripts/check.sh` installs, resumes and rotates. A copy runs with stubs, so nothing is built or
-//! installed.
+//! Tests how `scripts/check.sh` installs tools, resumes an incomplete run, and rotates through the shards of the slow
+//! tests. A copy of the script runs with stubs, so nothing is built or installed.
 #![expect(clippy::unwrap_used, reason = "a helper fails its test by panicking")]
 
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The real programs that the script may use.
+/// The real programs that are available to the script.
 const TOOLS: &str =
     "bash cat chmod cmp dirname env find git grep ln mkdir mktemp nproc readlink rm sed sort timeout tr wc";
 
-/// A host whose Debian packages install, but whose archive lacks the SQL scripts.
+/// Stubs for a Debian host on which packages install, but the package with the SQL scripts can't be downloaded.
 const DEBIAN: [(&str, &str); 5] = [
     ("bin/cargo", "true"),
     ("bin/cc", "true"),

@@ -1,8 +1,8 @@
-//! Mutation tests: the simulation must detect every mutant, or its passing proves nothing.
+//! Mutation tests: the simulation must detect every mutant, or else a passing run proves nothing.
 //!
-//! Each mutant breaks one rule of the product (`strongroom_platform::mutant`). Plans tuned to it run with successive
-//! seeds until an invariant is violated, a member panics, or the cluster fails to recover. The same plans must pass
-//! with the mutant disabled, which rules out false positives.
+//! Each mutant breaks one rule of the product (`strongroom_platform::mutant`). Plans tuned to the mutant run with
+//! successive seeds until an invariant is violated, a member panics, or the cluster fails to recover. The same plans
+//! must pass with the mutant disabled, which rules out false positives.
 
 use strongroom_chaos_tests::invariants::InvariantViolation;
 use strongroom_chaos_tests::sites;

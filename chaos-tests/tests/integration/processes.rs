@@ -21,7 +21,7 @@ const WRITTEN_MIN: u64 = 100;
 fn run_on_cluster<T>(
     default_seed: u64,
     play: impl AsyncFnOnce(&mut Cluster, u64) -> Result<T, PlanError>,
-    tally: impl FnOnce(&T) -> OperationCounters,
+    counters_of: impl FnOnce(&T) -> OperationCounters,
 ) -> T {
     let seed = std::env::var("STRONGROOM_PROCESS_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(default_seed);
     let folder = tempfile::tempdir().unwrap();
@@ -32,9 +32,9 @@ fn run_on_cluster<T>(
     });
     match played {
         Ok(played) => {
-            let tally = tally(&played);
-            println!("seed {seed}: {tally:?}");
-            assert!(tally.written >= WRITTEN_MIN && tally.read > 0, "seed {seed}: {tally:?}");
+            let counters = counters_of(&played);
+            println!("seed {seed}: {counters:?}");
+            assert!(counters.written >= WRITTEN_MIN && counters.read > 0, "seed {seed}: {counters:?}");
             played
         }
         Err(error) => {
@@ -44,7 +44,8 @@ fn run_on_cluster<T>(
     }
 }
 
-/// Runs a theme. Each fault in `kinds` must be injected, and each in `at_the_leader` must hit the leader.
+/// Runs the plan for a category of faults. Each fault in `kinds` must be injected, and each in `at_the_leader` must hit
+/// the leader.
 fn play(theme: FaultCategory, default_seed: u64, kinds: &[&str], at_the_leader: &[&str]) {
     let played = run_on_cluster(
         default_seed,
@@ -88,5 +89,5 @@ fn slow_a_cluster_survives_all_faults_and_a_leader_paused_for_a_minute() {
 
 #[test]
 fn slow_a_cluster_tolerates_clocks_that_are_off_by_years() {
-    run_on_cluster(5, async |cluster, seed| clocks::play(cluster, seed).await, |tally| *tally);
+    run_on_cluster(5, async |cluster, seed| clocks::play(cluster, seed).await, |counters| *counters);
 }

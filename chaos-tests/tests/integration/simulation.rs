@@ -76,9 +76,9 @@ fn slow_a_seed_gives_the_same_run_in_every_process() {
         let mut program = std::process::Command::new(env::current_exe().unwrap());
         program.args(["--exact", "simulation::slow_a_seed_gives_the_same_run_in_every_process", "--nocapture"]);
         let output = program.env(REPLAYED, seed.to_string()).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        let run = said.lines().find(|line| line.starts_with("run ")).map(str::to_owned);
-        run.unwrap_or_else(|| panic!("seed {seed}: {said}{}", String::from_utf8_lossy(&output.stderr)))
+        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+        let run = stdout.lines().find(|line| line.starts_with("run ")).map(str::to_owned);
+        run.unwrap_or_else(|| panic!("seed {seed}: {stdout}{}", String::from_utf8_lossy(&output.stderr)))
     };
     let runs: Vec<[String; 2]> = (0..12).map(|seed| [in_a_process(seed), in_a_process(seed)]).collect();
     for (seed, [first, again]) in runs.iter().enumerate() {
@@ -109,7 +109,8 @@ fn slow_the_seeds_cover_small_and_large_event_batches() {
     let batches: Vec<usize> = (0..40).map(largest).collect();
     assert!(batches.contains(&1), "{batches:?}");
     assert!(batches.iter().any(|batch| (2..=8).contains(batch)), "{batches:?}");
-    // Above the medium batch limit. Few events queue up, because an iteration's appends to a member are one message.
+    // Only require more than 8, the limit for medium batches. Few events queue up, because all entries that one event
+    // loop iteration sends to a member travel in a single message.
     assert!(batches.iter().any(|batch| *batch > 8), "{batches:?}");
 }
 

@@ -1,7 +1,7 @@
-//! Holds the source tree to the project's habits: `docs/design/style.md` says why each of them exists.
+//! Checks the source tree against the project's conventions, which `docs/design/style.md` explains.
 //!
-//! A habit is a function from files to findings, with a sample beside it that shows that it finds what it looks for.
-//! This file runs all of them over the tree; a finding says where it is and what to do.
+//! Each check is a function from files to findings, with a unit test that runs it on a sample violation. This file runs
+//! all checks on the real tree. A finding gives the location of a violation and how to fix it.
 
 mod dependencies;
 mod errors;
@@ -14,36 +14,36 @@ mod modules;
 
 use source::{Finding, Tree};
 
-/// Fails with every finding of one habit, so that all of them can be put right at once.
+/// Fails if there are findings, and lists all of them so that they can be fixed together.
 fn assert_none(findings: &[Finding]) {
     let lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
     assert!(lines.is_empty(), "\n{}\n", lines.join("\n"));
 }
 
 #[test]
-fn every_module_says_what_it_owns() {
+fn every_module_has_a_doc_comment() {
     assert_none(&shape::without_module_doc(&Tree::load().unwrap().rust));
 }
 
 #[test]
-fn main_only_starts_and_lib_only_maps() {
+fn main_rs_is_short_and_lib_rs_has_no_functions() {
     let rust = Tree::load().unwrap().rust;
     assert_none(&shape::long_mains(&rust));
     assert_none(&shape::libs_with_functions(&rust));
 }
 
 #[test]
-fn modules_lie_beside_their_folders() {
+fn no_file_is_named_mod_rs() {
     assert_none(&shape::mod_files(&Tree::load().unwrap().rust));
 }
 
 #[test]
-fn a_module_has_one_idea() {
+fn no_module_exceeds_the_line_limit() {
     assert_none(&shape::long_modules(&Tree::load().unwrap().rust));
 }
 
 #[test]
-fn lints_live_in_the_workspace_alone() {
+fn lints_are_configured_only_in_the_workspace() {
     let tree = Tree::load().unwrap();
     assert_none(&shape::silenced_lints(&tree.rust));
     assert_none(&shape::packages_without_workspace_lints(&tree.manifests));
@@ -55,34 +55,34 @@ fn tests_wait_for_conditions_and_are_never_ignored() {
 }
 
 #[test]
-fn the_gate_tests_each_promise_of_the_readme() {
+fn each_readme_guarantee_has_a_fast_test() {
     let tree = Tree::load().unwrap();
     let table = tree.documents.iter().find(|file| file.path == promises::TABLE).unwrap();
     assert_none(&promises::outside_the_gate(table, &tree.rust));
 }
 
 #[test]
-fn errors_are_facts() {
+fn errors_have_no_catch_all_variants() {
     assert_none(&errors::catch_alls(&Tree::load().unwrap().rust));
 }
 
 #[test]
-fn errors_leave_their_source_to_the_chain_printer() {
+fn error_messages_do_not_repeat_their_source() {
     assert_none(&errors::displayed_sources(&Tree::load().unwrap().rust));
 }
 
 #[test]
-fn each_rejection_says_what_to_do() {
+fn each_rejection_code_has_a_remedy() {
     assert_none(&errors::without_remedy(&Tree::load().unwrap().rust));
 }
 
 #[test]
-fn only_the_wrapper_knows_raft() {
-    assert_none(&dependencies::raft_beside_the_wrapper(&Tree::load().unwrap().rust));
+fn only_the_wrapper_imports_the_raft_crate() {
+    assert_none(&dependencies::raft_outside_the_wrapper(&Tree::load().unwrap().rust));
 }
 
 #[test]
-fn numbers_have_one_name_in_programs_manual_and_alerts() {
+fn metric_names_match_in_code_docs_and_alerts() {
     let tree = Tree::load().unwrap();
     let texts: Vec<_> = tree.texts().collect();
     assert_none(&metrics::unknown(&tree.rust, &texts));
@@ -90,31 +90,31 @@ fn numbers_have_one_name_in_programs_manual_and_alerts() {
 }
 
 #[test]
-fn prose_is_finished() {
+fn no_file_has_a_marker_of_unfinished_work() {
     let tree = Tree::load().unwrap();
     assert_none(&prose::unfinished(tree.texts()));
 }
 
 #[test]
-fn no_file_knows_the_machine_it_was_written_on() {
+fn no_file_has_a_machine_specific_path() {
     let tree = Tree::load().unwrap();
     assert_none(&prose::machine_paths(tree.texts()));
 }
 
 #[test]
-fn links_between_documents_lead_somewhere() {
+fn documents_have_no_broken_links() {
     let tree = Tree::load().unwrap();
     assert_none(&prose::broken_links(&tree.documents, &tree.root));
 }
 
 #[test]
 fn dependencies_point_one_way() {
-    assert_none(&dependencies::against_the_arrows(&dependencies::of_workspace().unwrap()));
+    assert_none(&dependencies::rank_violations(&dependencies::of_workspace().unwrap()));
 }
 
 #[test]
 fn libraries_and_roles_are_independent_of_each_other() {
-    assert_none(&dependencies::across_the_roles(
+    assert_none(&dependencies::role_violations(
         &dependencies::of_workspace().unwrap(),
         &Tree::load().unwrap().manifests,
     ));
@@ -122,7 +122,7 @@ fn libraries_and_roles_are_independent_of_each_other() {
 
 #[test]
 fn no_crate_has_a_large_import_cycle() {
-    // A type and its parts may refer to each other, such as a connection and its login.
+    // Small cycles are allowed: a type and its parts, such as a connection and its login, can refer to each other.
     const MEMBERS_MAX: usize = 3;
     let files = Tree::load().unwrap().rust;
     let roots = files.iter().filter(|file| file.path.ends_with("/src/lib.rs") || file.path.ends_with("/src/main.rs"));
@@ -135,7 +135,7 @@ fn no_crate_has_a_large_import_cycle() {
 }
 
 #[test]
-fn the_largest_crates_read_from_their_first_module_to_their_last() {
+fn modules_of_the_largest_crates_import_only_earlier_modules() {
     let files = Tree::load().unwrap().rust;
     let backup = ["", "/snapshot", "/repair", "/capture"].map(|it| format!("crates/backup/src{it}"));
     let operations = ["", "/read", "/govern", "/protect"].map(|it| format!("crates/operations/src{it}"));
@@ -156,14 +156,14 @@ fn branches_on_the_kind_of_host_do_not_multiply() {
 }
 
 #[test]
-fn the_tests_reuse_the_dependencies_of_the_first_command() {
+fn tests_and_the_binary_use_the_same_dependency_features() {
     assert_none(&dependencies::rebuilt_for_tests().unwrap());
 }
 
 #[test]
-fn the_core_is_built_without_the_world() {
-    assert_none(&dependencies::worldly(&dependencies::below("strongroom-core").unwrap()));
-    assert_none(&dependencies::worldly_imports(&Tree::load().unwrap().rust));
+fn the_core_uses_no_io_clocks_or_system_randomness() {
+    assert_none(&dependencies::impure(&dependencies::below("strongroom-core").unwrap()));
+    assert_none(&dependencies::impure_imports(&Tree::load().unwrap().rust));
 }
 
 #[test]

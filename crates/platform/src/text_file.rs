@@ -1,7 +1,7 @@
 //! Reads the text files that users write: UTF-8 or UTF-16, with a limit on their size.
 //!
-//! A file that is too large or in another encoding gives an [`io::Error`] that wraps a [`TextError`]. No message quotes the
-//! content, which may be a secret.
+//! A file that is too large or in another encoding gives an [`io::Error`] that wraps a [`TextError`]. No error message
+//! quotes the content, which may be a secret.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -41,7 +41,7 @@ fn size_text(bytes: u64) -> String {
 }
 
 impl TextError {
-    /// The error that an I/O error of this module wraps, if the content was at fault.
+    /// Extracts the `TextError` from an I/O error of this module. Returns `None` if the content was not the cause.
     pub fn within(error: &io::Error) -> Option<Self> {
         error.get_ref()?.downcast_ref().copied()
     }

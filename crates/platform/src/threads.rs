@@ -88,7 +88,7 @@ mod switch {
         ONE.get()
     }
 
-    /// Keeps all work that starts on this thread on this thread, until it is dropped.
+    /// While this guard lives, work started from the current thread also runs on that thread.
     #[derive(Debug)]
     pub struct OneThread(());
 

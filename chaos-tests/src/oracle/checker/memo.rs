@@ -1,8 +1,9 @@
 //! Memoises the nodes that a search has visited.
 //!
-//! A node consists of the completed operations taken, the resulting state, and the lost operations taken. A node that
-//! differs only by having taken a subset of those lost operations allows every continuation of this one, and so
-//! subsumes it. The table grows by at most one entry per step, so the step budget bounds its memory.
+//! A node consists of the completed operations taken, the resulting state, and the lost operations taken. Node A
+//! subsumes node B if they differ only in that A has taken a subset of B's lost operations, because every continuation
+//! from B is then also possible from A. The table grows by at most one entry per step, so the step budget bounds its
+//! memory.
 
 use std::collections::HashMap;
 use std::collections::hash_map::DefaultHasher;

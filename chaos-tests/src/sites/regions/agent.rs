@@ -131,9 +131,9 @@ impl Agent {
         };
         let clock = network.clock(self.region);
         let reach = (Arc::clone(&self.links) as _, Arc::clone(&clock));
-        let courier = Uploader::new(spool.clone(), keyring(domain, ownership.moves)?, client(), reach);
-        tasks.spawn(note_stored(courier.standing(), Arc::clone(checker)));
-        tasks.spawn(courier.keep());
+        let uploader = Uploader::new(spool.clone(), keyring(domain, ownership.moves)?, client(), reach);
+        tasks.spawn(note_stored(uploader.standing(), Arc::clone(checker)));
+        tasks.spawn(uploader.keep());
         let (signing, base) = (signing_key(ownership.moves)?, ownership.base.map(|(_, head)| head));
         let (domain, has_retention) = (Arc::clone(domain), plan.has_retention);
         let backups = Backups { client: client(), spool, domain, clock, signing, base, has_retention };
@@ -185,7 +185,8 @@ impl Backups {
         }
     }
 
-    /// Starts a run as the scheduler would, sometimes with a new chain. Without a leader, the snapshot has no run.
+    /// Starts a run as the scheduler would, and sometimes requests a full snapshot. Returns `None` if no leader is
+    /// reachable; the snapshot is then taken without a run.
     fn start_run(&mut self) -> Option<RunId> {
         if self.client.dice.in_a_thousand(400) {
             self.spool.set_needs_full_snapshot(true);
@@ -274,7 +275,7 @@ impl Client {
         Ok(route)
     }
 
-    /// Sends a change in a session. After a failure, the next change opens a new one.
+    /// Sends a change in a session. After a failure, the next change opens a new session.
     async fn change(
         &mut self,
         ask: impl Fn(&Self, Option<Session>) -> Result<Done, Unanswered> + Send + Sync,

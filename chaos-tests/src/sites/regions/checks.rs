@@ -159,7 +159,7 @@ impl Installation {
             .map_err(|error: strongroom_coordinator::state::Unreadable| simulator_error(&error))
     }
 
-    /// Empties a depot's disk, once in a run. Only snapshots that were not protected by a second copy may be lost with it.
+    /// Empties a depot's disk, at most once per run. Snapshots that were protected by a second copy must survive.
     pub(super) fn lose_disk(&self, region: Region) -> Result<(), InvariantViolation> {
         let Some((_, host)) = self.depots().find(|(its, _)| *its == region && !self.checker.has_lost_a_disk()) else {
             return Ok(());
@@ -218,7 +218,8 @@ impl Installation {
         })
     }
 
-    /// Whether a snapshot newer than `after` is stored, and every acknowledged one up to it has all its copies.
+    /// Checks that a snapshot newer than `after` is stored. The first such snapshot and all earlier acknowledged ones
+    /// must have all their copies, unless they were collected.
     pub(super) fn is_protected(&self, after: u64) -> Result<(), String> {
         let catalogue = self.catalogue().map_err(|broken| broken.to_string())?;
         let state = lock(&self.checker.state);

@@ -198,7 +198,7 @@ impl Installation {
         Ok(())
     }
 
-    /// Checks that the catalogue lacks exactly the snapshots that may be pruned.
+    /// Checks that the catalogue lacks exactly the snapshots that are eligible for pruning.
     pub(super) fn check_pruning(&self, listed: &Sequences) -> Result<(), InvariantViolation> {
         let absent = Sequences::range(1, listed.last().unwrap_or_default()).without(listed);
         let prunable = self.tombstones().unwrap_or_default().prunable();

@@ -168,7 +168,7 @@ impl Agent {
         }
         shipping.settle();
         shipping.close();
-        let (news, _told) = mpsc::channel(100);
+        let (news, _receiver) = mpsc::channel(100);
         tokio::time::timeout(TIMEOUT, shipping.carry(lane.incoming, lane.outgoing, &news)).await.unwrap()
     }
 }

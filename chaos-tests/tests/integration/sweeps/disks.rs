@@ -79,7 +79,8 @@ impl Scenario {
         of(Volume::Depot, self.depot_operations).chain(of(Volume::Host, self.host_operations)).collect()
     }
 
-    /// Checks that the old and the acknowledged snapshots are intact, and that any other matches an attempted backup.
+    /// Checks that the old and the acknowledged snapshots are intact, and that any other snapshot matches an attempted
+    /// backup.
     fn check(&self, world: &World, acknowledged: &BTreeMap<SnapshotId, usize>, days: usize) {
         let rescued = rescue(&handle(&world.depot), &self.installation.keys()).unwrap();
         for (id, contents) in &self.truth {
@@ -104,7 +105,8 @@ fn expect(found: Option<&Contents>, wanted: &Contents, what: &str) {
     assert!(found == wanted, "{what} differs: it lacks {lacking:?} and has {strange:?}");
 }
 
-/// Runs a backup with an injected fault. Returns the snapshot if it was acknowledged, and the outcome's label.
+/// Runs a backup with an injected fault. Returns the snapshot if it was acknowledged, and a short description of the
+/// outcome.
 fn run_with_fault(world: &World, point: Point, seed: usize) -> (Option<SnapshotId>, &'static str) {
     let (fault, unsynced) = FAILURE_MODES[point.end];
     let failing = |disk: &SimDisk| Arc::new(FailpointDisk::failing(handle(disk), point.at, fault));
@@ -131,7 +133,7 @@ fn run_with_fault(world: &World, point: Point, seed: usize) -> (Option<SnapshotI
     }
     let kind = match (&outcome, spoilt.has_struck()) {
         (_, false) => "not reached",
-        (Ok(_), true) => "borne",
+        (Ok(_), true) => "tolerated",
         (Err(_), true) => "failed cleanly",
     };
     (outcome.ok().map(|outcome| outcome.snapshot), kind)
@@ -156,7 +158,7 @@ fn a_backup_that_fails_anywhere_loses_nothing_and_the_next_one_succeeds() {
         outcomes.add(kind);
     });
     outcomes.report("backup");
-    assert!(outcomes.of("failed cleanly") > outcomes.of("borne"));
+    assert!(outcomes.of("failed cleanly") > outcomes.of("tolerated"));
 }
 
 #[test]

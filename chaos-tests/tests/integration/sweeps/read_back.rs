@@ -17,7 +17,7 @@ use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::SystemEntropy;
 use strongroom_testkit::installation::{Installation, KEY_FILE, handle, volume};
 
-/// Size of the cache of decrypted frames, which is smaller than a depot's total.
+/// Size of the cache of decrypted frames. It is too small to hold all of a depot's frames.
 const CACHE_BYTES: usize = 1 << 20;
 
 /// A snapshot's contents as comparable lines: records by class, and blobs by role.

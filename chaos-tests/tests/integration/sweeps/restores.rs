@@ -1,6 +1,7 @@
 //! Injects a fault at each depot and spool operation of a full restore over an existing database.
 //!
-//! SQLite's own I/O does not use the injectable `Disk` interface, so another sweep kills processes there.
+//! SQLite's own I/O does not use the injectable `Disk` interface, so another sweep covers that I/O by killing
+//! processes.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ const FAULTS: [Fault; 5] = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault:
 /// A memory limit so low that any sort spills to disk.
 const MEMORY: SpillMemory = SpillMemory { buffer_bytes: 2 << 10, kept_bytes: 0 };
 
-/// A profile that masks keys, which forces the read-back to sort.
+/// A profile that masks keys, which forces the verification of the restored data to sort its records.
 const MASKING: &str = "name = 'own'\nproduct = 'Own'\n[classes.device]\npersonal = ['id', 'name']";
 
 /// Builds an installation with one snapshot, whose classes are far larger than the restore's memory limit.
@@ -89,7 +90,7 @@ fn state(target: &Path) -> &'static str {
 
 #[test]
 fn a_restore_that_fails_anywhere_leaves_the_target_old_or_new() {
-    // The read-back spills nothing, so only read faults have many injection points.
+    // Without masking, verification spills nothing to disk, so only read faults have many injection points.
     sweep("restore", false, &[Fault::Eio, Fault::Kill]);
 }
 
@@ -140,7 +141,7 @@ fn sweep(name: &str, is_masked: bool, frequent: &[Fault]) {
         }
         outcomes.add(match (published, spoilt.has_struck()) {
             (_, false) => "not reached",
-            (true, true) => "borne",
+            (true, true) => "tolerated",
             (false, true) => "failed cleanly",
         });
     });

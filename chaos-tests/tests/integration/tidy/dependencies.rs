@@ -1,4 +1,4 @@
-//! Which package may know which, and what the core must do without.
+//! Checks the dependencies between packages, and that `strongroom-core` uses no I/O, clocks or system randomness.
 //!
 //! ```text
 //! core ◄── platform, proto ◄── host, connector ◄── model ◄── api ◄── connectors, backup ◄── repository
@@ -16,7 +16,7 @@ use thiserror::Error;
 
 use super::source::{Finding, SourceFile};
 
-/// The packages from the bottom up. One knows those of the ranks below its own; a package that is not here is refused.
+/// The packages by rank, lowest first. A package must be listed here, and must depend only on lower ranks.
 const RANKS: &[&[&str]] = &[
     &["strongroom-core", "strongroom-commit"],
     &[
@@ -51,21 +51,21 @@ const CONNECTORS: &str = "strongroom-connector-";
 
 const TESTKIT: &str = "strongroom-testkit";
 
-/// Packages that reach for sockets, files, clocks or randomness of the machine.
-const WORLDLY: &[&str] =
+/// Packages that access sockets, files, clocks or the system's randomness.
+const IMPURE_PACKAGES: &[&str] =
     &["tokio", "async-std", "mio", "socket2", "hyper", "quinn", "rustls", "getrandom", "rand", "rustix"];
 
-/// Modules of the standard library that do; `clippy.toml` bans its clocks.
-const WORLDLY_MODULES: &[&str] = &["std::net", "std::fs", "std::env", "std::process", "SystemTime", "Instant"];
+/// The parts of the standard library that access the operating system. `clippy.toml` also bans reading its clocks.
+const IMPURE_STD_ITEMS: &[&str] = &["std::net", "std::fs", "std::env", "std::process", "SystemTime", "Instant"];
 
-/// One package that names another as a dependency, of whatever kind.
+/// A dependency of any kind, from one package to another. In the result of `features`, `to` is a feature of `from`.
 #[derive(Debug)]
 pub(crate) struct Edge {
     from: String,
     to: String,
 }
 
-/// What cargo did not tell.
+/// Why a Cargo query failed.
 #[derive(Debug, Error)]
 pub(crate) enum CargoError {
     #[error("cargo could not be started")]
@@ -83,7 +83,7 @@ pub(crate) fn of_workspace() -> Result<Vec<Edge>, CargoError> {
     Ok(edges(&metadata))
 }
 
-/// The packages that `package` is built with, itself left out.
+/// The direct and transitive dependencies of `package`, without dev and build dependencies.
 pub(crate) fn below(package: &str) -> Result<Vec<Edge>, CargoError> {
     let format = ["--prefix", "none", "--format", "{p}"];
     let printed = cargo(&[&["tree", "--locked", "--edges", "normal", "--package", package], &format[..]].concat())?;
@@ -91,7 +91,7 @@ pub(crate) fn below(package: &str) -> Result<Vec<Edge>, CargoError> {
     Ok(names.map(|name| Edge { from: package.to_owned(), to: name.to_owned() }).collect())
 }
 
-/// The features that packages have in the build of `package` alone.
+/// The features that are enabled in each package when only `package` is built.
 pub(crate) fn features(package: &str) -> Result<Vec<Edge>, CargoError> {
     let format = ["--prefix", "none", "--format", "{p}\t{f}"];
     let printed = cargo(&[&["tree", "--locked", "--edges", "normal", "--package", package], &format[..]].concat())?;
@@ -101,7 +101,8 @@ pub(crate) fn features(package: &str) -> Result<Vec<Edge>, CargoError> {
     Ok(edges.map(|(name, feature)| Edge { from: name.to_owned(), to: feature.to_owned() }).collect())
 }
 
-/// Third-party packages that have other features in the tests than in `strongroom` alone, so that both builds compile them.
+/// Finds third-party packages that are compiled twice, because their features differ between the test build and a build
+/// of `strongroom` alone.
 pub(crate) fn rebuilt_for_tests() -> Result<Vec<Finding>, CargoError> {
     let list = |scope: &[&str]| -> Result<BTreeSet<String>, CargoError> {
         let printed = cargo(&[&["tree", "--locked", "--prefix", "none", "--format", "{p} {f}"], scope].concat())?;
@@ -109,29 +110,30 @@ pub(crate) fn rebuilt_for_tests() -> Result<Vec<Finding>, CargoError> {
         Ok(lines.map(|line| line.trim_end_matches("(*)").trim_end().to_owned()).collect())
     };
     let (program, tests) = (list(&["--package", "strongroom", "--edges", "no-dev"])?, list(&["--workspace"])?);
-    let remedy = "has other features in the tests: enable them in `[workspace.dependencies]`";
+    let remedy = "has different features in the tests: enable them in `[workspace.dependencies]`";
     Ok(program.difference(&tests).map(|it| Finding { place: it.clone(), remedy: remedy.to_owned() }).collect())
 }
 
-/// Packages that would be built with the defects that tests seed.
+/// Finds packages that are built with the feature `mutants`, which adds deliberate defects for tests.
 pub(crate) fn mutated(features: &[Edge]) -> Vec<Finding> {
     let found = features.iter().filter(|edge| edge.to.split(' ').any(|feature| feature == "mutants"));
-    let remedy = "has the feature `mutants`: only packages that test may ask for it";
+    let remedy = "has the feature `mutants`: enable it only in test packages";
     found.map(|edge| Finding { place: edge.from.clone(), remedy: remedy.to_owned() }).collect()
 }
 
-/// Dependencies on a package of the same rank or a higher one.
-pub(crate) fn against_the_arrows(edges: &[Edge]) -> Vec<Finding> {
+/// Finds dependencies on a package of the same or a higher rank, and dependencies that involve an unranked package.
+pub(crate) fn rank_violations(edges: &[Edge]) -> Vec<Finding> {
     let is_wrong = |edge: &&Edge| match (rank(&edge.from), rank(&edge.to)) {
         (Some(from), Some(to)) => to >= from,
         _ => true,
     };
-    let remedy = |edge: &Edge| format!("must not know {}: move what both need down, or turn it into a trait", edge.to);
+    let remedy = |edge: &Edge| format!("must not depend on {}: move the shared code down, or use a trait", edge.to);
     edges.iter().filter(is_wrong).map(|edge| Finding { place: edge.from.clone(), remedy: remedy(edge) }).collect()
 }
 
-/// Dependencies of a library under `crates/` on a role or on `node`, and of a role on the operations or their services.
-pub(crate) fn across_the_roles(edges: &[Edge], manifests: &[SourceFile]) -> Vec<Finding> {
+/// Finds libraries under `crates/` that depend on `node` or on a role (agent, depot or coordinator). Also finds roles
+/// that depend on `strongroom-operations` or on a package of higher rank.
+pub(crate) fn role_violations(edges: &[Edge], manifests: &[SourceFile]) -> Vec<Finding> {
     let is_role = |name: &str| rank(name) == rank("strongroom-agent");
     let is_library = |name: &str| {
         let manifest = format!("crates/{}/Cargo.toml", name.trim_start_matches("strongroom-"));
@@ -145,21 +147,21 @@ pub(crate) fn across_the_roles(edges: &[Edge], manifests: &[SourceFile]) -> Vec<
     edges.iter().filter(is_wrong).map(finding).collect()
 }
 
-/// Dependencies that would let the world into a pure package.
-pub(crate) fn worldly(edges: &[Edge]) -> Vec<Finding> {
-    let found = edges.iter().filter(|edge| WORLDLY.contains(&edge.to.as_str()));
+/// Finds dependencies on packages that access the operating system.
+pub(crate) fn impure(edges: &[Edge]) -> Vec<Finding> {
+    let found = edges.iter().filter(|edge| IMPURE_PACKAGES.contains(&edge.to.as_str()));
     let remedy =
         |edge: &Edge| format!("is built with {}: put the call behind a trait that platform implements", edge.to);
     found.map(|edge| Finding { place: edge.from.clone(), remedy: remedy(edge) }).collect()
 }
 
-/// Lines of the core that reach for the world through the standard library.
-pub(crate) fn worldly_imports(files: &[SourceFile]) -> Vec<Finding> {
+/// Finds lines in `strongroom-core` that access the operating system through the standard library.
+pub(crate) fn impure_imports(files: &[SourceFile]) -> Vec<Finding> {
     let is_import =
-        |line: &str| !line.trim_start().starts_with("//") && WORLDLY_MODULES.iter().any(|it| line.contains(it));
+        |line: &str| !line.trim_start().starts_with("//") && IMPURE_STD_ITEMS.iter().any(|it| line.contains(it));
     let core = files.iter().filter(|file| file.path.starts_with("crates/core/src/"));
     let lines = core.flat_map(|file| file.production_lines().map(move |line| (file, line)));
-    let remedy = "the core is pure: let the caller bring it, through a trait";
+    let remedy = "the core must stay pure: have the caller supply this through a trait";
     lines.filter(|(_, (_, line))| is_import(line)).map(|(file, (number, _))| file.finding(number, remedy)).collect()
 }
 
@@ -194,14 +196,15 @@ fn cargo(arguments: &[&str]) -> Result<String, CargoError> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Uses of the crate `raft` outside of the wrapper, whose types keep the order of its turns.
-pub(crate) fn raft_beside_the_wrapper(files: &[SourceFile]) -> Vec<Finding> {
+/// Finds imports of the `raft` crate outside the coordinator's wrapper module, whose types enforce the order in which
+/// that crate must be called.
+pub(crate) fn raft_outside_the_wrapper(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for file in files.iter().filter(|file| !file.path.starts_with("coordinator/src/raft")) {
         for (number, line) in file.production_lines() {
             if ["use raft::", "pub use raft::", "extern crate raft"].iter().any(|it| line.trim_start().starts_with(it))
             {
-                findings.push(file.finding(number, "speak to `crate::raft`: only the wrapper knows the crate"));
+                findings.push(file.finding(number, "use the wrapper `crate::raft`, not the `raft` crate"));
             }
         }
     }
@@ -225,7 +228,7 @@ mod tests {
             edge("strongroom-newcomer", "strongroom-core"),
             edge("strongroom", "strongroom-depot"),
         ];
-        let found = against_the_arrows(&edges);
+        let found = rank_violations(&edges);
         assert_eq!(places(&found), ["strongroom-core", "strongroom-depot", "strongroom-newcomer"]);
     }
 
@@ -233,25 +236,25 @@ mod tests {
     fn the_testkit_is_allowed_as_a_dev_dependency_only() {
         let package = |name: &str, kind: Value| serde_json::json!({ "name": name, "dependencies": [{ "name": TESTKIT, "path": "testkit", "kind": kind }] });
         let packages = [package("strongroom-agent", "dev".into()), package("strongroom-depot", Value::Null)];
-        let found = against_the_arrows(&edges(&serde_json::json!({ "packages": packages })));
+        let found = rank_violations(&edges(&serde_json::json!({ "packages": packages })));
         assert_eq!(places(&found), ["strongroom-depot"]);
     }
 
     #[test]
-    fn a_library_on_a_role_and_a_role_on_operations_are_found() {
+    fn forbidden_dependencies_of_libraries_and_roles_are_found() {
         let edges = [
             edge("strongroom-drill", "strongroom-node"),
             edge("strongroom-agent", "strongroom-notify"),
             edge("strongroom-node", "strongroom-agent"),
         ];
-        let found = across_the_roles(&edges, &[sample("crates/drill/Cargo.toml", "")]);
+        let found = role_violations(&edges, &[sample("crates/drill/Cargo.toml", "")]);
         assert_eq!(places(&found), ["strongroom-drill", "strongroom-agent"]);
     }
 
     #[test]
-    fn a_socket_below_the_core_is_found() {
+    fn a_networking_dependency_of_the_core_is_found() {
         let edges = [edge("strongroom-core", "mio"), edge("strongroom-core", "blake3")];
-        assert_eq!(places(&worldly(&edges)), ["strongroom-core"]);
+        assert_eq!(places(&impure(&edges)), ["strongroom-core"]);
     }
 
     #[test]
@@ -262,14 +265,14 @@ mod tests {
     }
 
     #[test]
-    fn a_file_in_the_core_is_found() {
+    fn file_access_in_the_core_is_found() {
         let text = "//! No std::fs here.\nuse std::fs::File;\n#[cfg(test)]\nuse std::env;\n";
         let files = [sample("crates/core/src/a.rs", text), sample("crates/platform/src/a.rs", text)];
-        assert_eq!(places(&worldly_imports(&files)), ["crates/core/src/a.rs:2"]);
+        assert_eq!(places(&impure_imports(&files)), ["crates/core/src/a.rs:2"]);
     }
 
     #[test]
-    fn cargo_tells_the_dependencies_of_the_workspace() {
+    fn cargo_reports_the_dependencies_of_the_workspace() {
         let edges = of_workspace().unwrap();
         assert!(edges.iter().any(|edge| edge.from == "strongroom" && edge.to == "strongroom-core"));
         let below = below("strongroom-core").unwrap();
@@ -277,11 +280,11 @@ mod tests {
     }
 
     #[test]
-    fn the_crate_below_the_wrapper_is_found() {
+    fn a_raft_import_outside_the_wrapper_is_found() {
         let files = [
             sample("coordinator/src/raft/group.rs", "use raft::RawNode;\n"),
             sample("coordinator/src/member.rs", "use crate::raft::Group;\nuse raft::RawNode;\n"),
         ];
-        assert_eq!(places(&raft_beside_the_wrapper(&files)), ["coordinator/src/member.rs:2"]);
+        assert_eq!(places(&raft_outside_the_wrapper(&files)), ["coordinator/src/member.rs:2"]);
     }
 }

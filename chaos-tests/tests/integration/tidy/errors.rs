@@ -1,8 +1,8 @@
-//! Errors: facts that a caller can act on, printed once.
+//! Checks that errors are specific enough for a caller to act on, and that each cause is printed only once.
 
 use super::source::{Finding, SourceFile, numbered};
 
-/// Errors into which anything fits.
+/// Finds catch-all errors: an `Other` variant that holds a string, or a conversion from a string.
 pub(crate) fn catch_alls(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let lines = files.iter().flat_map(|file| file.production_lines().map(move |line| (file, line)));
@@ -11,14 +11,14 @@ pub(crate) fn catch_alls(files: &[SourceFile]) -> Vec<Finding> {
             .iter()
             .any(|from| line.starts_with(&format!("impl {from} for ")) && line.contains("Error"));
         if line.contains(concat!("Other(", "String)")) || is_conversion {
-            let remedy = "name the fact: a variant whose fields hold ids, paths and sizes, not a sentence";
+            let remedy = "add a specific variant whose fields hold ids, paths and sizes, not a sentence";
             findings.push(file.finding(number, remedy));
         }
     }
     findings
 }
 
-/// Rejections of a service whose code has no remedy of its own.
+/// Finds rejection codes in the coordinator's services that have no entry in `remedy.rs`.
 pub(crate) fn without_remedy(files: &[SourceFile]) -> Vec<Finding> {
     let services = || files.iter().filter(|file| file.path.starts_with("coordinator/src/server"));
     let remedies: String =
@@ -38,12 +38,12 @@ pub(crate) fn without_remedy(files: &[SourceFile]) -> Vec<Finding> {
     findings
 }
 
-/// Messages that repeat the error below them, and sources that are passed off as the error itself.
+/// Finds error messages that include their source error, and uses of `#[from]` without `transparent`.
 pub(crate) fn displayed_sources(files: &[SourceFile]) -> Vec<Finding> {
-    files.iter().flat_map(|file| messages(file).filter_map(|message| judge(file, &message))).collect()
+    files.iter().flat_map(|file| messages(file).filter_map(|message| check_message(file, &message))).collect()
 }
 
-/// One `#[error(…)]`: its line, what is between the brackets, and the item that it stands on.
+/// One `#[error(…)]` attribute: its line number, its arguments, and the item that it annotates.
 struct Message<'a> {
     line: usize,
     format: &'a str,
@@ -67,7 +67,7 @@ fn messages(file: &SourceFile) -> impl Iterator<Item = Message<'_>> {
     })
 }
 
-fn judge(file: &SourceFile, message: &Message<'_>) -> Option<Finding> {
+fn check_message(file: &SourceFile, message: &Message<'_>) -> Option<Finding> {
     if message.format.trim() == "transparent" {
         return None;
     }
@@ -92,7 +92,7 @@ mod tests {
     use crate::tidy::source::tests::{places, sample};
 
     #[test]
-    fn an_error_into_which_anything_fits_is_found() {
+    fn a_catch_all_error_is_found() {
         let text = concat!(
             "enum E {\n    Other(",
             "String),\n}\nimpl From<&str> for ReadError {\nimpl From<&str> for Key {\n"
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rejection_that_helps_nobody_is_found() {
+    fn a_rejection_without_a_remedy_is_found() {
         let services = [
             sample("coordinator/src/server/api.rs", "a(rejected(\"known\", x))\nb(rejected(\"strange\", \"y\"))\n"),
             sample("coordinator/src/server/remedy.rs", "(\"known\", \"Do this.\"),\n"),
@@ -112,31 +112,31 @@ mod tests {
         assert_eq!(places(&without_remedy(&services)), ["coordinator/src/server/api.rs:2"]);
     }
 
-    fn judged(variant: &str) -> usize {
+    fn findings(variant: &str) -> usize {
         let text = format!("enum E {{\n    {variant}\n    #[error(\"fine\")]\n    Fine,\n}}\n");
         displayed_sources(&[sample("crates/core/src/a.rs", &text)]).len()
     }
 
     #[test]
     fn a_message_that_prints_its_source_is_found() {
-        assert_eq!(judged("#[error(\"cannot read: {source}\")]\n    A { source: io::Error },"), 1);
-        assert_eq!(judged("#[error(\"cannot read: {source:?}\")]\n    A { source: io::Error },"), 1);
-        assert_eq!(judged("#[error(\"cannot read: {0}\")]\n    A(#[source] io::Error),"), 1);
+        assert_eq!(findings("#[error(\"cannot read: {source}\")]\n    A { source: io::Error },"), 1);
+        assert_eq!(findings("#[error(\"cannot read: {source:?}\")]\n    A { source: io::Error },"), 1);
+        assert_eq!(findings("#[error(\"cannot read: {0}\")]\n    A(#[source] io::Error),"), 1);
         assert_eq!(
-            judged(
+            findings(
                 "#[error(\n        \"cannot read {path}: {}\", source\n    )]\n    A { path: P, source: io::Error },"
             ),
             1
         );
-        assert_eq!(judged("#[error(\"cannot read\")]\n    A(#[from] io::Error),"), 1);
+        assert_eq!(findings("#[error(\"cannot read\")]\n    A(#[from] io::Error),"), 1);
     }
 
     #[test]
-    fn a_message_of_its_own_is_fine() {
-        assert_eq!(judged("#[error(\"cannot read {path}\")]\n    A { path: P, source: io::Error },"), 0);
-        assert_eq!(judged("#[error(\"cannot read {0}\")]\n    A(P, #[source] io::Error),"), 0);
-        assert_eq!(judged("#[error(\"{0} is no key\")]\n    A(Text),"), 0);
-        assert_eq!(judged("#[error(\"{source_id} is not known\")]\n    A { source_id: Id },"), 0);
-        assert_eq!(judged("#[error(transparent)]\n    A(#[from] io::Error),"), 0);
+    fn a_message_that_omits_its_source_is_accepted() {
+        assert_eq!(findings("#[error(\"cannot read {path}\")]\n    A { path: P, source: io::Error },"), 0);
+        assert_eq!(findings("#[error(\"cannot read {0}\")]\n    A(P, #[source] io::Error),"), 0);
+        assert_eq!(findings("#[error(\"{0} is no key\")]\n    A(Text),"), 0);
+        assert_eq!(findings("#[error(\"{source_id} is not known\")]\n    A { source_id: Id },"), 0);
+        assert_eq!(findings("#[error(transparent)]\n    A(#[from] io::Error),"), 0);
     }
 }

@@ -1,19 +1,19 @@
-//! Numbers that daemons tell of themselves: each is printed, explained, and watched under one and the same name.
+//! Checks that each metric has the same name in the code, the documentation and the monitoring configuration.
 
 use std::collections::BTreeSet;
 
 use super::source::{Finding, SourceFile};
 
-/// Where each number is explained.
+/// The page that documents every metric.
 const MANUAL: &str = "docs/reference/metrics.md";
-/// Rules, dashboard and examples.
+/// The directory with the alert rules, the dashboard and the examples.
 const WATCHERS: &str = "deploy/observability/";
-/// What each alert asks of a person.
+/// The page that describes how to respond to each alert.
 const RUNBOOK: &str = "docs/runbooks/alerts.md";
-/// What Prometheus puts behind the name of a histogram.
-const PARTS: &[&str] = &["_bucket", "_sum", "_count"];
+/// The suffixes that Prometheus appends to the name of a histogram.
+const HISTOGRAM_SUFFIXES: &[&str] = &["_bucket", "_sum", "_count"];
 
-/// Names that are printed or watched and that nobody explains, and those that are explained and that nobody prints.
+/// Finds exported metrics that are undocumented, and documented or monitored metrics that no program exports.
 pub(crate) fn unknown(rust: &[SourceFile], texts: &[&SourceFile]) -> Vec<Finding> {
     let printed: BTreeSet<&str> = rust.iter().flat_map(printed).collect();
     let explained: BTreeSet<&str> =
@@ -27,7 +27,7 @@ pub(crate) fn unknown(rust: &[SourceFile], texts: &[&SourceFile]) -> Vec<Finding
         findings.push(finding(MANUAL, format!("no program prints `{name}`")));
     }
     for file in texts.iter().filter(|file| file.path.starts_with(WATCHERS)) {
-        let watched: BTreeSet<&str> = names(&file.text).map(whole).collect();
+        let watched: BTreeSet<&str> = names(&file.text).map(base_name).collect();
         for name in watched.difference(&printed) {
             findings.push(finding(&file.path, format!("no program prints `{name}`")));
         }
@@ -35,7 +35,7 @@ pub(crate) fn unknown(rust: &[SourceFile], texts: &[&SourceFile]) -> Vec<Finding
     findings
 }
 
-/// Alerts that no section of the runbook is about, or that no test fires.
+/// Finds alerts that lack a runbook section, a link to that section, or a rule test.
 pub(crate) fn alerts_without_help(texts: &[&SourceFile]) -> Vec<Finding> {
     let text = |path: &str| texts.iter().find(|file| file.path == path).map_or("", |file| file.text.as_str());
     let (rules, trials) = (format!("{WATCHERS}rules.yml"), format!("{WATCHERS}rules.test.yml"));
@@ -48,28 +48,28 @@ pub(crate) fn alerts_without_help(texts: &[&SourceFile]) -> Vec<Finding> {
         }
         if !text(&trials).contains(&format!("\"{alert}\"")) && !text(&trials).contains(&format!("alertname: {alert}\n"))
         {
-            findings.push(Finding { place: trials.clone(), remedy: format!("show on what {alert} fires") });
+            findings.push(Finding { place: trials.clone(), remedy: format!("add a test that fires {alert}") });
         }
     }
     findings
 }
 
-/// Names that a program gives to numbers: literals in the modules that make its page.
+/// The metrics that a file exports: its string literals that start with `strongroom_`, if it is in a `health` module.
 fn printed(file: &SourceFile) -> impl Iterator<Item = &str> {
     let lines = file.production_lines().filter(|_| file.path.contains("/health"));
     let literals = lines.flat_map(|(_, line)| line.split('"').skip(1).step_by(2));
     literals.filter(|text| text.starts_with("strongroom_"))
 }
 
-/// All names in a text.
+/// All metric names in a text.
 fn names(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     words.filter(|word| word.starts_with("strongroom_"))
 }
 
-/// The name without the part of a histogram.
-fn whole(name: &str) -> &str {
-    PARTS.iter().find_map(|part| name.strip_suffix(part)).unwrap_or(name)
+/// Strips any histogram suffix from a metric name.
+fn base_name(name: &str) -> &str {
+    HISTOGRAM_SUFFIXES.iter().find_map(|part| name.strip_suffix(part)).unwrap_or(name)
 }
 
 #[cfg(test)]
@@ -78,7 +78,7 @@ mod tests {
     use crate::tidy::source::tests::{places, sample};
 
     #[test]
-    fn numbers_that_are_not_printed_or_not_explained_are_found() {
+    fn unexported_and_undocumented_metrics_are_found() {
         let rust = [
             sample(
                 "crates/host/src/health.rs",

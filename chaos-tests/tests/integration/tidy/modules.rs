@@ -1,4 +1,4 @@
-//! Checks the imports between the modules of a directory, and where code may test how it is hosted.
+//! Checks the imports between the modules of a directory, and limits where code branches on the kind of host.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ fn first_word(path: &str) -> &str {
     path.trim_start().split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default()
 }
 
-/// The first segment of each path that starts with `prefix`, including those in a list.
+/// The segment that follows `prefix` in each path in `code`, including the paths in a `{…}` import list.
 fn imported<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
     let starts = code.match_indices(prefix).filter(|(at, _)| !code[..*at].ends_with(':'));
     starts.map(|(at, _)| &code[at + prefix.len()..]).flat_map(|path| match path.strip_prefix('{') {
@@ -86,7 +86,8 @@ pub(crate) fn upward_imports(files: &[SourceFile], directory: &str) -> Vec<Findi
         .collect()
 }
 
-/// The lines that call one of `tests` for the kind of host, outside `node`, the facade and the code that connects.
+/// Finds lines that branch on the kind of host, which means that they contain one of the strings in `tests`. The `node`
+/// and `client` packages and the code that connects to an installation are exempt.
 pub(crate) fn host_branches(files: &[SourceFile], tests: &[&str]) -> Vec<Finding> {
     // Raft has an unrelated `is_cluster()`.
     const ALLOWED: [&str; 5] = [

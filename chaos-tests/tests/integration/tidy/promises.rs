@@ -1,14 +1,15 @@
-//! The tests that `cli/tests/README.md` names for the README's promises exist, and the gate runs them.
+//! `cli/tests/README.md` lists the tests for each guarantee in the project's README. This module checks that those
+//! tests exist and are part of the gate, the default test run that omits slow tests.
 
 use super::source::{Finding, SourceFile, numbered};
 
 pub(crate) const TABLE: &str = "cli/tests/README.md";
 
-/// The names in the table that are no test of the command, or a slow one.
+/// Finds tests in the table that are slow or don't exist in `cli/tests/cli`.
 pub(crate) fn outside_the_gate(table: &SourceFile, rust: &[SourceFile]) -> Vec<Finding> {
     let is_in_gate = |modules: &str, name: &str| {
         let path = format!("cli/tests/cli/{}.rs", modules.replace("::", "/"));
-        // A test in an inline `mod slow` is indented.
+        // A test in an inline `mod slow` is indented, so it does not match.
         let exists = |file: &SourceFile| file.path == path && file.text.contains(&format!("#[test]\nfn {name}()"));
         !name.starts_with("slow_") && !modules.ends_with("slow") && rust.iter().any(exists)
     };

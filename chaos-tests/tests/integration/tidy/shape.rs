@@ -1,4 +1,4 @@
-//! The shape of files: what opens them, how long they are, and which attributes they may not carry.
+//! Checks source files for module docs, length, naming, lint attributes, sleeps and ignored tests.
 
 use super::source::{Finding, SourceFile, numbered};
 
@@ -6,14 +6,14 @@ const MAIN_LINES_MAX: usize = 60;
 const MODULE_LINES_MAX: usize = 600;
 const WAIT_HELPER: &str = "crates/testkit/src/wait.rs";
 
-/// Source files that do not open with a module doc.
+/// Finds source files that don't start with a module doc comment.
 pub(crate) fn without_module_doc(files: &[SourceFile]) -> Vec<Finding> {
-    let is_open = |file: &&SourceFile| !file.text.starts_with("//!");
+    let lacks_doc = |file: &&SourceFile| !file.text.starts_with("//!");
     let remedy = "open the file with `//!`: what it owns, what it must never do, its invariants, what survives a crash";
-    files.iter().filter(is_open).map(|file| file.finding(1, remedy)).collect()
+    files.iter().filter(lacks_doc).map(|file| file.finding(1, remedy)).collect()
 }
 
-/// `main.rs` files that do more than start the program.
+/// Finds `main.rs` files that exceed the line limit. They should only start the program.
 pub(crate) fn long_mains(files: &[SourceFile]) -> Vec<Finding> {
     let mains = files.iter().filter(|file| file.is_named("main.rs"));
     let long = mains.filter(|file| file.text.lines().count() > MAIN_LINES_MAX);
@@ -22,7 +22,7 @@ pub(crate) fn long_mains(files: &[SourceFile]) -> Vec<Finding> {
     long.map(|file| file.finding(MAIN_LINES_MAX + 1, remedy.clone())).collect()
 }
 
-/// `lib.rs` files that are more than a map of their package.
+/// Finds functions in `lib.rs` files, which should only declare modules and re-export items.
 pub(crate) fn libs_with_functions(files: &[SourceFile]) -> Vec<Finding> {
     let libs = files.iter().filter(|file| file.is_named("lib.rs"));
     let lines = libs.flat_map(|file| numbered(&file.text).map(move |line| (file, line)));
@@ -31,25 +31,25 @@ pub(crate) fn libs_with_functions(files: &[SourceFile]) -> Vec<Finding> {
         !line.trim_start().starts_with("//") && words.contains(&"fn")
     });
     functions
-        .map(|(file, (number, _))| file.finding(number, "move the function to a module; `lib.rs` is a map"))
+        .map(|(file, (number, _))| file.finding(number, "move the function from `lib.rs` to a submodule"))
         .collect()
 }
 
-/// Modules that hide their name behind their folder's.
+/// Finds `mod.rs` files, whose file name does not identify the module.
 pub(crate) fn mod_files(files: &[SourceFile]) -> Vec<Finding> {
     let hidden = files.iter().filter(|file| file.is_named("mod.rs"));
-    hidden.map(|file| file.finding(0, "call it after its folder, beside it: `foo.rs` and `foo/`")).collect()
+    hidden.map(|file| file.finding(0, "name the file after its module: `foo.rs` and `foo/`")).collect()
 }
 
-/// Modules so long that there must be a second idea in them.
+/// Finds modules whose non-test code exceeds the line limit, and which therefore should be split.
 pub(crate) fn long_modules(files: &[SourceFile]) -> Vec<Finding> {
     let long = files.iter().filter(|file| file.production_lines().count() > MODULE_LINES_MAX);
     let remedy =
-        format!("find the second idea and give it a file: more than {MODULE_LINES_MAX} lines before the tests");
+        format!("split this module into several files: it has more than {MODULE_LINES_MAX} lines before the tests");
     long.map(|file| file.finding(MODULE_LINES_MAX + 1, remedy.clone())).collect()
 }
 
-/// Lints that are set or silenced outside the workspace's list, other than by an expectation with its reason.
+/// Finds lint attributes that override `[workspace.lints]`. Only `expect` with a reason is allowed.
 pub(crate) fn silenced_lints(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for file in files {
@@ -82,7 +82,7 @@ fn is_expectation_without_reason(file: &SourceFile, number: usize) -> bool {
     !attribute.contains("reason")
 }
 
-/// Packages of the workspace that do not take its lints.
+/// Finds packages that don't inherit the workspace's lints.
 pub(crate) fn packages_without_workspace_lints(manifests: &[SourceFile]) -> Vec<Finding> {
     let packages =
         manifests.iter().filter(|file| file.text.contains("[package]") && !file.text.contains("\n[workspace]\n"));
@@ -90,7 +90,7 @@ pub(crate) fn packages_without_workspace_lints(manifests: &[SourceFile]) -> Vec<
     bare.map(|file| file.finding(0, "add `[lints]` with `workspace = true`")).collect()
 }
 
-/// Code that sleeps, tests that poll without the wait helper, and tests that are not run.
+/// Finds code that sleeps, tests that poll without the wait helper, and ignored tests.
 pub(crate) fn sleeping_or_ignored_tests(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let (ignore, sleep) = (concat!("#[", "ignore"), concat!("sleep", "("));
@@ -103,7 +103,7 @@ pub(crate) fn sleeping_or_ignored_tests(files: &[SourceFile]) -> Vec<Finding> {
             }
             if line.trim_start().starts_with(ignore) {
                 findings.push(
-                    file.finding(number, "run the test, or remove it; one that lacks something says so at run time"),
+                    file.finding(number, "run the test, or remove it; report a missing prerequisite at run time"),
                 );
             }
             if calls(line, sleep) && !line.trim_start().starts_with("//") {
@@ -114,7 +114,7 @@ pub(crate) fn sleeping_or_ignored_tests(files: &[SourceFile]) -> Vec<Finding> {
     findings
 }
 
-/// Says whether `line` calls a function whose whole name is the one in `call`.
+/// Whether `line` contains `call`, other than as the end of a longer function name.
 fn calls(line: &str, call: &str) -> bool {
     line.match_indices(call).any(|(at, _)| {
         let before = line.get(..at).and_then(|text| text.chars().next_back());
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_module_called_after_nothing_is_found() {
+    fn a_mod_rs_file_is_found() {
         assert_eq!(places(&mod_files(&[sample("crates/core/src/tree/mod.rs", "")])), ["crates/core/src/tree/mod.rs:0"]);
     }
 

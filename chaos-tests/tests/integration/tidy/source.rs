@@ -1,19 +1,21 @@
-//! The files of the source tree, and where a habit was not kept.
+//! Loads the files of the source tree, and defines the findings that the checks report.
 //!
-//! Owns the walk over the tree. Build output, hidden folders and what version control ignores by name are left out;
-//! everything else is read, whatever a package claims about its files.
+//! The directory walk skips build output, installed dependencies and most hidden directories. It reads all other text
+//! files of known types, whether or not they belong to a package.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-/// Folders that hold no source.
+/// Directories that contain no source files.
 const SKIPPED_DIRS: &[&str] = &["target", "node_modules", "__pycache__"];
 
-/// What files are text that people write, besides Rust, Markdown and manifests.
+/// Extensions of the text files to check, besides Rust, Markdown and Cargo manifests.
 const TEXT_SUFFIXES: &[&str] = &["toml", "sh", "py", "sql", "yml", "yaml", "json", "proto", "service"];
 
-/// Names of text files without a suffix, and the folders that are hidden and ours all the same.
+/// Names of the text files to check that have no extension.
 const TEXT_NAMES: &[&str] = &["justfile", "run"];
+
+/// The hidden directories that are checked.
 const HIDDEN_DIRS: &[&str] = &[".ci", ".config"];
 
 /// A file, with its path from the root of the tree.
@@ -24,34 +26,34 @@ pub(crate) struct SourceFile {
 }
 
 impl SourceFile {
-    /// The lines of the file before its tests begin; none of a file that holds nothing but tests.
+    /// The numbered lines before the file's first `#[cfg(test)]`. Empty for a file that contains only tests.
     pub(crate) fn production_lines(&self) -> impl Iterator<Item = (usize, &str)> {
         let is_test = self.is_test();
         numbered(&self.text).take_while(move |(_, line)| !is_test && line.trim() != "#[cfg(test)]")
     }
 
-    /// Says whether the file holds nothing but tests.
+    /// Whether the file contains only tests or benchmarks.
     pub(crate) fn is_test(&self) -> bool {
         self.path.split('/').any(|part| matches!(part, "tests" | "tests.rs" | "benches"))
     }
 
-    /// Says whether the file is called `name`.
+    /// Whether the file is called `name`.
     pub(crate) fn is_named(&self, name: &str) -> bool {
         self.path.rsplit('/').next() == Some(name)
     }
 
-    /// A finding at a line of this file, the first being 1; 0 stands for the file as a whole.
+    /// Creates a finding at a line of this file. Lines count from 1, and 0 means the whole file.
     pub(crate) fn finding(&self, line: usize, remedy: impl Into<String>) -> Finding {
         Finding { place: format!("{}:{line}", self.path), remedy: remedy.into() }
     }
 }
 
-/// The lines of a text with their numbers, the first being 1.
+/// The lines of a text with their numbers, counted from 1.
 pub(crate) fn numbered(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.lines().enumerate().map(|(at, line)| (at + 1, line))
 }
 
-/// A place where a habit was not kept, and what to do about it.
+/// The location of a violated convention, and how to fix the violation.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub(crate) place: String,
@@ -64,7 +66,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Every text of the source tree, by kind.
+/// The text files of the source tree, by kind.
 #[derive(Debug, Default)]
 pub(crate) struct Tree {
     pub(crate) root: PathBuf,
@@ -122,12 +124,12 @@ impl Tree {
 pub(crate) mod tests {
     use super::*;
 
-    /// A file as a sample for a habit.
+    /// Creates an in-memory file as test input for a check.
     pub(crate) fn sample(path: &str, text: &str) -> SourceFile {
         SourceFile { path: path.to_owned(), text: text.to_owned() }
     }
 
-    /// The places of some findings.
+    /// The locations of the findings.
     pub(crate) fn places(findings: &[Finding]) -> Vec<&str> {
         findings.iter().map(|finding| finding.place.as_str()).collect()
     }

@@ -49,7 +49,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Whether the fault applies to this kind of operation. If not, it stays armed until an operation to which it does.
+    /// Whether the fault applies to this kind of operation. If not, the fault waits for the next applicable operation.
     pub const fn strikes(self, op: DiskOp) -> bool {
         match self {
             Self::Eio | Self::Kill => true,

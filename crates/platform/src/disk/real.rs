@@ -56,8 +56,8 @@ impl RealDisk {
         Self::open(disk.root)
     }
 
-    /// Makes the directory's owner also own everything that root creates in it. A service can then read files that an
-    /// operator has written as root.
+    /// If this process runs as root, gives new files and directories to the owner of this disk's directory. A service
+    /// can then read files that an operator has written as root.
     pub fn for_its_owner(self) -> Result<Self, DiskError> {
         let stat = fs::metadata(&self.root).map_err(|source| DiskError::from_io(DiskOp::List, &self.root, source))?;
         let has_other_owner = geteuid().is_root() && stat.uid() != 0;

@@ -7,8 +7,8 @@
 //! Denying an issuer denies everything that it signed. An entry may be removed once every certificate that it covers is
 //! too old to be renewed; the coordinator must not issue a new one in the meantime. A list is never replaced by an
 //! older one. Nothing here survives a restart, so a starting process accepts no connections until it has fetched the
-//! list or read its saved copy. A process that can no longer follow the list rejects all peers until it can
-//! ([`DenyWatch::close`]).
+//! list or read its saved copy. A process that stops receiving updates of the list rejects all peers until the updates
+//! resume ([`DenyWatch::close`]).
 
 use std::collections::BTreeSet;
 use std::fmt;

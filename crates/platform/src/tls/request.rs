@@ -29,7 +29,7 @@ use super::name::{CERTIFICATE_BYTES_MAX, NameError, p256_point, sole_uri};
 use super::pem::{self, NotPem};
 use super::spiffe::SpiffeId;
 
-/// The bytes at the start of a leaf's serial number that are random. The other ten identify its key.
+/// The number of random bytes at the start of a leaf's serial number. The other ten bytes identify the leaf's key.
 const SERIAL_RANDOM_BYTES: usize = 6;
 
 /// Why a certificate request can't be created or is rejected.
@@ -223,7 +223,7 @@ impl CheckedRequest {
     }
 
     /// Replaces the end of a random serial number with a digest of its start and this key. The coordinator records only
-    /// serial numbers, and so can still recognise a key whose certificate never reached its host.
+    /// serial numbers, and this digest lets it recognise a key whose certificate never reached its host.
     pub(super) fn bind_serial(&self, mut serial: [u8; 16]) -> [u8; 16] {
         let (random, bound) = serial.split_at_mut(SERIAL_RANDOM_BYTES);
         let hash = digest(&SHA256, &[b"strongroom v1 serial\0".as_slice(), random, self.public.der_bytes()].concat());

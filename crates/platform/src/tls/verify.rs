@@ -11,9 +11,9 @@
 //! id is matched here, because webpki does not look at URIs. webpki also ignores a trust anchor's path length, so the
 //! number of certificates is checked here: one leaf and one issuer.
 //!
-//! If a leaf need not be currently valid ([`ValidityRule`]), the chain is verified as of the leaf's last second. Its issuer is
-//! valid then too, because no leaf outlives its issuer. This is allowed in only three cases: for renewals and between
-//! coordinator members, both within the grace period, and for time queries.
+//! If a leaf need not be currently valid ([`ValidityRule`]), the chain is verified as of the leaf's last second. The
+//! issuer is valid at that time too, because no leaf outlives its issuer. This is allowed in only three cases: for
+//! renewals and between coordinator members, both within the grace period, and for time queries.
 
 mod bundle;
 mod peer;

@@ -13,9 +13,10 @@ use crate::clock::MonotonicTime;
 
 /// The maximum number of concurrent handshakes, if there are enough file descriptors. Each needs a task and a socket.
 pub const HANDSHAKES_MAX: usize = 1_024;
-/// One origin may use a quarter of the handshakes, so that no single origin can use them all.
+/// Each origin is limited to a quarter of the handshakes, so that no single origin can use them all.
 const ORIGIN_SHARE_DIVISOR: usize = 4;
-/// The age at which a handshake can be evicted by another from the same origin, or from one with about as many.
+/// The age at which a handshake counts as stalled. A new handshake can then evict it, even if both have the same origin
+/// or their origins have about equally many handshakes.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 
 /// The decision about a new handshake.

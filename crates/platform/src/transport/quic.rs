@@ -36,11 +36,12 @@ pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 const BYTES_PER_US: u128 = 125;
 /// The number of client packets per acknowledgement. An acknowledgement costs both sides as much as a data packet.
 const PACKETS_PER_ACK: u32 = 10;
-/// How long an acknowledgement waits for that many packets. If losses keep the window smaller than that, this delay is
-/// added to each round trip.
+/// How long an acknowledgement waits for `PACKETS_PER_ACK` packets. If losses keep the congestion window below that
+/// many packets, this delay is added to each round trip.
 const ACK_DELAY_MAX: Duration = Duration::from_millis(5);
 /// The largest datagram on a route with jumbo frames. `quinn` passes ten at once to the system, which accepts 65,507
-/// bytes per call. A larger size would succeed as a single MTU probe, and then all data would be lost silently.
+/// bytes per call. A larger size would pass MTU discovery, whose probes are sent singly, and then the batches of data
+/// would be lost silently.
 const DATAGRAM_BYTES_MAX: u16 = 6_500;
 /// The size of the IPv6 and UDP headers.
 const HEADER_BYTES: u32 = 48;

@@ -88,8 +88,8 @@ impl Slot {
         share as usize
     }
 
-    /// Holds the slot for as long as the connection's receiving half lives. For QUIC, `granted` includes the current
-    /// window.
+    /// Holds the slot for as long as the connection's receiving half lives. For QUIC, `granted` is the connection and
+    /// its current window size in bytes.
     pub(super) fn attach_to(self, connection: Connection, granted: Option<(quinn::Connection, usize)>) -> Connection {
         let window = granted.map(|(quic, bytes)| Window { quic, bytes, unread: bytes });
         Connection {
@@ -117,8 +117,8 @@ struct SlotReader {
 struct Window {
     quic: quinn::Connection,
     bytes: usize,
-    /// Bytes to read before the window changes again. Growing it before a reduction has taken effect would add to the
-    /// earlier grant.
+    /// Bytes to read before the window changes again. Growing the window before a reduction has taken effect would add
+    /// to the earlier grant.
     unread: usize,
 }
 

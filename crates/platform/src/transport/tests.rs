@@ -44,20 +44,20 @@ async fn without_udp(to: SocketAddr) -> SocketAddr {
 
 /// Sends a large message, checks its echo, and returns the transport that was used.
 async fn echo(world: &World, dialer: &Dialer, at: &mut Listener, address: SocketAddr) -> TransportKind {
-    let said: Vec<u8> = (0..3_000_000_u32).map(|byte| byte.to_be_bytes()[3]).collect();
+    let outbound: Vec<u8> = (0..3_000_000_u32).map(|byte| byte.to_be_bytes()[3]).collect();
     let speak = async {
         let Connection { peer, way, mut incoming, mut outgoing } = dialer.dial(&address.to_string()).await.unwrap();
         assert_eq!(peer.id, world.name(Role::Depot, 2));
-        let mut heard = Vec::new();
+        let mut inbound = Vec::new();
         let (written, read) = tokio::join!(
             async {
-                outgoing.write_all(&said).await?;
+                outgoing.write_all(&outbound).await?;
                 outgoing.shutdown().await
             },
-            incoming.read_to_end(&mut heard)
+            incoming.read_to_end(&mut inbound)
         );
         written.and(read).unwrap();
-        assert!(heard == said);
+        assert!(inbound == outbound);
         way
     };
     let answer = async {
@@ -139,9 +139,9 @@ async fn a_pipe_in_memory_has_two_ends() {
     let (mut agent, mut depot) = Connection::pair((name(Role::Agent, 1), name(Role::Depot, 2)), 64);
     assert_eq!((agent.peer.id.role, depot.peer.id.role), (Role::Depot, Role::Agent));
     agent.outgoing.write_all(b"pack").await.unwrap();
-    let mut heard = [0; 4];
-    depot.incoming.read_exact(&mut heard).await.unwrap();
-    assert_eq!((&heard, depot.way), (b"pack", TransportKind::Memory));
+    let mut inbound = [0; 4];
+    depot.incoming.read_exact(&mut inbound).await.unwrap();
+    assert_eq!((&inbound, depot.way), (b"pack", TransportKind::Memory));
 }
 
 #[test]
@@ -165,12 +165,12 @@ fn a_restarted_depot_resets_its_old_connections() {
     let second = new_runtime();
     let _back = second.block_on(async { listener_at(&world, address).await });
     client.block_on(async {
-        let told = tokio::time::timeout(IDLE_TIMEOUT / 3, async {
+        let reset = tokio::time::timeout(IDLE_TIMEOUT / 3, async {
             while open.outgoing.write_all(&[0; 1_000]).await.is_ok() {
                 tokio::task::yield_now().await;
             }
         });
-        told.await.unwrap();
+        reset.await.unwrap();
     });
 }
 
@@ -206,7 +206,7 @@ async fn large_datagrams_are_used_with_jumbo_frames_even_under_load() {
         let (mut say, _hear) = connection.open_bi().await.unwrap();
         say.write_u8(1).await.unwrap();
         let mut there = at.accept().await.unwrap();
-        // More than one system call sends, and less than the smallest socket buffer holds.
+        // The burst needs several system calls to send, but fits in the smallest socket buffer.
         let mut burst = vec![0; 100_000];
         for _ in 0..100 {
             say.write_all(&burst).await.unwrap();
@@ -223,16 +223,16 @@ async fn start_and_abandon_handshake(client: quinn::ClientConfig, from: Ipv4Addr
     let (socket, now) = (UdpSocket::bind((from, 0)).await.unwrap(), tokio::time::Instant::now().into_std());
     let mut endpoint = quinn_proto::Endpoint::new(Arc::default(), None, false, None);
     let (_, mut connection) = endpoint.connect(now, client, to, "depot").unwrap();
-    let (mut said, mut heard) = (Vec::new(), [0; 1_500]);
+    let (mut outbound, mut inbound) = (Vec::new(), [0; 1_500]);
     for was_asked in [false, true] {
-        while connection.poll_transmit(now, 1, &mut said).is_some() {
-            socket.send_to(&std::mem::take(&mut said), to).await.unwrap();
+        while connection.poll_transmit(now, 1, &mut outbound).is_some() {
+            socket.send_to(&std::mem::take(&mut outbound), to).await.unwrap();
         }
-        let Ok(Ok(len)) = tokio::time::timeout(Duration::from_millis(20), socket.recv(&mut heard)).await else {
+        let Ok(Ok(len)) = tokio::time::timeout(Duration::from_millis(20), socket.recv(&mut inbound)).await else {
             return was_asked;
         };
-        match endpoint.handle(now, to, None, None, heard[..len].into(), &mut Vec::new()) {
-            Some(quinn_proto::DatagramEvent::ConnectionEvent(_, event)) if heard[0] & RETRY == RETRY => {
+        match endpoint.handle(now, to, None, None, inbound[..len].into(), &mut Vec::new()) {
+            Some(quinn_proto::DatagramEvent::ConnectionEvent(_, event)) if inbound[0] & RETRY == RETRY => {
                 connection.handle_event(event);
             }
             _ => return was_asked,

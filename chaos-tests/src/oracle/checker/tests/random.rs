@@ -23,7 +23,8 @@ fn small_workload(rng: &mut SeededRng) -> Workload {
     }
 }
 
-/// Compares both checkers on original and mutated histories. Both results must be common among the mutated ones.
+/// Compares both checkers on original and mutated histories. The mutated histories must include many linearizable ones
+/// and many violations.
 fn assert_matches_naive_checker<W, S>(world: &W, spec: &S)
 where
     W: Object,

@@ -212,8 +212,8 @@ fn a_bit_of_a_file_can_be_flipped() {
     assert!(matches!(sim.flip_bit("a", 2_004 * 8), Err(DiskError::UnexpectedEnd { .. })));
 }
 
-/// Overwrites part of a file of eight durable sectors of ones with twos, extends it by two sectors, crashes, and
-/// returns the content.
+/// Starts with a durable file of eight sectors filled with ones. Overwrites part of it with twos, extends it by two
+/// sectors, crashes, and returns the content.
 fn changed_in_place(seed: u64, is_synced: bool) -> Vec<u8> {
     let sim = SimDisk::from_seed(seed);
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());

@@ -81,7 +81,8 @@ impl Issuer {
         &self.parsed
     }
 
-    /// The same issuer with another certificate, which one of the roots must have signed for its name and key.
+    /// Returns this issuer with a new certificate. The certificate must have the issuer's name and key, and be signed
+    /// by one of `roots`.
     pub fn with_certificate(&self, certificate_pem: &str, roots: &TrustBundle) -> Result<Self, AuthorityError> {
         let certificate = pem::read_certificate(certificate_pem)?;
         if !roots.has_signed(&certificate) {

@@ -33,8 +33,8 @@ impl RootAuthority {
         Self::self_signed(PrivateKey::generate()?, trust_domain, Validity::around(now, BACKDATED, ROOT_TTL)?, entropy)
     }
 
-    /// The same root with a certificate that lasts ten years from `now`. Peers trust a root by its name and key, so those
-    /// that hold the earlier certificate need no change.
+    /// Returns this root with a new certificate that lasts ten years from `now`. Peers trust a root by its name and
+    /// key, so those that hold the earlier certificate need no change.
     pub fn renewed(&self, now: WallTime, entropy: &dyn Entropy) -> Result<Self, AuthorityError> {
         let validity = Validity::around(now, BACKDATED, ROOT_TTL)?.starting_with(self.parsed.validity);
         Self::self_signed(PrivateKey::from_pem(&self.key.to_pem())?, &self.parsed.trust_domain, validity, entropy)
@@ -109,7 +109,8 @@ impl RootAuthority {
         if !is_signed_by(&der, &self.parsed.public) {
             return Err(AuthorityError::OtherRoot);
         }
-        // Keeping the old start means that a renewal made while the clock is ahead stays valid once it is corrected.
+        // Keeping the old start means that a renewal made while the clock is ahead stays valid once the clock is
+        // corrected.
         let validity = Validity::around(now, BACKDATED, lifetime.min(ISSUER_TTL))?.starting_with(old.validity);
         self.sign(&CheckedRequest { id: old.id, public: old.public }, validity, now, entropy)
     }

@@ -37,9 +37,9 @@ pub struct Expect {
 pub enum ValidityRule {
     /// Now.
     Now,
-    /// Now. A coordinator member's certificate may also be not yet valid, or have expired at most [`RENEWAL_GRACE`]
-    /// ago. Issuing a certificate needs a quorum, so members that were all down for a day must connect before any of
-    /// them can renew.
+    /// Now. A coordinator member's certificate is also accepted if it is not yet valid, or expired at most
+    /// [`RENEWAL_GRACE`] ago. Issuing a certificate needs a quorum, so members that were all down for a day must
+    /// connect before any of them can renew.
     NowOrAsMember,
     /// Now, in the future, or at most [`RENEWAL_GRACE`] ago. Only for the renewal service.
     InGrace,
@@ -172,7 +172,7 @@ impl PeerIdentity {
     /// The identity of a caller inside this process, which uses no network connection and so has no certificate. Never
     /// construct it from external input.
     pub fn of_this_process(id: SpiffeId) -> Self {
-        // A serial number of any other length counts as denied.
+        // A serial number that is not 16 bytes long would count as denied.
         let serial = Serial::from_bytes(&[0xff; 16]).unwrap_or_default();
         Self { issuer: id.clone(), id, serial: serial.clone(), validity: Validity::ALWAYS, issuer_serial: serial }
     }
