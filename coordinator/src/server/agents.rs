@@ -106,7 +106,8 @@ impl AgentService {
         if standing.role != crate::raft::Role::Leader {
             return Err(super::failure::not_leader(&self.engine, standing.leader).await);
         }
-        // Later steps are only accepted for a run that has joined, and a read would widen the set's window.
+        // Only the first step checks that the caller owns the source. Later steps are accepted only for a run that has
+        // joined, and a linearisable read would add delay between the snapshots of the set.
         if asked.step() == SetStep::Ready {
             self.own_source(peer, source).await?;
         }
@@ -169,7 +170,7 @@ impl AgentService {
         let caller = peer.clone();
         let (row, before, is_imported) = look(&self.engine, move |rows| {
             let before = query::snapshots(rows, source, None, 1)?.rows.pop();
-            // The exact time of a snapshot that predates the start of cluster time is unknown.
+            // If the previous snapshot predates the start of cluster time, its exact time is unknown.
             let before = before.filter(|(_, row)| row.cut_ms > 0).map(|(_, row)| row.cut_wall());
             let is_imported = query::contract(rows, &source)?.is_some_and(|it| it.contract().is_imported());
             Ok(own_source(rows, &caller, source)?.map(|row| (row, before, is_imported)))
@@ -178,7 +179,7 @@ impl AgentService {
         let signed = verify(&asked.signed_head, source, &row)?;
         commit::refuse_pruned(&self.engine, signed.head()).await?;
         if is_imported {
-            // A dump's date does not come from the agent's clock, so it is no evidence of clock skew.
+            // An imported dump's date does not come from the agent's clock, so it is no evidence of clock skew.
             asked.cut_age_ms = strongroom_retention::elapsed_ms(signed.head().started, self.clock.wall());
         }
         let command = commit::command(&asked, &signed)?;

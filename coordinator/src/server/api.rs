@@ -178,7 +178,8 @@ impl OperatorService {
         let lacks_longer_trash = features::lacks_longer_trash(&self.engine, &request.command).await?;
         if level > FeatureLevel::BASE || overwrites_evidence || lacks_longer_trash {
             if self.decide(peer.clone(), request.command.clone()).await?.verdict == Verdict::Denied {
-                // Only a permitted request may raise the feature level. Below that level, the denial can't be logged.
+                // Only a permitted request may raise the feature level. So the denial is logged only if the level that
+                // the command needs is already enabled.
                 let denied = access::submit(&self.engine, request, peer.id).await;
                 return denied.map_err(|_| access::forbidden());
             }
@@ -220,7 +221,8 @@ impl OperatorService {
     async fn lease(&self, request: TakeLeaseRequest, peer: PeerIdentity) -> Result<bool, Failure> {
         let (lease, holder) = (fixed(&request.lease, "a lease's id")?, fixed(&request.holder, "a holder's id")?);
         access::read(&self.engine, peer, "status.show", |_| Ok(())).await?;
-        // Notifications of restores come from the audit log.
+        // The lease holder sends notifications. It learns of restores from the audit log, which records them only once
+        // their feature level is enabled.
         self.prepare_restores();
         Ok(self.leases.take(lease, holder, self.now_ms().await?))
     }

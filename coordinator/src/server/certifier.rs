@@ -113,7 +113,8 @@ impl Certifier {
         self.validity().holds_at(now) && self.validity().holds_at(end)
     }
 
-    /// Whether it is too early to renew a certificate. Such a caller has a wrong clock, and would renew endlessly.
+    /// Whether it is too early to renew a certificate. A caller that renews so early has a wrong clock, and would renew
+    /// endlessly.
     pub fn is_early(&self, validity: Validity) -> bool {
         let now = self.clock.wall();
         validity.holds_at(now) && now < renewals_begin(validity)

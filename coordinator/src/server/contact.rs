@@ -7,7 +7,8 @@
 //!
 //! Tracks the age of the last contact, using only the monotonic clock. A partitioned member's state, including its
 //! deny-list, may be stale for days, and the member must know that. Contact counts once the leader's commit index is
-//! applied here and the deny-list has been read afterwards. It dates from the time of the request.
+//! applied here and the deny-list has been read afterwards. The time of the contact is when the commit index was
+//! requested.
 //!
 //! A leader uses its own commit index. That is safe because a leader without a quorum steps down within two election
 //! timeouts, and entries that can't commit while it waits for a lost region were never acknowledged. So a denial closes
@@ -146,7 +147,7 @@ mod tests {
         let mut contact = Contact::new(CUT_OFF_AFTER);
         assert!(contact.is_lost(at(0)));
         contact.record_refresh(LogIndex(9));
-        assert!(contact.is_lost(at(0)), "what it has may be old");
+        assert!(contact.is_lost(at(0)), "the local state may be stale");
     }
 
     #[test]
@@ -172,6 +173,6 @@ mod tests {
             contact.record_commit_index(at(second), LogIndex(10 * second));
             contact.record_refresh(LogIndex(975));
         }
-        assert!(contact.is_lost(at(140)), "it hears the leader, and takes nothing in");
+        assert!(contact.is_lost(at(140)), "the leader responds, but no entry is applied");
     }
 }

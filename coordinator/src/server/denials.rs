@@ -7,15 +7,15 @@
 //! no refresh for half a minute ──► the watch is closed: all connections are refused and closed
 //! ```
 //!
-//! Copies this member's own rows into its [`DenyWatch`]. `contact` determines whether those rows are up to date; a
-//! member without contact admits only other members. The rows are the only persistent copy, so a starting member loads
-//! the full list before it listens. A member that can't refresh the list fails closed, because it can't know whom it
-//! would wrongly admit.
+//! Copies this member's own rows into its [`DenyWatch`]. The `contact` module determines whether those rows are up to
+//! date; a member without contact admits only other members. The rows are the only persistent copy, so a starting
+//! member loads the full list before it listens. A member that can't refresh the list fails closed, because it can't
+//! know whom it would wrongly admit.
 //!
-//! New entries are read first and published at once. A stale removed entry blocks no peer that could otherwise connect,
-//! so removals are found afterwards, a few pages at a time. Progress is never discarded: if entries are removed between
-//! two pages, that costs another pass later and delays nothing. A stalled refresh times out, and the next one resumes
-//! where it stopped.
+//! New entries are read first and published at once. An entry that stays in memory after its removal from the list
+//! blocks no peer that could otherwise connect, so removals are found afterwards, a few pages at a time. Progress is
+//! never discarded: if entries are removed between two pages, that costs another pass later and delays nothing. A
+//! stalled refresh times out, and the next one resumes where it stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

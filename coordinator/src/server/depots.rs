@@ -262,8 +262,9 @@ fn judge_upload(
     }
     let live = query::epoch(rows, &source)?.unwrap_or_default();
     let is_current = if (upload, epoch) == (UploadId([0; 16]), 0) {
-        // A journal upload is authorised by the source's assignment, so a move fences it and a snapshot does not. The
-        // policy is not consulted, so that the spool drains after the option is turned off.
+        // A journal upload has no upload session: it only requires that the source is assigned to the agent. So moving
+        // the source fences it, but starting a snapshot does not. The policy need not be continuous, so that the spool
+        // still drains after continuous protection is turned off.
         query::source_moves(rows, &source)?.and_then(|it| it.current).is_none_or(|it| it.is_adopted)
     } else {
         (live.live, live.epoch) == (Some(upload), epoch)

@@ -96,8 +96,8 @@ pub(super) async fn try_governance(
     Ok(())
 }
 
-/// Whether a command changes a retention policy in a cluster that does not yet keep the snapshots it drops in the trash
-/// for longer.
+/// Whether a command changes a retention policy while the feature level `SHORTER_RETENTION` is not enabled. That level
+/// extends the trash period of snapshots that such a change drops.
 pub(super) async fn lacks_longer_trash(engine: &Engine, command: &Command) -> Result<bool, Failure> {
     let Command::SetContract(change) = command else { return Ok(false) };
     let (source, after) = (change.source, change.contract.contract().clone());
@@ -138,7 +138,7 @@ async fn enable_promptly(engine: &Engine, links: Option<Arc<Links>>, level: Feat
 async fn unconfirmed_hosts(engine: &Engine, liveness: Option<&HostLiveness>) -> Result<Vec<String>, Failure> {
     let levels = liveness.map(HostLiveness::levels);
     let outdated = look(engine, move |rows| {
-        // A stopped room's own agent and depot are this program.
+        // A stopped room's own agent and depot run in this program, so they have this release.
         let is_alone = query::agents(rows, None, 2)?.rows.len() < 2 && query::depots(rows, None, 2)?.rows.len() < 2;
         if levels.is_none() && is_alone {
             return Ok(Ok(Vec::new()));

@@ -1,7 +1,8 @@
 //! Combines the heartbeats of agents and depots with the catalog into the status of a source's journal.
 //!
 //! Heartbeats stay in memory. A confirmed recovery point remains true after its agent has gone, so the last report is
-//! kept and only grows older. A new leader has none, and reports the journal as unknown until agents had time to connect.
+//! kept and only grows older. A new leader has none, and reports the journal as unknown until agents have had time to
+//! connect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,7 +47,7 @@ impl JournalReports {
         let read = |it: &SourceReport| {
             let source = SourceId(it.source.as_slice().try_into().ok()?);
             let mut progress: Progress = serde_json::from_slice(&it.report).ok()?;
-            // An agent that has restarted may not know what was confirmed.
+            // An agent that has restarted might not know what depots confirmed, so keep the earlier values.
             if let Some((_, earlier)) =
                 self.progress(agent, source, now).filter(|_| progress.confirmed_age_ms.is_none())
             {
@@ -204,7 +205,8 @@ impl Observation<'_> {
         };
         let debt_ms = beyond(lag_ms, limit_s);
         let ago = |ms: u64| WallTime(self.wall.0.saturating_sub_unsigned(ms.saturating_mul(1_000)));
-        // An age omits the heartbeat's delay, so cap the result at the time that the journal reader reported.
+        // The reported age excludes the heartbeat's transit time, so the time computed from it can be too late. Cap it
+        // at the time that the journal reader reported.
         let confirmed = progress.confirmed_age_ms.map(ago).map(|at| progress.tip.map_or(at, |(.., read)| at.min(read)));
         let until = confirmed.filter(|_| lag_ms == progress.confirmed_age_ms).max(base.map(|(.., taken)| taken));
         let window = journal::window_start(rows, source, &history)?.zip(until);

@@ -1,8 +1,8 @@
 //! Accepts incoming connections, and passes them on once their TLS handshake has succeeded.
 //!
 //! One port serves three listeners, which a client selects by ALPN. This module applies the limits on unauthenticated
-//! peers (`strangers`, [`Handshakes`]). A failed handshake costs one task; the connection is dropped, and the reason is
-//! only logged.
+//! peers (`unauthenticated`, [`Handshakes`]). A failed handshake costs one task; the connection is dropped, and the
+//! reason is only logged.
 //!
 //! ```text
 //!                        ┌─ h2 ─────────────────► members, operators; hosts   a currently valid certificate
@@ -16,7 +16,7 @@
 //!
 //! Unauthenticated peers at one address can't lock out those at another. An authenticated peer no longer counts as a
 //! handshake, and has its own limits (`open`, `capacity`). A connection over those limits gets an HTTP/2 `GOAWAY` that
-//! its client understands (`goodbye`). If it is clear before the handshake that no slot is free, the client gets a TLS
+//! its client understands (`goaway`). If it is clear before the handshake that no slot is free, the client gets a TLS
 //! alert instead, which saves the handshake.
 //!
 //! Members and operators also offer [`RESERVED_ALPN`]. It grants no access, but exempts them from this early refusal
@@ -303,7 +303,7 @@ impl Dispatcher {
                 Arrival::Main(connection) => drop(self.main.send(Ok(connection)).await),
                 Arrival::Hosts(connection) => drop(self.hosts.send(Ok(connection)).await),
                 Arrival::Renewal(connection) => drop(self.renewal.send(Ok(connection)).await),
-                Arrival::Enrolment(stranger) => drop(self.enrolment.send(Ok(stranger)).await),
+                Arrival::Enrolment(anonymous) => drop(self.enrolment.send(Ok(anonymous)).await),
             }
         };
         if tokio::time::timeout(DELIVERY_TIMEOUT, handing).await.is_err() {
@@ -379,8 +379,8 @@ fn turned_away<T>(stream: TcpStream) -> io::Result<T> {
 /// may be lost; the client then just sees a failed connection.
 fn send_refusal_alert(stream: TcpStream) {
     // A new socket's send buffer has space for seven bytes, so the write need not wait.
-    let said = stream.into_std().and_then(|mut stream| stream.write_all(&USER_CANCELED_ALERT));
-    if let Err(error) = said {
+    let written = stream.into_std().and_then(|mut stream| stream.write_all(&USER_CANCELED_ALERT));
+    if let Err(error) = written {
         tracing::debug!(%error, "a client was turned away without a word");
     }
 }

@@ -18,8 +18,8 @@
 //! only the time spent working.
 //!
 //! **The audit log** is signed as in any cluster, with a key in the member's directory. The first requests after `open`
-//! share a frame with a checkpoint of all earlier events. The operators' API ([`service`]) signs the existing events
-//! before it starts. A signing failure does not block any request.
+//! are written to the log together with a checkpoint of all earlier events. The operators' API ([`service`]) signs the
+//! existing events before it starts. A signing failure does not block any request.
 
 pub mod service;
 pub mod view;

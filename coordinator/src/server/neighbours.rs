@@ -79,8 +79,8 @@ pub(super) struct LeaderLocator {
 
 impl LeaderLocator {
     /// The leader's address, if the leader is not in `known` and has been found. The search runs in its own task,
-    /// because unresponsive members make it slow. A result is discarded once its member is known or another is the
-    /// leader, since that member may then leave the cluster unnoticed.
+    /// because unresponsive members make it slow. A found address is discarded once its member is in `known` or another
+    /// member is the leader. Otherwise the address could stay in use after its member has left the cluster.
     pub(super) async fn locate(
         &mut self,
         links: &Arc<Links>,
@@ -137,7 +137,7 @@ mod tests {
         for (leader, registered) in [(Some(id(7)), &known), (Some(id(8)), &nowhere)] {
             let mut locator = LeaderLocator { found: Some(there.clone()), search: None };
             assert_eq!(locator.locate(&links, Some(id(7)), &nowhere).await, Some(there.clone()));
-            assert_eq!(locator.locate(&links, None, &nowhere).await, Some(there.clone()), "an election is no end");
+            assert_eq!(locator.locate(&links, None, &nowhere).await, Some(there.clone()), "kept during an election");
             assert_eq!(locator.locate(&links, leader, registered).await, None);
             assert_eq!(locator.locate(&links, None, &nowhere).await, None);
         }

@@ -446,7 +446,7 @@ mod tests {
         let refused = open.admit(peer(Role::Agent, 1, 1), ConnectionLifetime::WhileCertified).err();
         assert_eq!(refused, Some(AdmissionError::Certificate { most: HOST.per_certificate }));
         let second = fill(&open, &peer(Role::Agent, 1, 2), ConnectionLifetime::WhileCertified);
-        assert_eq!(second.len(), HOST.per_certificate, "the next certificate finds no room beside the one before it");
+        assert_eq!(second.len(), HOST.per_certificate, "the renewed certificate got no slot beside the old one");
         let refused = open.admit(peer(Role::Agent, 1, 3), ConnectionLifetime::WhileCertified).err();
         assert_eq!(refused, Some(AdmissionError::Name { most: HOST.per_identity }));
         // Other peers can still connect, and this peer can still renew.
@@ -489,7 +489,7 @@ mod tests {
             (Role::Operator, ConnectionLifetime::WhileCertified),
             (Role::Agent, ConnectionLifetime::InGrace),
         ] {
-            assert!(open.admit(peer(role, 3, 1), lasts).is_ok(), "{role} finds no place");
+            assert!(open.admit(peer(role, 3, 1), lasts).is_ok(), "{role} got no slot");
         }
         drop(held);
         assert!(open.has_room(Kind::Hosts));
@@ -524,7 +524,7 @@ mod tests {
             .collect();
         assert_eq!(renewing.len(), open.capacity().slots(Kind::Renewing));
         for role in [Role::Coordinator, Role::Operator] {
-            assert!(open.admit(peer(role, 1, 1), ConnectionLifetime::InGrace).is_ok(), "{role} finds no place");
+            assert!(open.admit(peer(role, 1, 1), ConnectionLifetime::InGrace).is_ok(), "{role} got no slot");
         }
         clock.advance(RENEWAL_TIME_MAX / 2);
         assert_eq!(open.sweep(), 0);
@@ -541,10 +541,10 @@ mod tests {
         let mut held = fill(&open, &agent, ConnectionLifetime::WhileCertified);
         open.denied().close();
         assert_eq!(open.sweep(), HOST.per_certificate);
-        assert!(open.admit(agent.clone(), ConnectionLifetime::WhileCertified).is_err(), "it holds its descriptor yet");
+        assert!(open.admit(agent.clone(), ConnectionLifetime::WhileCertified).is_err(), "its descriptor is still open");
         drop(held.pop());
         assert!(open.admit(agent, ConnectionLifetime::WhileCertified).is_ok());
         drop(held);
-        assert!(open.lock().incoming.is_empty(), "places were not given back");
+        assert!(open.lock().incoming.is_empty(), "slots were not released");
     }
 }

@@ -543,7 +543,8 @@ fn outcome_reply(outcome: &Outcome) -> Proposed {
 }
 
 /// Refuses a caller that is known to have been removed from the cluster. An unknown caller may have joined in an entry
-/// that this member lacks, so it is accepted; Raft then takes only its leader and candidate messages.
+/// that this member lacks, so it is accepted; Raft then accepts only the messages that it sends as a leader or
+/// candidate.
 async fn admit<T>(engine: &Engine, request: &Request<T>) -> Result<(), Status> {
     let subject = subject(request)?;
     let looked = engine.inspect(move |member| is_shut_out(member.machine().rows(), &subject)).await;

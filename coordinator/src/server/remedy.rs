@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn each_refusal_has_a_remedy_and_no_code_has_two() {
-        assert!(REMEDIES.windows(2).all(|pair| pair[0].0 < pair[1].0), "in the order of the alphabet, each once");
+        assert!(REMEDIES.windows(2).all(|pair| pair[0].0 < pair[1].0), "the codes are sorted and unique");
         for code in Refusal::CODES {
             assert!(REMEDIES.iter().any(|(known, _)| known == code), "{code} has no remedy");
         }

@@ -59,7 +59,8 @@ pub(super) fn summary(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<
     Ok(summary)
 }
 
-/// Describes what a host refuses. Returns `None` if it refuses nothing, or is no longer involved with the source.
+/// Describes what a host's own residency check refuses. Returns `None` if the host refuses nothing, or is no longer
+/// involved with the source.
 fn refusal(rows: &Rows, source: &SourceRow, host: Suspect, report: HostReport) -> Result<Option<String>, Unreadable> {
     let name = match host {
         Suspect::Agent(id) => query::agent(rows, &id)?

@@ -38,12 +38,14 @@ const ITERATION_INTERVAL: Duration = Duration::from_secs(1);
 const PAGES_MAX: usize = 4;
 /// Up to this number of sources, every iteration reads all of them.
 const FEW_SOURCES: usize = 64;
-/// With more sources, page reads use the member's time divided by this number, within the intervals below.
+/// With more sources, the interval between page reads is the duration of the last read times this factor, clamped to
+/// the bounds below.
 const PAGE_TIME_SHARE: u32 = 20;
 /// Less than [`ITERATION_INTERVAL`], so that every regular iteration on an idle member reads a page.
 const PAGE_INTERVAL_MIN: Duration = Duration::from_millis(900);
 const PAGE_INTERVAL_MAX: Duration = Duration::from_secs(3);
-/// Maximum pages of touched sources per iteration. A source with a new backup policy is read twice.
+/// Maximum pages of touched sources (those marked to be read again) per iteration. A source with a new backup policy is
+/// read twice.
 const STALE_PAGES_MAX: usize = 4;
 /// Maximum concurrent runs of all sources. Above this, the coordinator's log and the depots are the bottleneck.
 const RUNS_MAX: u32 = 256;
@@ -263,7 +265,7 @@ impl SchedulerLoop {
         for it in &unplannable {
             scheduler.roll.leave_alone(it);
         }
-        // Keep the source stale until its policy is validated, so that none of its runs is called off meanwhile.
+        // Keep the source stale until its policy is validated, so that none of its runs is cancelled meanwhile.
         for it in &new {
             scheduler.roll.touch(it.source);
         }

@@ -71,7 +71,7 @@ mod tests {
         assert_eq!(held.len(), PER_ORIGIN_MAX);
         assert!(all.take(origin(2)).is_some());
         drop(held);
-        assert!(all.lock().is_empty(), "places were not given back");
+        assert!(all.lock().is_empty(), "slots were not released");
     }
 
     #[test]

@@ -327,7 +327,8 @@ impl Command {
             Self::ChangeRetention(_) | Self::SetTrashPeriod(_) | Self::ReportCollection(_) | Self::ReleaseCopies(_) => {
                 FeatureLevel::RETENTION
             }
-            // New sources send the activation, and the results of their runs must be recorded from the start.
+            // `Activate` is sent for each new source. It requires this level so that the results of the source's runs
+            // are recorded from the start.
             Self::ChangeResidency(ChangeResidency(Change::Activate))
             | Self::ReportDrill(_)
             | Self::ReviewRestore(_) => FeatureLevel::DRILLS,

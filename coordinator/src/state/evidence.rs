@@ -1,4 +1,5 @@
-//! Copies data that reports need, but later commands overwrite, into the audit log: names, policies and catalog state.
+//! Copies names, policies and catalog state into the audit log, because reports need them after later commands have
+//! overwritten their rows.
 
 pub mod catalog;
 mod policy;

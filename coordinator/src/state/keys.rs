@@ -31,7 +31,7 @@ tables! {
 pub struct ChangeKeys(pub KeyChange);
 
 impl ChangeKeys {
-    /// Whether it publishes a keyring that earlier releases can't read.
+    /// Whether the command publishes a keyring that earlier releases can't read.
     pub(super) fn is_certified(&self) -> bool {
         matches!(&self.0, KeyChange::Publish(it) if Keyring::from_json(it.as_bytes()).is_ok_and(|it| it.is_certified()))
     }

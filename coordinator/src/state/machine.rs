@@ -337,7 +337,7 @@ fn apply_request(
 fn is_still_permitted(cx: &Context<'_>, command: &Command) -> Result<bool, Fault> {
     let roles: &[OperatorRole] = match command {
         Command::OpenSession(_) => return Ok(true),
-        // `pending_rule` relies on this.
+        // Only the role `operator` may set the commit rule. The prediction in `pending_rule` relies on that.
         Command::SetCommitRule(_) => &[],
         Command::ReviewRestore(_) => &OperatorRole::ALL,
         Command::ChangeAccess(_) if command.action() == "totp.verify" => &OperatorRole::ALL,

@@ -3,9 +3,9 @@
 //! Validated policy terms depend on time zone data, which may differ between members, so they are not stored as rows.
 //! The caller keeps them in a [`TermsCache`] and gets a list of the sources that have none.
 //!
-//! The rows never postpone an attempt: only the leader knows whether an agent is available, and `scheduler` adds that.
-//! A run that ended as durable counts as failed, and is retried, while its snapshot waits for copies; afterwards it
-//! counts as succeeded.
+//! `not_before` is never set here: only the leader knows whether an agent is available, so postponing an attempt is
+//! left to the `scheduler` module. A run that ended as durable counts as failed, and is retried, while its snapshot
+//! waits for copies; afterwards it counts as succeeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

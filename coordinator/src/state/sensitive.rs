@@ -75,7 +75,7 @@ pub(crate) fn describe_with_guards(
                 Some(_) if erasures::read(&cx.change, it.source)?.active().any(|entry| entry.id == it.id) => {
                     format!("replace the erasure {:016x}", it.id)
                 }
-                // The id is random, so it differs when the approved command is repeated.
+                // Omit the id: it is random, so it differs when the approved command is repeated.
                 Some(_) => "add the erasure".to_owned(),
             };
             Some(format!("{action} of a record of {}", name_of(cx, it.source)?))
@@ -175,7 +175,7 @@ fn differences(before: &BackupPolicy, after: &BackupPolicy) -> Vec<String> {
     keys.into_iter().map(|key| format!("{key} from {} to {}", shown(&before, key), shown(&after, key))).collect()
 }
 
-/// A group of countries may be allowed or forbidden, so any change to one that is in use can widen a policy.
+/// Policies can both allow and forbid a group of countries, so any change to a group in use can widen a policy.
 fn jurisdiction(cx: &Context<'_>, put: &PutJurisdiction) -> Summary {
     let before = cx.change.get::<Jurisdictions>(&put.name)?.filter(|row| row.references > 0 && row.codes != put.codes);
     let codes = put.codes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
@@ -222,7 +222,8 @@ fn retention(cx: &Context<'_>, ChangeRetention { source, change, .. }: &ChangeRe
     })
 }
 
-/// The first signed keyring of a domain may lack keys of the unsigned one, which the coordinator has never seen.
+/// Describes the keys that a new keyring revokes. A domain's first signed keyring always needs approval: it could omit
+/// keys of the unsigned keyring, which the coordinator has never seen.
 fn revocation(cx: &Context<'_>, document: &str) -> Summary {
     let after = keys::publishable(document.as_bytes())?;
     let listed =

@@ -56,7 +56,7 @@ pub(super) fn false_time(
     if is_later(lo.max(head.started), now) {
         return Some(DetectedIncident(IncidentKind::FalseTime, "postdated"));
     }
-    // The next head is checked against this head's reported age.
+    // The reported age must agree with the head's date too, because the next head is checked against that age.
     if is_later(head.started, WallTime(now.0.saturating_sub_unsigned(cut_age_ms.saturating_mul(1_000)))) {
         return Some(DetectedIncident(IncidentKind::FalseTime, "misdated"));
     }
@@ -79,7 +79,8 @@ pub(crate) fn key_of(bytes: &PublicKey) -> Option<(CipherSuite, VerifyingKey)> {
     Some((key.profile(), key))
 }
 
-/// Refuses a head with the sequence number of a pruned snapshot. The catalog can't tell whether it is the same one.
+/// Refuses a head with the sequence number of a pruned snapshot. The catalog can't tell whether the head belongs to
+/// that snapshot.
 pub(super) async fn refuse_pruned(engine: &Engine, head: &ManifestHead) -> Result<(), Failure> {
     let (source, sequence) = (head.source, head.sequence);
     if look(engine, move |rows| retention::pruned(rows, source).map(Ok)).await?.contains(sequence) {

@@ -161,7 +161,7 @@ impl AgentStream {
             None => return Err(rejected("malformed", "the run's outcome is missing")),
         };
         let source = self.source_of(run).await?;
-        let told = match source {
+        let response = match source {
             None => refused(run, true, "not-yours", "the run does not belong to this agent"),
             Some(source) => {
                 self.links.journals(|it| it.clear_request(self.agent, source));
@@ -169,11 +169,11 @@ impl AgentStream {
             }
         };
         self.reported.remove(&run);
-        let is_over = !matches!(&told, Message::EndRefused(it) if !it.is_over);
+        let is_over = !matches!(&response, Message::EndRefused(it) if !it.is_over);
         if is_over {
             self.links.ended(self.key, &run, source);
         }
-        self.links.enqueue(self.key, told);
+        self.links.enqueue(self.key, response);
         Ok(())
     }
 

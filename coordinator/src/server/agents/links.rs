@@ -144,7 +144,8 @@ impl AgentLinks {
         self.with(key, |link| link.enqueue(message)).unwrap_or(false)
     }
 
-    /// Records that a run has ended and marks its source as touched. Call it before responding to the agent.
+    /// Records that a run has ended and marks its source as touched, which makes the scheduler read the source again.
+    /// Call this before responding to the agent.
     pub(super) fn ended(&self, key: LinkKey, run: &RunId, source: Option<SourceId>) {
         let mut inner = self.inner();
         inner.touched.extend(source);
@@ -191,8 +192,8 @@ impl AgentLinks {
     pub(crate) fn send_orders(&self, orders: &[(AgentId, Order)]) {
         let mut inner = self.inner();
         for (agent, order) in orders {
-            let told = inner.links.get_mut(agent).map(|link| link.send_order(*order));
-            if told == Some(false) {
+            let is_sent = inner.links.get_mut(agent).map(|link| link.send_order(*order));
+            if is_sent == Some(false) {
                 tracing::warn!(%agent, "an agent is not reading its run orders; closing its stream");
                 inner.links.remove(agent);
             }
@@ -276,6 +277,6 @@ mod tests {
         let (attendance, touched) = links.look(MonotonicTime::ORIGIN);
         assert!(attendance[&AGENT].holds.is_empty());
         assert_eq!(touched, BTreeSet::from([SourceId([3; 16])]));
-        assert!(links.look(MonotonicTime::ORIGIN).1.is_empty(), "it is told once");
+        assert!(links.look(MonotonicTime::ORIGIN).1.is_empty(), "a touched source is returned once");
     }
 }

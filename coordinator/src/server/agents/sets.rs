@@ -1,11 +1,11 @@
-//! The barriers at which the members of a recovery set wait for each other.
+//! The barriers at which the members of a recovery set (sources that are backed up together) wait for each other.
 //!
 //! ```text
 //!   READY: members gather ─► FROZEN: all applications are frozen ─► OPENED: all views are established
 //! ```
 //!
-//! They live in the leader's memory. No safety property depends on them: each snapshot records when it was taken, so a
-//! barrier that is lost only widens the set's window or leaves it incomplete.
+//! The barriers live in the leader's memory. No safety property depends on them: each snapshot records when it was
+//! taken, so a barrier that is lost only spreads the set's snapshots over a longer time, or leaves the set incomplete.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(super) struct Participant {
     pub(super) run: RunId,
 }
 
-/// The newest capture of one set.
+/// The newest capture of one set: a group of runs that take their snapshots together.
 struct Capture {
     /// The run that arrived first.
     id: RunId,

@@ -113,8 +113,8 @@ fn with_decision(member: &Member, mut request: Request, id: &SpiffeId) -> Result
     request.decision = decide(machine.rows(), id, &request.command)?;
     if request.decision.verdict == Verdict::Denied {
         let (actor, action, now_ms) = (&request.actor, request.command.action(), machine.stamp().accrued_ms);
-        let is_told_enough = refused::is_told_enough(machine.rows(), actor, action, now_ms);
-        if !request.command.is_audited() || is_told_enough.map_err(|error| unreadable(&error))? {
+        let is_over_limit = refused::is_told_enough(machine.rows(), actor, action, now_ms);
+        if !request.command.is_audited() || is_over_limit.map_err(|error| unreadable(&error))? {
             return Err(forbidden());
         }
     } else {

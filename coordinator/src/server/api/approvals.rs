@@ -1,4 +1,5 @@
-//! Converts operators' requests about roles, approvals and one-time passwords, and limits wrong codes.
+//! Converts operators' requests about roles, approvals and one-time passwords, and limits the attempts with wrong
+//! passwords.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

@@ -42,7 +42,7 @@ pub(super) async fn pending(
     Ok(pending)
 }
 
-/// Relays one request. Jobs that load the source need the same permission as a run.
+/// Relays one request. Jobs that put load on the source need the same permission as a run.
 pub(super) async fn relay(
     engine: &Engine,
     agents: &AgentLinks,

@@ -1,4 +1,4 @@
-//! Converts requests about keys, and makes the publisher of a keyring prove that they hold one of its keys.
+//! Converts requests about keys, and makes an operator who publishes a keyring prove that they hold one of its keys.
 //!
 //! A depot can't tell whether the first signed keyring of a domain is genuine. Without the proof, an operator who has no
 //! key could replace all wraps, and so destroy every backup.

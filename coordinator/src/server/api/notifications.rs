@@ -19,7 +19,7 @@ const REPORT_LIFETIME_MS: u64 = 90_000;
 
 #[derive(Default)]
 struct Received {
-    /// The last cluster time at which no report was stored.
+    /// The last cluster time at which `reports` was found empty.
     since_ms: u64,
     reports: BTreeMap<String, (u64, MemberReport)>,
 }

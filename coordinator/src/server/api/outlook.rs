@@ -88,8 +88,8 @@ impl SchedulerView {
         let (outlook, forecast) = (self.outlook(), Arc::clone(&self.forecast.borrow()));
         let Some(now) = forecast.now else { return wire::Outlook { now_ms, ..wire::Outlook::default() } };
         let (views, next) = asked.views(&forecast);
-        let told = PlanIndex::of(&outlook);
-        let mut sources: Vec<_> = views.iter().map(|view| told.source(view, now)).collect();
+        let plan = PlanIndex::of(&outlook);
+        let mut sources: Vec<_> = views.iter().map(|view| plan.source(view, now)).collect();
         if asked.is_first() {
             sources.extend(outlook.unplannable.iter().map(|source| wire::SourceOutlook {
                 source: source.to_string(),

@@ -28,7 +28,7 @@ pub(super) async fn run(
     let previewed = service.engine.inspect(move |member| {
         let machine = member.machine();
         for command in &parsed {
-            // A preview of a one-time password would escape the limit on attempts.
+            // A preview of a one-time password would bypass the limit on attempts.
             if command.action() == "totp.verify"
                 || access::decide(machine.rows(), &peer.id, command)?.verdict == Verdict::Denied
             {

@@ -101,11 +101,11 @@ async fn slow_a_denial_applies_after_one_refresh_despite_an_endless_sweep() {
         });
         denials.refresh(&swept).await.unwrap();
         assert!(is_serial_denied(&watch, newest), "{newest}");
-        assert!(swept.with(|list| list.pages) <= 1 + REMOVAL_CHECK_PAGES, "a look is bounded");
+        assert!(swept.with(|list| list.pages) <= 1 + REMOVAL_CHECK_PAGES, "a refresh is bounded");
     }
     let (first, listed) = swept.with(|list| (*list.entries.keys().next().unwrap(), list.entries.len()));
-    assert!(first > 1 && !is_serial_denied(&watch, 1), "what has left is let go of");
-    assert!(denials.held.len() < listed + 100, "what has left is not gathered without end");
+    assert!(first > 1 && !is_serial_denied(&watch, 1), "removed entries are dropped");
+    assert!(denials.held.len() < listed + 100, "removed entries do not accumulate");
 }
 
 #[tokio::test]
@@ -154,11 +154,11 @@ fn failed_refreshes_close_the_list_in_a_bounded_time() {
     denials.publish().unwrap();
     let at = |seconds: u64| MonotonicTime::from_nanos(seconds * 1_000_000_000);
     let busy = Err(RefreshError::Busy);
-    assert_eq!(denials.handle_refresh(Ok(()), at(1), at(0), at(4)), Some(at(1)), "what was seen is as old as its look");
+    assert_eq!(denials.handle_refresh(Ok(()), at(1), at(0), at(4)), Some(at(1)), "the list dates from its refresh");
     assert_eq!(denials.handle_refresh(busy, at(28), at(1), at(30)), Some(at(1)));
     assert!(!is_serial_denied(&watch, 1));
     assert_eq!(denials.handle_refresh(busy, at(29), at(1), at(31)), Some(at(1)));
-    assert!(is_serial_denied(&watch, 1), "everybody is shut out");
+    assert!(is_serial_denied(&watch, 1), "all peers are denied");
     assert_eq!(denials.handle_refresh(Err(RefreshError::Ended), at(31), at(1), at(31)), None);
 }
 

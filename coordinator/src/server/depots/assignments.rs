@@ -83,7 +83,7 @@ impl Query {
     }
 
     /// The entry for a source, if it is assigned to the depot. If the cluster may have lost snapshots of the source,
-    /// every depot that may hold some gets the entry too.
+    /// every depot that is compliant and not lost gets the entry too.
     fn assigned(
         &self,
         depots: &ActiveDepots,

@@ -1,4 +1,4 @@
-//! Imports the erasures and withdrawals that a recovered cluster lacks from a depot.
+//! Imports from a depot the erasures and withdrawals that a recovered cluster lacks.
 
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::SourceId;
@@ -23,11 +23,11 @@ impl DepotService {
         let source = SourceId(fixed(&request.source, "a source's id")?);
         let entries: Vec<ErasureEntry> =
             serde_json::from_slice(&request.report).map_err(|_| rejected("malformed", "the erasures are not valid"))?;
-        // The list is unsigned, so a depot could otherwise withdraw any erasure.
+        // Accept the list only after a recovery. It is unsigned, so a depot could use it to withdraw any erasure.
         if !look(&self.engine, move |rows| was_recovered(rows, source).map(Ok)).await? {
             return Err(rejected("missing", "the cluster was never recovered, so it takes no erasures from a depot"));
         }
-        // The lost state had this level, or there would be no erasure.
+        // This feature level was enabled before the state was lost, or there would be no erasure.
         ensure_implicitly(&self.engine, self.members.as_deref(), FeatureLevel::GOVERNANCE).await?;
         let mut last = Done::default();
         for entry in entries {

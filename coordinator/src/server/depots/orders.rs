@@ -66,7 +66,8 @@ impl DepotService {
         let ReleaseCopiesRequest { first, last, .. } = request;
         let may_release = look(&self.engine, move |rows| {
             Ok(Ok(if residency::may_remove(rows, source, depot, &conditions)? {
-                // The depot retries until the copies are complete, which must not fill the log with rejections.
+                // Check before proposing: the depot retries until other depots hold all required copies, and those
+                // retries must not fill the log with rejections.
                 last.saturating_sub(first) < RELEASED_MAX && is_replaced(rows, source, first, last)?
             } else {
                 rows.get::<Tracked>(&source)?.is_some()

@@ -1,4 +1,4 @@
-//! Recovers manifest heads that the cluster has lost from its depots.
+//! Recovers from depots the manifest heads that the cluster has lost.
 //!
 //! A head is proposed only if its depot is not marked as lost and it is signed with the source's key. The state machine
 //! decides whether the head is needed.
@@ -49,7 +49,7 @@ impl DepotService {
             Ok(Ok(newest < skip.last && may_be_regained(rows, skip.source)?))
         });
         if has_gap.await? {
-            // The lost state had this level, or nothing would have been pruned.
+            // The command's feature level was enabled before the state was lost, or nothing would have been pruned.
             let command = Command::from(skip);
             ensure_implicitly(&self.engine, self.members.as_deref(), command.feature_level()).await?;
             ask(&self.engine, sessionless(command, peer)?).await?;

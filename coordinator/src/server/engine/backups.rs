@@ -57,7 +57,7 @@ pub(super) struct Backups(BTreeMap<SourceId, BackupCounts>);
 impl Backups {
     pub(super) fn note(&mut self, backup: Backup) {
         let (Backup::Attempt(source) | Backup::Success(source) | Backup::Failure(source)) = backup;
-        // Sources are added and removed over time. At the cluster's source limit, ignore new ones and keep the counts.
+        // Sources are added and removed over time. To bound this map, ignore new sources once it is full.
         if self.0.len() as u64 >= SOURCES_MAX && !self.0.contains_key(&source) {
             return;
         }

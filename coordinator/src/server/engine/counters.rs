@@ -142,46 +142,46 @@ mod tests {
 
     #[test]
     fn a_write_with_unknown_outcome_is_counted_as_unknown() {
-        let tally = EngineCounters::new(MonotonicTime::ORIGIN);
-        tally.answered(family("run.start"), &Answer::Unknown);
-        tally.answered(family("run.finish"), &Answer::Unknown);
-        tally.answered("run", &Answer::Busy);
-        let counted: Vec<_> = tally.proposals().into_iter().collect();
+        let counters = EngineCounters::new(MonotonicTime::ORIGIN);
+        counters.answered(family("run.start"), &Answer::Unknown);
+        counters.answered(family("run.finish"), &Answer::Unknown);
+        counters.answered("run", &Answer::Busy);
+        let counted: Vec<_> = counters.proposals().into_iter().collect();
         assert_eq!(counted, [(("run", "busy"), 1), (("run", "unknown"), 2)]);
     }
 
     #[test]
     fn regaining_the_same_leader_is_not_a_leader_change() {
-        let tally = EngineCounters::new(MonotonicTime::ORIGIN);
+        let counters = EngineCounters::new(MonotonicTime::ORIGIN);
         let [one, two] = [1, 2].map(MemberId::from_number);
         for leader in [None, one, None, one, two, None, one] {
-            tally.record_leader(leader);
+            counters.record_leader(leader);
         }
-        assert_eq!(tally.leader_changes(), 3);
+        assert_eq!(counters.leader_changes(), 3);
     }
 
     #[test]
     fn runs_are_counted_by_source_and_snapshots_by_member() {
-        let tally = EngineCounters::new(MonotonicTime::ORIGIN);
+        let counters = EngineCounters::new(MonotonicTime::ORIGIN);
         let [one, two] = [SourceId([1; 16]), SourceId([2; 16])];
         for backup in [Backup::Attempt(one), Backup::Success(one), Backup::Attempt(two), Backup::Failure(two)] {
-            tally.backed_up(backup);
+            counters.backed_up(backup);
         }
-        assert_eq!(tally.backups()[&one], BackupCounts { attempts: 1, successes: 1, failures: 0 });
-        assert_eq!(tally.backups()[&two], BackupCounts { attempts: 1, successes: 0, failures: 1 });
+        assert_eq!(counters.backups()[&one], BackupCounts { attempts: 1, successes: 1, failures: 0 });
+        assert_eq!(counters.backups()[&two], BackupCounts { attempts: 1, successes: 0, failures: 1 });
         let member = MemberId::from_number(1).unwrap();
-        tally.sent(member, true);
-        tally.sent(member, false);
-        tally.sent(member, true);
-        assert_eq!(tally.snapshots(), [((member, "done"), 2), ((member, "failed"), 1)].into());
+        counters.sent(member, true);
+        counters.sent(member, false);
+        counters.sent(member, true);
+        assert_eq!(counters.snapshots(), [((member, "done"), 2), ((member, "failed"), 1)].into());
     }
 
     #[test]
     fn a_flush_resets_the_flush_age() {
-        let tally = EngineCounters::new(MonotonicTime::ORIGIN);
+        let counters = EngineCounters::new(MonotonicTime::ORIGIN);
         let at = |s: u64| MonotonicTime::from_nanos(s * 1_000_000_000);
-        assert_eq!(tally.flush_age_s(at(9)), 9);
-        tally.flushed(at(8));
-        assert_eq!(tally.flush_age_s(at(9)), 1);
+        assert_eq!(counters.flush_age_s(at(9)), 9);
+        counters.flushed(at(8));
+        assert_eq!(counters.flush_age_s(at(9)), 1);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The thread is woken once per tick, slightly early or late. Ticks are therefore due on a fixed grid, not one interval
 //! after the previous tick. Otherwise a slightly early wake-up would miss every second tick, and elections would take
-//! half as long again.
+//! 50% longer.
 
 use std::time::Duration;
 

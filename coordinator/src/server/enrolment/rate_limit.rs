@@ -70,11 +70,11 @@ mod tests {
             tries.count(origin(1), now);
         }
         assert!(!tries.may_try(origin(1), now));
-        assert!(tries.may_try(origin(2), now), "one place is blamed for another");
+        assert!(tries.may_try(origin(2), now), "addresses are limited separately");
         let later = now.plus(WINDOW);
         assert!(tries.may_try(origin(1), later));
         tries.count(origin(1), later);
-        assert!(tries.may_try(origin(1), later), "a new minute begins with what the last one ended with");
+        assert!(tries.may_try(origin(1), later), "the count restarts each minute");
     }
 
     #[test]

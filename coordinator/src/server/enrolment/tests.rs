@@ -43,10 +43,10 @@ struct World {
 impl World {
     async fn with_token() -> Self {
         let mut world = Self { it: Installation::start().await, sequence: 0, clock: SimClock::starting_at(NOON) };
-        let (law, here) = (JurisdictionName::new("DE").unwrap(), Name::new("here").unwrap());
+        let (de, here) = (JurisdictionName::new("DE").unwrap(), Name::new("here").unwrap());
         let codes = [crate::state::base::text::CountryCode::new("DE").unwrap()].into();
-        world.done(PutJurisdiction { name: law.clone(), codes }).await;
-        world.done(PutRegion { name: here.clone(), jurisdiction: law }).await;
+        world.done(PutJurisdiction { name: de.clone(), codes }).await;
+        world.done(PutRegion { name: here.clone(), jurisdiction: de }).await;
         world.done(PutSite { name: here.clone(), region: here.clone() }).await;
         let now_ms = world.it.engine.inspect(|member| member.machine().stamp().accrued_ms).await.unwrap();
         let terms = TokenTerms {
@@ -137,7 +137,7 @@ async fn a_member_that_can_not_sign_spends_no_token() {
     let issuer = Subject::new(&name(Role::Issuer, 1).to_string()).unwrap();
     world.done(Deny { denial: Denial::Identity(issuer) }).await;
     let refused = enrol(&world.service(LIFE / 2), &host).await;
-    assert!(is_retry_elsewhere(&refused), "what it signs would be taken by nobody: {refused:?}");
+    assert!(is_retry_elsewhere(&refused), "no peer would accept its certificates: {refused:?}");
     assert_eq!(world.token().await, TokenState::Open);
 }
 

@@ -24,8 +24,8 @@ pub(crate) fn authorise(member: &Member, request: Request) -> Result<Request, An
     let decision = policy::decide(&caller, request.command.action());
     if decision.verdict == Verdict::Denied {
         let (rows, now_ms) = (member.machine().rows(), member.machine().stamp().accrued_ms);
-        let is_told_enough = refused::is_told_enough(rows, &request.actor, request.command.action(), now_ms);
-        if !request.command.is_audited() || is_told_enough.unwrap_or(true) {
+        let is_over_limit = refused::is_told_enough(rows, &request.actor, request.command.action(), now_ms);
+        if !request.command.is_audited() || is_over_limit.unwrap_or(true) {
             return Err(Answer::Refused(Refusal::Forbidden));
         }
     }

@@ -59,8 +59,8 @@ mod tests {
     #[test]
     fn a_host_cannot_fill_the_log_or_suppress_other_reporters() {
         let (mut repeats, now) = (Repeats::default(), MonotonicTime::ORIGIN);
-        let told: Vec<u64> = (0..20).filter_map(|_| repeats.count(depot(1), &by(7), now)).collect();
-        assert_eq!(told, [1, 2, 4, 8, 16]);
+        let recorded: Vec<u64> = (0..20).filter_map(|_| repeats.count(depot(1), &by(7), now)).collect();
+        assert_eq!(recorded, [1, 2, 4, 8, 16]);
         let invented = (0..100_000).filter_map(|number| repeats.count(depot(2), &by(number), now)).count();
         assert_eq!(invented, DISTINCT_MAX + 17);
         assert_eq!(repeats.count(depot(3), &by(7), now), Some(1));

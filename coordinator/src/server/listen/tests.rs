@@ -121,7 +121,7 @@ async fn an_authenticated_peer_releases_its_handshake_slot() {
         let (stream, from) = in_time(listener.accept()).await.unwrap();
         let welcomed = Arc::clone(&dispatcher).handle_connection(stream, Origin::of(from.ip()));
         // Shorter than the time for which a connection waits to be served.
-        tokio::time::timeout(DELIVERY_TIMEOUT / 2, welcomed).await.expect("a handshake lasts until its end is served");
+        tokio::time::timeout(DELIVERY_TIMEOUT / 2, welcomed).await.expect("the handshake must not wait for delivery");
         there.push(in_time(coming).await.unwrap().unwrap());
         assert_eq!(open.count(), number);
     }

@@ -1,7 +1,7 @@
 //! The gRPC services of a single member, for clients in the same process.
 //!
 //! ```text
-//!   LocalDoor ─ connect ─► in-memory pipe ─► operator, agent, depot and clock services ─► the member's thread
+//!   LocalConnector ─ connect ─► in-memory pipe ─► operator, agent, depot and clock services ─► the member's thread
 //! ```
 //!
 //! The services are those of a daemon, and authorise each caller by its identity. Nothing listens, and no scheduler runs.

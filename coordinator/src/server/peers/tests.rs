@@ -71,7 +71,7 @@ impl SnapshotFixture {
         fixture.engine.envelope(heartbeat).await.unwrap();
         let (mut standing, leader) = (fixture.engine.watch(), Some(fixture.leader));
         let heard = standing.wait_for(|standing| standing.leader == leader);
-        tokio::time::timeout(DEADLINE, heard).await.expect("it hears its leader").unwrap();
+        tokio::time::timeout(DEADLINE, heard).await.expect("the leader is known").unwrap();
         fixture
     }
 
@@ -129,7 +129,7 @@ impl SnapshotFixture {
     async fn wait_until_installed(&self) {
         let (mut applied, index) = (self.engine.applied(), LogIndex(self.facts().index));
         let installed = applied.wait_for(|applied| *applied == index);
-        tokio::time::timeout(DEADLINE, installed).await.expect("it takes the state's place").unwrap();
+        tokio::time::timeout(DEADLINE, installed).await.expect("the snapshot is installed").unwrap();
         self.wait_for_cleanup().await;
     }
 }

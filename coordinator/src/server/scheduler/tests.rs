@@ -30,7 +30,7 @@ async fn a_skipped_iteration_keeps_the_state_of_the_leader_term() {
     let nobody = MemberId::from_number(77).unwrap();
     while it.engine.event(Event::Unreachable(nobody)).is_ok() {}
     assert!(scheduler.turn().await, "the member has not ended");
-    assert!(is_whole(&scheduler), "and still leads, with all that it remembers");
+    assert!(is_whole(&scheduler), "the state of the leader term is kept");
 
     drop(go_on);
     stuck.await.unwrap().unwrap();

@@ -17,7 +17,7 @@ pub(super) const OPERATORS_LISTED: usize = 1_024;
 /// Maximum number of logins per operator.
 const LOGINS_MAX: usize = 8;
 
-/// All operators grouped by person, and the operators who may approve any request.
+/// All operators grouped by person, and the operators who are allowed to approve every request.
 #[derive(Default)]
 pub(super) struct Staff {
     people: People,
@@ -52,7 +52,8 @@ impl Staff {
     }
 }
 
-/// Refuses unless two people, not counting `without`, may approve any request. Otherwise nobody could turn approvals off.
+/// Refuses unless at least two people, not counting `without`, are allowed to approve every request. Otherwise nobody
+/// could turn approvals off.
 pub(crate) fn require_approvers(cx: &Context<'_>, without: Option<&Name>) -> Result<(), Fault> {
     let mut staff = Staff::read(cx)?;
     staff.approvers.retain(|name| without.is_none_or(|it| it.as_str() != name));

@@ -9,9 +9,9 @@
 //! existing events, and be larger than the previous one. Each member has its own key, so no private key is ever
 //! transferred; all keys carry the log's name. Storing a checkpoint is not audited, or the log would grow endlessly.
 //!
-//! When a key slot is needed, the oldest key is retired that is neither a voter's newest key nor the signer of the
-//! newest checkpoint. A retired key can't sign, but its signatures stay verifiable: every key registration is a
-//! permanent audit event, covered by the signatures of later keys.
+//! When the limit on active keys is reached, the cluster retires the oldest key that is neither a voter's newest key
+//! nor the signer of the newest checkpoint. A retired key can't sign, but its signatures stay verifiable: every key
+//! registration is a permanent audit event, covered by the signatures of later keys.
 
 use std::collections::BTreeMap;
 

@@ -6,7 +6,8 @@
 //!   affected                2 ── 3 ── 4                         up to the next full snapshot
 //! ```
 //!
-//! Only a depot's own report stops its copy from counting. Anybody else who meets damage requests a check.
+//! Only a depot's own report stops its copy from counting. Any other party that finds damage can only request that the
+//! depot checks its copy.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Tracks which depots store a source, and writes that history to the audit log.
 //!
-//! A holding begins with the depot's first receipt or inventory, and ends with its signed, empty inventory. There are no
-//! rows and no events below the feature level of residency.
+//! A holding is the record that one depot stores one source. It begins with the depot's first receipt or inventory, and
+//! ends with its signed, empty inventory. There are no rows and no events below the feature level of residency.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{DepotId, SourceId};

@@ -99,8 +99,8 @@ impl PlacedPacks {
 
 /// Rechecks all live packs of a source under the current rules.
 ///
-/// A pending snapshot is recounted if no pack was dropped after it. Any other is no longer tracked and stays marked as
-/// durable, because some of its packs may not be live.
+/// A pending snapshot is recounted if no pack was dropped after it. Any other pending snapshot is no longer tracked and
+/// stays marked as durable, because some of its packs may not be live.
 ///
 /// Touches at most [`PACKS_LIVE_MAX`] packs and [`PENDING_MAX`] snapshots.
 pub(crate) fn recheck_packs(

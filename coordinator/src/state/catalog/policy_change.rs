@@ -22,7 +22,7 @@ impl Effect for SetContract {
         let terms = EnforcedTerms::of(&self.contract)?;
         terms.refer(cx)?;
         row.terms.release(cx)?;
-        // Marking a live source as imported would silence its RPO.
+        // Marking a live source as imported would turn off the monitoring of its RPO.
         let is_imported = contracts::is_imported(cx, self.source)?;
         require(is_imported == self.contract.contract().is_imported(), Refusal::BadContract)?;
         let before = cx.change.get::<Contracts>(&self.source)?;

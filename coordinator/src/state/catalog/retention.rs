@@ -56,7 +56,7 @@ tables! {
     Holds = HOLDS: SourceId => Vec<Hold>;
     /// Each depot's latest collection report for a source, with its time.
     Reports = COLLECTION_REPORTS: SourceId => Vec<(DepotId, Report, WallTime)>;
-    /// The times of snapshots whose own rows can't represent them.
+    /// The wall-clock times of snapshots that predate the start of cluster time, which a snapshot row can't represent.
     SnapshotTimes = SNAPSHOT_TIMES: (SourceId, u64) => WallTime;
     /// The tags of each snapshot whose agent has reported them.
     SnapshotTags = SNAPSHOT_TAGS: (SourceId, u64) => Vec<String>;
@@ -118,7 +118,7 @@ pub(crate) fn entry(
     let packs = rows.row::<SnapshotPacks>(&snapshot)?.unwrap_or_default();
     let (mut is_full, mut pack_bytes) = (packs.restarts || sequence == 1, 0_u64);
     for added in &packs.added {
-        // A restarted list may name the packs of earlier snapshots.
+        // A restarted pack list can include packs of earlier snapshots. The snapshot is then not a full one.
         if packs.restarts && rows.row::<Packs>(&added.pack)?.is_some_and(|pack| pack.first < sequence) {
             is_full = false;
         } else {
@@ -139,8 +139,9 @@ pub(crate) fn entry(
 
 /// The snapshots that are never forgotten.
 ///
-/// These are the snapshots on both sides of each open finding. A registered source also keeps its newest snapshot, its
-/// newest complete and protected one, and the newest such one without a damaged copy.
+/// These are the snapshots just before and after each suspect change whose finding is still open. A registered source
+/// also keeps its newest snapshot, its newest complete and protected one, and the newest such one without a damaged
+/// copy.
 pub(crate) fn indispensable(
     rows: &impl Lookup,
     source: SourceId,

@@ -1,4 +1,4 @@
-//! The setting for guards: checks that refuse what earlier releases accepted.
+//! The setting for guards: safety checks that refuse some operations that earlier releases accepted.
 
 use serde::{Deserialize, Serialize};
 

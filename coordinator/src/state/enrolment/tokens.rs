@@ -13,8 +13,7 @@
 //! registered one that lost its key or was offline for too long; the same entry denies that identity's earlier
 //! certificates. Operators are always registered first, and their roles come from the registry, never from the token's
 //! bearer. A token becomes invalid when its operator is removed (even if added again) or gets other roles, and when the
-//! operator who minted it is removed. Removed agents and members never return under their ids, and depots are never
-//! removed.
+//! operator who minted it is removed. Removed agents and members never return under their ids.
 //!
 //! Spending needs no session: for a limited time, a client that got no response can retry with the same key.
 
@@ -272,7 +271,7 @@ impl SpendToken {
 
 impl TokenRow {
     /// Whether the token's operator was neither added again nor given other roles since the token was minted. Always
-    /// true for hosts, whose ids are never reused.
+    /// true for a host's token.
     fn is_operator_unchanged(&self, rows: &impl Lookup) -> Result<bool, Unreadable> {
         let (JoinRole::Operator, Some(name)) = (self.terms.role, &self.terms.name_hint) else { return Ok(true) };
         let row = rows.row::<Operators>(name)?;

@@ -24,7 +24,8 @@ pub struct AuditedCatalog {
     state: CatalogState,
     /// The number of collected snapshots at that time.
     collected: u64,
-    /// Whether the last change of retention came from a running cluster, whose guard tolerates smaller clock jumps.
+    /// Whether the last change of retention came from a running cluster, as opposed to a stopped room. In a running
+    /// cluster, a smaller clock jump is enough to pause deletions.
     has_scheduler: bool,
 }
 

@@ -67,11 +67,11 @@ pub(crate) fn latest(
 
 /// The certificates with which a member may connect after an absence.
 ///
-/// These are its most recent certificate and those that it has just renewed, because it needs its connections to learn
-/// the outcome of the renewal.
+/// These are its most recent certificate and those that a renewal has just replaced, because the member needs its
+/// existing connections to learn the outcome of the renewal.
 pub fn member_certificates(rows: &Rows, subject: &Subject, now: Stamp) -> Result<Vec<CertificateSerial>, Unreadable> {
     let Some(latest) = latest(rows, subject, now.accrued_ms)? else { return Ok(Vec::new()) };
-    // Cluster time stands still while the cluster is off, so the wall clock must agree.
+    // Cluster time stands still while the cluster is off, so also check the expiry by the wall clock.
     let is_recent =
         |row: &CertificateRow| now.accrued_ms.saturating_sub(row.issued_ms) < HOUR_MS && row.not_after > now.wall;
     let mut serials = vec![latest];

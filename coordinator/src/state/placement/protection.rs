@@ -36,8 +36,8 @@ pub fn snapshot_holders(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Resu
     let mut holders = intact(rows, row.source, row.facts.sequence)?;
     let damaged = damaged_in(rows, row.source, row.facts.sequence)?;
     for depot in pack_holders(rows, id, row.source)? {
-        // A failed verification voids a depot's confirmations. It must not then be mistaken for a depot that sends
-        // none.
+        // A failed verification voids a depot's confirmations. Such a depot must not be mistaken for one of release
+        // 0.1.0, which never confirms manifests.
         if !damaged.contains(&depot) && !has_confirmed(rows, row.source, depot, CONFIRMS_MANIFESTS)? {
             holders.insert(depot);
         }
@@ -67,8 +67,8 @@ pub fn is_protected_now(
         holders.retain(|depot| conditions.of(depot).is_reachable());
         satisfies(rows, &source.terms, &residency, &holders)
     };
-    // Confirmations usually suffice, and need no read of the snapshot's packs. Only they count for a snapshot that left
-    // the pending list unmarked, because its pack receipts are no longer tracked.
+    // Confirmations usually suffice, and need no read of the snapshot's packs. If a snapshot left the pending list
+    // without being marked as protected, only confirmations count, because its pack receipts are no longer tracked.
     Ok(suffice(intact(rows, row.source, row.facts.sequence)?)?
         || (is_marked && suffice(snapshot_holders(rows, id, row)?)?))
 }

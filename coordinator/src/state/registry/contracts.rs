@@ -1,7 +1,7 @@
 //! Backup policies as stored in the log and the rows, and the terms that the state machine enforces.
 //!
 //! ```text
-//!   Contract::validate(zones), by the proposer ─► ContractDocument ─► bounds, on every member ─► ContractTerms
+//!   the proposer validates the policy ─► BackupPolicyDocument ─► every member checks its bounds ─► EnforcedTerms
 //! ```
 //!
 //! A document is the policy's JSON, at most [`CONTRACT_BYTES_MAX`] bytes, and can be decoded only if it has the

@@ -147,7 +147,7 @@ fn a_request_that_policy_denies_does_nothing_and_is_audited() {
     let last = events(world.machine.rows()).pop().unwrap().1;
     assert_eq!((last.decision, last.result.as_str()), (Decided::Denied, "forbidden"));
     assert_eq!(last.policy, request.decision.policy_hash);
-    assert_eq!(last.index.0, world.index - 1, "the retry is no event");
+    assert_eq!(last.index.0, world.index - 1, "the retry is not audited");
     assert!(
         !world
             .machine

@@ -53,7 +53,7 @@ fn slow_denial_is_unlisted_after_its_certificates_expire_and_the_identity_stays_
     assert_eq!(listed(&world).len(), 3);
     pass(&mut world, 2);
     let issuers = identity("issuer", 2).denial;
-    assert_eq!(listed(&world), [issuers.clone(), serial(3).denial], "a number that nobody knows may be an issuer's");
+    assert_eq!(listed(&world), [issuers.clone(), serial(3).denial], "an unknown serial number may be an issuer's");
     assert_eq!((world.count(Counter::Denials), world.count(Counter::DenialsEnded)), (2, 1));
     let issue = IssueCertificate {
         serial: CertificateSerial([9; 16]),
@@ -62,7 +62,7 @@ fn slow_denial_is_unlisted_after_its_certificates_expire_and_the_identity_stays_
         ground: ground(None),
     };
     assert_eq!(world.refused(issue), Refusal::Denied);
-    assert_eq!(world.done(identity("agent", 1)), Answer::DenyVersion(1), "it is denied since the first time");
+    assert_eq!(world.done(identity("agent", 1)), Answer::DenyVersion(1), "the first denial's version is kept");
     pass(&mut world, 90);
     assert_eq!(listed(&world), [issuers]);
     assert_eq!(world.done(identity("agent", 4)), Answer::DenyVersion(4), "the version only grows");
@@ -90,7 +90,7 @@ fn denial_is_refused_when_the_list_is_full() {
     world.machine = Machine::open(std::sync::Arc::<MemoryBase>::clone(&world.base)).unwrap();
     assert_eq!(world.ask(identity("agent", 2)), Outcome::Rejected(Refusal::DenyListFull));
     assert_eq!(listed(&world), [identity("agent", 1).denial]);
-    assert_eq!(world.done(identity("agent", 1)), Answer::DenyVersion(1), "what is denied already fits");
+    assert_eq!(world.done(identity("agent", 1)), Answer::DenyVersion(1), "a repeat needs no new entry");
 }
 
 fn deny_as(world: &mut World, number: u8, site: &str) {
@@ -234,7 +234,7 @@ fn membership_change_audits_the_requester_and_the_resulting_configurations() {
     );
     assert_eq!(audited, [asked, configured(&two, &joint), configured(&joint, &single)]);
     let indices: Vec<u64> = events(world.machine.rows()).iter().skip(before).map(|(_, it)| it.index.0).collect();
-    assert_eq!(indices.first(), indices.get(1), "what was asked for and what came of it share an entry");
+    assert_eq!(indices.first(), indices.get(1), "the request and its result share a log entry");
     assert!(joint.summary().starts_with("1 voters, 0 learners, 2 outgoing ["), "{}", joint.summary());
 }
 

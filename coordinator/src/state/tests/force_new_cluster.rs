@@ -69,7 +69,7 @@ fn abandoned_members_are_recorded_and_audited() {
         assert_eq!(row.forsaken, forsaken.iter().copied().map(member).collect());
         let events = query::audit_events(rows, LeafIndex(0), 1_000).unwrap().rows;
         let mut of_founding = events.iter().filter(|(_, (_, event))| event.action.as_str() == "group.refound");
-        let (_, (_, event)) = of_founding.next().expect("it stands in the audit log");
+        let (_, (_, event)) = of_founding.next().expect("the bootstrap is audited");
         assert_eq!(event.object.as_str(), object);
     }
 }

@@ -94,7 +94,7 @@ fn enrolment_can_be_retried_only_with_the_same_key() {
     }
     assert_eq!(query::member(world.machine.rows(), &member(1)).unwrap(), row);
     assert_eq!((world.count(Counter::Members), world.count(Counter::TokensOpen)), (1, 0));
-    assert_eq!(world.refused(first.clone()), Refusal::TokenClosed, "a key is heard only so often");
+    assert_eq!(world.refused(first.clone()), Refusal::TokenClosed, "retries with a key are limited");
 
     world.done(mint(3, JoinRole::Member, "berlin", world.now_ms));
     let first = spend(3, member_enrolment(2));
@@ -139,7 +139,7 @@ fn re_enrolled_host_keeps_its_registration_and_its_old_certificates_are_denied()
     assert_eq!(world.refused(spend(50, Enrolment::Agent(new_agent(2)))), Refusal::Missing(ResourceKind::Agent));
     world.done(spend(50, Enrolment::Agent(new_agent(1))));
     assert!(is_denied(&world, 1) && is_denied(&world, 2));
-    assert_eq!(query::agent(world.machine.rows(), &AgentId([1; 16])).unwrap(), row, "the sources stay its own");
+    assert_eq!(query::agent(world.machine.rows(), &AgentId([1; 16])).unwrap(), row, "the agent keeps its sources");
     world.done(issue(3, ("agent", 1), None));
     assert!(!is_denied(&world, 3));
     world.done(issue(4, ("agent", 1), Some(3)));
@@ -158,7 +158,7 @@ fn certificate_from_before_re_enrolment_is_not_renewed_in_its_grace_period() {
     assert!(!is_denied(&world, 1));
     assert_eq!(world.refused(issue(2, ("depot", 1), Some(1))), Refusal::Denied);
     let row = query::depot(world.machine.rows(), &DepotId([1; 16])).unwrap().unwrap();
-    assert_eq!(row.facts, depot_facts(1), "what is registered stays; the depot changes it itself");
+    assert_eq!(row.facts, depot_facts(1), "re-enrolment keeps the depot's registered metadata");
 }
 
 #[test]
@@ -269,7 +269,7 @@ fn certificates_per_identity_are_limited_per_day() {
     let refused = crate::state::enrolment::issuance::refused(world.machine.rows(), &agent, world.now_ms).unwrap();
     assert_eq!(refused, Some(Refusal::TooMany(ResourceKind::Certificate)));
     world.done(issue(91, ("depot", 1), None));
-    // The previous day's certificates leave the limit one by one.
+    // The previous day's certificates stop counting towards the limit one by one.
     world.pass((24 - u64::from(most)) * HOUR_MS);
     world.done(issue(92, ("agent", 1), Some(1)));
     assert_eq!(world.refused(issue(93, ("agent", 1), None)), Refusal::TooMany(ResourceKind::Certificate));
@@ -286,7 +286,7 @@ fn certificate_records_are_pruned_long_after_expiry() {
     let session = world.session;
     world.done_without_session(OpenSession { session });
     world.done(issue(7, ("agent", 1), Some(6)));
-    assert_eq!(known(&world), 7, "one was forgotten that may yet be renewed");
+    assert_eq!(known(&world), 7, "a renewable certificate was pruned");
     world.pass(1);
     for (serial, left) in [(8, 6), (9, 5), (10, 4), (11, 5)] {
         world.done(issue(serial, ("agent", 1), None));

@@ -96,7 +96,7 @@ fn registration_reveals_neither_a_sources_address_nor_its_contents() {
         bytes.drain(place..place + text.len());
     }
     let has_word = bytes.windows(4).any(|window| window.iter().all(u8::is_ascii_alphanumeric));
-    assert!(!has_word, "beside the operator's word and the contract there is no text");
+    assert!(!has_word, "the only texts are the source's name and its backup policy");
 }
 
 #[test]

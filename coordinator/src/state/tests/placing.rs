@@ -23,13 +23,13 @@ fn set_policy(world: &mut World, copies: u8, regions: u8, jurisdictions: &[&str]
 #[test]
 fn packs_are_placed_only_where_the_policy_allows() {
     let mut world = World::installed();
-    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([1, 2]), "both lie in Germany, and the third does not");
+    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([1, 2]), "only these two depots are in Germany");
     set_policy(&mut world, 3, 3, &["de"]);
-    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([1, 2]), "there are no more that are lawful");
+    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([1, 2]), "no other depot is compliant");
     set_policy(&mut world, 3, 3, &["de", "fr"]);
     assert_eq!(assigned_depots(&world, 1), BTreeSet::from([1, 2, 3]));
     world.done(SetDepotState { depot: DepotId([1; 16]), from: DepotState::Active, to: DepotState::Draining });
-    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([2, 3]), "one that is emptied gets nothing new");
+    assert_eq!(assigned_depots(&world, 1), BTreeSet::from([2, 3]), "a draining depot gets no new packs");
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn period_of_the_last_run_survives_the_pruning_of_its_row() {
         world.done(FinishRun { run: run_id(run), outcome: RunOutcome::Abandoned });
     }
     assert_eq!(query::run(world.machine.rows(), &run_id(1)).unwrap(), None);
-    let last = view(&world, 1).last_run.expect("it is no source that was never run");
+    let last = view(&world, 1).last_run.expect("the source still has a last run");
     assert_eq!((last.period, last.attempt), (Period(5), 3));
     assert!(matches!(last.state, Ended::Failed { .. }));
 }
@@ -108,9 +108,9 @@ fn view_reports_the_state_of_the_newest_run() {
     world.pass(60_000);
     world.done(failed(1));
     world.done(QueueRun { run: run_id(2), plan: plan(1, 5, 2) });
-    let told = view(&world, 1);
-    assert_eq!(told.last_run, Some(LastRun { state: Ended::Failed { ended: ClusterTimeMs(121_000) }, ..run }));
-    assert_eq!((told.failures, told.request), (1, None), "a run that waits was not started, and nobody asked for it");
+    let next = view(&world, 1);
+    assert_eq!(next.last_run, Some(LastRun { state: Ended::Failed { ended: ClusterTimeMs(121_000) }, ..run }));
+    assert_eq!((next.failures, next.request), (1, None), "the queued run is neither started nor a manual request");
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn last_success_is_the_newest_protected_and_complete_snapshot() {
     world.done(receipt(1, 1, 2, &[1, 2]));
     world.done(CommitSnapshot { cut_age_ms: 90_000, ..commit(1, 1, 1, 1, packs(&[1], &[])) });
     let success = Some(LastSuccess { cut: ClusterTimeMs(91_000), cut_wall: WallTime(1) });
-    assert_eq!(view(&world, 1).last_success, success, "its cut is as old as its agent said");
+    assert_eq!(view(&world, 1).last_success, success, "the snapshot has the reported age");
     world.done(FinishRun { run: run_id(1), outcome: RunOutcome::Succeeded { snapshot: snapshot_id(1, 1) } });
     assert_eq!(view(&world, 1).last_run.unwrap().state, Ended::Succeeded);
     start(&mut world, 2, plan(1, 6, 1));

@@ -58,14 +58,14 @@ fn pack_list_is_the_result_of_applying_all_differences() {
     assert_eq!(live(&world), BTreeSet::from([2, 3]));
     world.done(commit(1, 1, epoch, 3, packs(&[1], &[2])));
     assert_eq!(live(&world), BTreeSet::from([1, 3]), "a dropped pack may come back");
-    let mut anew = packs(&[1, 4], &[]);
-    anew.restarts = true;
-    world.done(commit(1, 1, epoch, 4, anew));
+    let mut restarted = packs(&[1, 4], &[]);
+    restarted.restarts = true;
+    world.done(commit(1, 1, epoch, 4, restarted));
     assert_eq!(live(&world), BTreeSet::from([1, 4]));
     let row = query::pack(world.machine.rows(), &pack_id(3)).unwrap().unwrap();
     assert_eq!((row.first, row.dropped), (2, Some(4)));
     let row = query::pack(world.machine.rows(), &pack_id(1)).unwrap().unwrap();
-    assert_eq!((row.first, row.since, row.dropped), (1, 3, None), "listed anew without a gap");
+    assert_eq!((row.first, row.since, row.dropped), (1, 3, None), "listed again without a gap");
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn narrowing_a_jurisdiction_makes_its_former_depots_non_compliant() {
     assert_eq!(world.done(commit(1, 1, epoch, 1, packs(&[1], &[]))), PROTECTED);
     world.done(PutJurisdiction { name: jurisdiction_name("eu"), codes: codes(&["DE"]) });
     assert_eq!(world.done(commit(1, 1, epoch, 2, packs(&[2], &[]))), DURABLE);
-    assert!(is_protected(&world, 1), "once protected, for good");
+    assert!(is_protected(&world, 1), "the mark is permanent");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn copies_in_a_lost_depot_do_not_count_for_later_snapshots() {
     assert_eq!(world.done(commit(1, 1, epoch, 2, packs(&[], &[]))), DURABLE);
     assert_eq!(world.refused(receipt(1, epoch, 2, &[1])), Refusal::DepotLost);
     world.done(set_depot(2, DepotState::Lost, DepotState::Active));
-    assert_eq!(world.done(commit(1, 1, epoch, 3, packs(&[], &[]))), DURABLE, "it is not trusted for being back");
+    assert_eq!(world.done(commit(1, 1, epoch, 3, packs(&[], &[]))), DURABLE, "its old receipts do not count");
     assert_eq!(world.done(receipt(1, epoch, 2, &[1])), PROTECTED);
     assert!((1..=3).all(|sequence| is_protected(&world, sequence)));
 }

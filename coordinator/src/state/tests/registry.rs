@@ -212,7 +212,7 @@ fn the_deny_lists_version_only_grows() {
     let serial = |number: u8| Deny { denial: Denial::Serial(CertificateSerial([number; 16])) };
     assert_eq!(world.done(serial(1)), Answer::DenyVersion(1));
     assert_eq!(world.done(serial(2)), Answer::DenyVersion(2));
-    assert_eq!(world.done(serial(1)), Answer::DenyVersion(1), "denied already, since then");
+    assert_eq!(world.done(serial(1)), Answer::DenyVersion(1), "the first version is kept");
     let since = query::denials(world.machine.rows(), Some(&1), 10).unwrap();
     assert_eq!(since.rows, [(2, Denial::Serial(CertificateSerial([2; 16])))]);
 }

@@ -106,7 +106,7 @@ fn only_a_registered_identity_counts_as_a_member() {
     let elsewhere = Subject::new(&member_subject("berlin", 1).as_str().replace("example.org", "example.net")).unwrap();
     assert_eq!(rows(&world, &member_subject("berlin", 1)), (true, false));
     assert_eq!(rows(&world, &member_subject("paris", 1)), (false, true), "a name of another region");
-    assert_eq!(rows(&world, &elsewhere), (false, true), "a name of another installation");
+    assert_eq!(rows(&world, &elsewhere), (false, true), "a name of another cluster");
     assert_eq!(rows(&world, &member_subject("berlin", 7)), (false, false), "these rows may lack its registration");
     assert_eq!(rows(&world, &subject("agent", 1)), (false, true), "no member's name");
     configure(&mut world, &[1], &[]);
@@ -145,7 +145,7 @@ fn removed_member_is_refused_even_if_the_deny_list_is_completely_full() {
     let mut world = world_of_two();
     with_denials(&mut world, LISTED_MAX);
     configure(&mut world, &[1], &[]);
-    assert_eq!(world.count(Counter::Denials), LISTED_MAX, "nothing is listed that nobody could hold");
+    assert_eq!(world.count(Counter::Denials), LISTED_MAX, "the deny-list stays within its capacity");
     assert_eq!(kind(&world, &member_subject("berlin", 2)), CallerKind::Nobody);
     assert!(is_shut_out(world.machine.rows(), &member_subject("berlin", 2)).unwrap());
 }

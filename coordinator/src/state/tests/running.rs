@@ -143,7 +143,7 @@ fn queued_run_is_started_or_cancelled() {
     assert_eq!(world.refused(finish(2, succeeded(1, 1))), Refusal::Changed(ResourceKind::Run));
     world.done(finish(2, RunOutcome::Abandoned));
     assert_eq!(world.count(Counter::RunsQueued), 0);
-    assert_eq!(world.count(Counter::RunsFailed), 1, "what was never started has not failed");
+    assert_eq!(world.count(Counter::RunsFailed), 1, "a run that never started has not failed");
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn forced_run_overrides_the_host_group_limit() {
     let by_hand = |cause| RunPlan { cause, ..plan(2, 1, 1) };
     assert_eq!(world.refused(start(&world, 2, by_hand(RunCause::Manual))), Refusal::HostGroupFull);
     world.done(start(&world, 2, by_hand(RunCause::Forced)));
-    assert_eq!(seen(&world, 2).period, None, "it lies outside of the periods");
+    assert_eq!(seen(&world, 2).period, None, "the run belongs to no period");
 }
 
 #[test]

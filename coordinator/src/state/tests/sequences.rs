@@ -287,7 +287,7 @@ fn check_packs(world: &World, source: u8) {
 fn check_protection(world: &World, source: SourceId, before: &BTreeMap<SnapshotId, u64>, affects: bool) {
     let rows = world.machine.rows();
     let after = naive::protected(world, source);
-    assert!(before.keys().all(|snapshot| after.contains_key(snapshot)), "once protected, for good");
+    assert!(before.keys().all(|snapshot| after.contains_key(snapshot)), "the mark is permanent");
     for (_, sequence) in after.iter().filter(|(snapshot, _)| !before.contains_key(*snapshot)) {
         assert!(naive::is_fully_placed(rows, source, *sequence), "snapshot {sequence} lacks copies");
     }

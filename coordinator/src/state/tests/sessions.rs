@@ -58,7 +58,7 @@ fn a_request_that_acknowledges_itself_is_refused() {
     request.acknowledged_below = Sequence(world.sequence + 1);
     assert_eq!(world.send(&request), Outcome::Rejected(Refusal::AlreadyAcknowledged));
     request.acknowledged_below = Sequence(0);
-    assert_eq!(world.send(&request), Outcome::Done(Answer::Applied), "nothing was forgotten by it");
+    assert_eq!(world.send(&request), Outcome::Done(Answer::Applied), "no outcome was discarded");
 }
 
 #[test]

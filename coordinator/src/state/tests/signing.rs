@@ -52,7 +52,7 @@ fn checkpoint_is_stored_if_a_known_key_signed_the_current_head() {
     world.done(keep(&signer(), now));
     let kept = newest_checkpoint(world.machine.rows()).unwrap().unwrap();
     assert_eq!(kept, signed(&signer(), now));
-    assert_eq!(head(world.machine.rows()).unwrap(), now, "a checkpoint is no event");
+    assert_eq!(head(world.machine.rows()).unwrap(), now, "checkpoints aren't audited");
     let keys: Vec<VerifierKey> = audit_keys(world.machine.rows()).unwrap().into_iter().map(|row| row.key).collect();
     assert_eq!(kept.verify(&TrustedKeys::new(keys).unwrap()).unwrap().checkpoint().head(), &now);
 }

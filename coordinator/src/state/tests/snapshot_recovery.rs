@@ -42,7 +42,7 @@ fn snapshots_are_recovered_from_depots_after_a_forced_new_cluster_until_an_uploa
     for sequence in 2..4 {
         let brought = regain(1, sequence, packs(&[u8::try_from(sequence).unwrap()], &[]));
         assert_eq!(world.done(brought.clone()), Answer::Protected(false));
-        assert_eq!(world.done(brought), Answer::Protected(false), "a second depot says the same");
+        assert_eq!(world.done(brought), Answer::Protected(false), "a second depot reports it too");
     }
     assert_eq!(newest(&world), 3);
     for depot in [1, 2] {
@@ -52,7 +52,7 @@ fn snapshots_are_recovered_from_depots_after_a_forced_new_cluster_until_an_uploa
 
     let epoch = world.upload(1, 2);
     world.done(commit(1, 2, epoch, 4, packs(&[4], &[])));
-    assert_eq!(world.refused(regain(1, 5, packs(&[5], &[]))), Refusal::Fenced(epoch), "the chain is its agent's again");
+    assert_eq!(world.refused(regain(1, 5, packs(&[5], &[]))), Refusal::Fenced(epoch), "only the agent may append");
     let rows = world.flushed();
     assert_eq!(super::world::digest_of(&rows), world.machine.digest());
 }

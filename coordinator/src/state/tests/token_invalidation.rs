@@ -171,7 +171,7 @@ fn an_operator_who_is_added_again_gets_no_old_certificate_and_no_old_token_back(
     world.done(spend(50, operator(1)));
     world.done(issue(1, ("operator", 1), by_token(50)));
     world.done(remove(1));
-    assert!(is_denied(&world, 1), "whoever is taken out is cut off");
+    assert!(is_denied(&world, 1), "a removed operator's certificate is denied");
     world.done(add(1, OperatorRole::Operator));
     assert_eq!(predicted_refusal(&world, 51, &subject("operator", 1)), Some(Refusal::TokenClosed));
     assert_eq!(

@@ -40,7 +40,7 @@ async fn a_stalled_client_is_disconnected_and_leaves_no_copy() {
     let (parts, _stream) = stuck();
     let runtime = Handle::current();
     let writing = tokio::task::spawn_blocking(move || copy.write(parts, runtime));
-    let written = tokio::time::timeout(DEADLINE, writing).await.expect("it is cut off").unwrap();
+    let written = tokio::time::timeout(DEADLINE, writing).await.expect("the client is disconnected").unwrap();
     assert_eq!(written.unwrap_err().code, "stalled");
     assert_eq!((copies(it.disk.as_ref()), exclusive.available_permits()), (0, 1));
 }

@@ -17,13 +17,13 @@ use super::installation::{Installation, add, list, of, put};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_adds_the_first_operator_who_does_the_rest() {
     let mut it = Installation::start().await;
-    let (member, operator, stranger) =
+    let (member, operator, outsider) =
         (it.peer(Role::Coordinator, 1), it.peer(Role::Operator, 1), it.peer(Role::Operator, 2));
     assert_eq!(it.next(&operator, add("ada", &operator, "operator")).await.unwrap_err().code, "forbidden");
     assert_eq!(it.next(&member, put("DE", &["DE"])).await.unwrap_err().code, "forbidden");
     it.done(&member, add("ada", &operator, "operator")).await;
-    assert_eq!(it.next(&member, add("eve", &stranger, "operator")).await.unwrap_err().code, "forbidden");
-    assert_eq!(it.next(&stranger, put("DE", &["DE"])).await.unwrap_err().code, "forbidden");
+    assert_eq!(it.next(&member, add("eve", &outsider, "operator")).await.unwrap_err().code, "forbidden");
+    assert_eq!(it.next(&outsider, put("DE", &["DE"])).await.unwrap_err().code, "forbidden");
     it.done(&operator, put("DE", &["DE"])).await;
 }
 
@@ -127,8 +127,8 @@ async fn a_retried_request_takes_effect_once() {
     for _ in 0..3 {
         it.ask(&operator, Some(session.clone()), add("eve", &friend, "auditor")).await.unwrap();
     }
-    let anew = it.next(&operator, add("eve", &friend, "auditor")).await.unwrap_err();
-    assert_eq!(anew.code, "exists");
+    let duplicate = it.next(&operator, add("eve", &friend, "auditor")).await.unwrap_err();
+    assert_eq!(duplicate.code, "exists");
     let page = it.page(&operator, list(Listing::Operators, "", 0)).await.unwrap();
     assert_eq!(page.rows.len(), 3);
 }

@@ -67,7 +67,7 @@ impl Installation {
         });
         let mut standing = engine.watch();
         let led = standing.wait_for(|standing| standing.role == RaftRole::Leader);
-        tokio::time::timeout(DEADLINE, led).await.expect("it leads in time").unwrap();
+        tokio::time::timeout(DEADLINE, led).await.expect("a leader in time").unwrap();
         let service = OperatorService::new(engine.clone());
         let installation = Self { service, engine, disk, identity, issuer: issuer(), sequence: 0 };
         installation.register().await;
@@ -79,11 +79,11 @@ impl Installation {
 
     /// Registers the member, as bootstrap does.
     async fn register(&self) {
-        let law = JurisdictionName::new("DE").unwrap();
+        let de = JurisdictionName::new("DE").unwrap();
         let codes = [CountryCode::new("DE").unwrap()].into();
-        let region = places::PutRegion { name: Name::new("here").unwrap(), jurisdiction: law.clone() };
+        let region = places::PutRegion { name: Name::new("here").unwrap(), jurisdiction: de.clone() };
         let put = PutMember { member: self.identity.member, details: member_details("member") };
-        self.agree(1, vec![places::PutJurisdiction { name: law, codes }.into(), region.into(), put.into()]).await;
+        self.agree(1, vec![places::PutJurisdiction { name: de, codes }.into(), region.into(), put.into()]).await;
     }
 
     /// Commits commands as the system actor, in a new session.

@@ -45,15 +45,15 @@ async fn a_listing_resumes_after_the_previous_page() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_listing_is_readable_by_an_auditor_but_not_by_an_unknown_operator() {
     let (it, _, auditor) = Installation::founded().await;
-    let stranger = it.peer(Role::Operator, 9);
+    let outsider = it.peer(Role::Operator, 9);
     for number in 1..=13 {
         let listing = Listing::try_from(number).unwrap();
         let read = it.page(&auditor, list(listing, "", 0)).await;
         let needs_source = matches!(listing, Listing::Snapshots | Listing::Runs);
         assert_eq!(read.is_ok(), !needs_source, "{listing:?}: {read:?}");
-        assert_eq!(it.page(&stranger, list(listing, "", 0)).await.unwrap_err().code, "forbidden");
+        assert_eq!(it.page(&outsider, list(listing, "", 0)).await.unwrap_err().code, "forbidden");
     }
-    let status = it.service.status(of(&stranger, StatusRequest {})).await.unwrap_err();
+    let status = it.service.status(of(&outsider, StatusRequest {})).await.unwrap_err();
     assert_eq!(status.code(), Code::PermissionDenied);
     assert_eq!(it.service.status(of(&auditor, StatusRequest {})).await.unwrap().into_inner().members.len(), 1);
 }
@@ -122,7 +122,7 @@ async fn a_status_watch_ends_when_its_operator_is_removed() {
     assert_eq!(next().await.unwrap().unwrap().role, "leader");
     it.done(&operator, Wire::RemoveOperator(RemoveOperator { name: "bob".into() })).await;
     let ended = loop {
-        if let Err(status) = next().await.expect("it says why it ends") {
+        if let Err(status) = next().await.expect("the watch ends with an error") {
             break status;
         }
     };

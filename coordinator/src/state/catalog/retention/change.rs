@@ -128,8 +128,8 @@ impl Effect for ChangeRetention {
         let has_pruned = self.change == Change::Collect
             && changing.tracking.guard.pause(now).is_none()
             && pruning::prune(cx, source, &changing.deletions.tombstones())?;
-        // A new version makes depots delete the manifests of earlier collections. For an erased source it would
-        // invalidate the depots' confirmations.
+        // Pruning also increments the version, so that depots delete the manifests of snapshots that were collected
+        // earlier. An erased source is exempt: a new version would invalidate the depots' confirmations of the erasure.
         if changing.deletions != before || (has_pruned && before.erased.is_none()) {
             cx.put::<Forgotten>(
                 &source,
@@ -204,8 +204,8 @@ impl RetentionUpdate {
         Ok(self.needed_by_journal(cx, holds)?.within(sequences).union(&covered.into_iter().collect()))
     }
 
-    /// The snapshots that the journals of held periods need. No source has a journal while a member of an older release
-    /// could apply the same entry.
+    /// The snapshots that are needed to replay the journal of each period under a hold. Members of an older release
+    /// lack this rule, but can't diverge: no source has a journal while such a member is in the cluster.
     fn needed_by_journal(&self, cx: &Context<'_>, holds: &[Hold]) -> Result<Sequences, Fault> {
         let has_period = holds.iter().any(|hold| matches!(hold.scope, Scope::Period { .. }));
         if !has_period || cx.change.get::<Journals>(&self.source)?.is_none() {
@@ -259,7 +259,7 @@ impl RetentionUpdate {
 
     fn collect(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
         tracking::index(cx, self.source, &mut self.tracking, BATCH_MAX)?;
-        // The pause is not an error here, so that the guard's observation is stored.
+        // Succeed even if deletions are paused, because a rejection would discard the guard's updated state.
         if self.tracking.guard.pause(self.expiry.now).is_some() {
             return Ok(());
         }

@@ -64,7 +64,7 @@ pub struct ReleaseCopies {
     pub depot: DepotId,
     /// The source.
     pub source: SourceId,
-    /// The sequence number of the first snapshot. A depot releases the range that starts at 1 last.
+    /// The sequence number of the first snapshot. The range that starts at 1 is a depot's final release.
     pub first: u64,
     /// The sequence number of the last snapshot.
     pub last: u64,
@@ -91,7 +91,7 @@ impl Effect for ReleaseCopies {
         // A hold preserves snapshots, but not their copies in a forbidden location.
         let is_forbidden = residency::is_active(&cx.change)? && !check.allows(cx, self.depot)?;
         require(is_forbidden || holds(&cx.change, self.source)?.is_empty(), Refusal::Held)?;
-        // The removal of a forbidden copy is followed by its own inventory.
+        // Request a new inventory, unless the copy is forbidden: the depot sends one anyway after removing such a copy.
         if !is_forbidden {
             holdings::reduced(cx, self.source, self.depot)?;
         }

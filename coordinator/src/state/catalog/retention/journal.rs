@@ -59,7 +59,8 @@ pub(super) fn record(cx: &mut Context<'_>, source: SourceId, report: &Comparison
     cx.put::<Journals>(&source, &history)
 }
 
-/// The time of the oldest snapshot that the journal follows, and after which none is forgotten.
+/// The start of the recovery window: the time of the oldest snapshot from which the journal continues, and that is
+/// newer than every forgotten snapshot.
 pub fn window_start(rows: &Rows, source: SourceId, history: &History) -> Result<Option<WallTime>, Unreadable> {
     let Some((first, _)) = history.started.and(history.followed) else { return Ok(None) };
     let forgotten = rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones().forgotten;

@@ -1,8 +1,9 @@
 //! Extends the trash period of snapshots that are forgotten because retention was shortened.
 //!
-//! The retention rules need time zones, so the state machine can't compute which snapshots a change drops. It assumes
-//! those that existed at the change, and that the rules forget within two days of first forgetting one after it. A
-//! scheduled run defers forgetting a snapshot by at most one day.
+//! The retention rules need time zones, so the state machine can't compute which snapshots a change drops. Instead, a
+//! snapshot counts as dropped if it existed at the time of the change, and the rules forget it within a two-day window.
+//! The window starts when the rules first forget a snapshot after the change. A scheduled run defers forgetting a
+//! snapshot by at most one day.
 
 use serde::{Deserialize, Serialize};
 use strongroom_access::approval::shortens;

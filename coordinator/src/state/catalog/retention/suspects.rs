@@ -23,7 +23,7 @@ use crate::state::registry::sources::Sources;
 
 /// Maximum number of restores per source that backups check.
 const RESTORES_MAX: usize = 8;
-/// The size limit for the marks of one restore.
+/// The size limit for the marks of one restore: the keyed digests of the restored data.
 const MARKS_BYTES_MAX: usize = 64 << 10;
 /// The size limit for the tags of one snapshot. Larger tag lists are not stored.
 const TAGS_BYTES_MAX: usize = 4 << 10;
@@ -35,7 +35,7 @@ tables! {
     WatchedRestores = WATCHED_RESTORES: SourceId => Vec<WatchedRestore>;
     /// The snapshots whose backups could not confirm that their data is current and complete.
     Unconfirmed = UNCONFIRMED_SNAPSHOTS: SourceId => Sequences;
-    /// When the login of each source's newest backup expires.
+    /// The expiry time of the credentials that each source's newest backup used.
     LoginExpiries = LOGIN_EXPIRIES: SourceId => WallTime;
     /// Whether an incident from a source audit is open, and the snapshots that may lack changes according to such
     /// audits.
@@ -199,8 +199,8 @@ impl Effect for WatchRestore {
     }
 }
 
-/// Applies the report on a snapshot that was just committed. Returns whether the snapshot repairs a finding, and is not
-/// suspect itself.
+/// Applies the report on a snapshot that was just committed. Returns whether the snapshot closes a finding without
+/// being suspect itself.
 pub(super) fn committed(cx: &mut Context<'_>, source: SourceId) -> Result<bool, Fault> {
     let Some(report) = cx.change.get::<PendingComparisons>(&source)? else { return Ok(false) };
     let Some((snapshot, _)) = snapshot_at(&cx.change, source, report.sequence)? else { return Ok(false) };
@@ -212,12 +212,13 @@ pub(super) fn committed(cx: &mut Context<'_>, source: SourceId) -> Result<bool, 
 fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> Result<bool, Fault> {
     let mut findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
     let tombstones = cx.change.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
-    // This also runs for a repeated report, because the findings that a rebuilt coordinator imports lack this mark.
+    // This also runs for a repeated report, because the findings that a rebuilt coordinator imports do not record which
+    // snapshots are unconfirmed.
     if report.is_unconfirmed {
         let known = cx.change.get::<Unconfirmed>(&source)?.unwrap_or_default().without(&tombstones.collected);
         cx.put::<Unconfirmed>(&source, &known.union(&Sequences::range(report.sequence, report.sequence)))?;
     }
-    // Only the first report counts, so that an agent can't end a snapshot's retention.
+    // Store only the first report's tags, so that an agent can't end a snapshot's retention by changing them.
     if let Some(tags) = &report.tags
         && report.sequence > findings.reported()
         && report.sequence == newest(&cx.change, source)?

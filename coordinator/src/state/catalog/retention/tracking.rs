@@ -102,7 +102,8 @@ pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> 
     cx.put::<Tracked>(&source, &tracking)
 }
 
-/// Credits a run with the snapshot that it reports. A failed run is credited with the newest one, if that is incomplete.
+/// Marks the snapshot that a run reports as the result of that run. A failed run reports none, so the source's newest
+/// snapshot is marked instead, provided that it is incomplete.
 pub(crate) fn run_ended(
     cx: &mut Context<'_>,
     source: SourceId,
