@@ -10,7 +10,7 @@ check *ARGS:
 
 # Shows the main job on a sample CMDB.
 demo *ARGS:
-    cargo run --release --locked -- demo {{ARGS}}
+    cargo run --locked -- demo {{ARGS}}
 
 # Measures both sides in one run; only a whole run writes docs/benchmarks.json.
 bench *ARGS:

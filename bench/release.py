@@ -1,11 +1,16 @@
-"""Compares increments, search and diff with an earlier release. Both programs read the same database, in turn."""
+"""Compares backups, restores, search and diff with an earlier release. Both programs read the same database, in turn."""
 
 from corpus import LIVE
+from figures import Figure, ratio_to_best_peer
 from ours import Backup, Strongroom, WrongResult
 from search import count_in_database
-from workbench import Workbench
+from workbench import Workbench, restore
 
 RELEASE = "release"
+FULL_FIGURES = (
+    Figure("release-first-wall", "first backup, wall, to the release", "s", 1.05, None, ratio_to_best_peer),
+    Figure("release-restore-wall", "verified restore, wall, to the release", "s", 1.05, None, ratio_to_best_peer),
+)
 
 
 def _back_up(bench: Workbench, figure: str, room: Strongroom, peer: str | None) -> Backup:
@@ -42,3 +47,19 @@ def compare(bench: Workbench) -> None:
             newest[peer] = _back_up(bench, "no-change", room, peer).snapshot
         rooms.reverse()
     corpus.reset()
+
+
+def compare_full(bench: Workbench) -> None:
+    """Each run has a first backup into an empty room, and its verified restore."""
+    server = bench.corpus.cluster
+    earlier = Strongroom(server, bench.scratch(RELEASE), binary=bench.options.release.resolve())
+    rooms = [(None, bench.room), (RELEASE, earlier)]
+    # The first read of a new corpus is slower, whichever program does it.
+    bench.first_backup()
+    for _ in bench.runs:
+        for peer, room in rooms:
+            room.create()
+            backup = room.back_up()
+            bench.add("release-first-wall", backup.cost.wall_seconds, peer)
+            bench.add("release-restore-wall", restore(room, server, backup).wall_seconds, peer)
+        rooms.reverse()

@@ -26,6 +26,7 @@ PARTS: dict[str, Callable[[Workbench], None]] = {
     "history": scaling.history,
     "unchanged": scaling.unchanged,
     "release": release.compare,
+    "release-full": release.compare_full,
     "size": comparisons.size,
     "pg_dump": comparisons.pg_dump,
     "pg_restore": comparisons.pg_restore,
@@ -49,8 +50,8 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--dir", type=Path, help="keeps the corpus and the history for later runs")
     parser.add_argument("--out", type=Path, default=ROOT / "target/bench/speed.json", help="the report to update")
     options = parser.parse_args()
-    if "release" in options.parts and options.release is None:
-        parser.error("the part `release` needs --release PROGRAM")
+    if {"release", "release-full"} & set(options.parts) and options.release is None:
+        parser.error("the parts `release` and `release-full` need --release PROGRAM")
     if options.runs < 1 or any(getattr(options, name) < 10 for name in SIZES):
         parser.error("--runs must be at least 1, and each size at least 10")
     return options
@@ -68,7 +69,7 @@ def main() -> int:
         for name in options.parts:
             bench.samples.clear()
             PARTS[name](bench)
-            holds &= bench.publish("speed", SPEED_FIGURES, SIZES)
+            holds &= bench.publish("speed", (*SPEED_FIGURES, *release.FULL_FIGURES), SIZES)
     return 0 if holds else 1
 
 

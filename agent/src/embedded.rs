@@ -44,7 +44,7 @@ pub struct EmbeddedUpload {
     /// The spool.
     pub spool: SourceSpool,
     /// The uploader of that spool.
-    pub courier: Uploader<SourceClient>,
+    pub uploader: Uploader<SourceClient>,
     /// A multi-threaded runtime, on which the upload runs.
     pub runtime: Handle,
 }
@@ -52,7 +52,7 @@ pub struct EmbeddedUpload {
 impl EmbeddedUpload {
     /// Delivers the snapshots that wait in the spool.
     pub fn deliver(self) -> Result<(), EmbeddedError> {
-        self.runtime.block_on(self.courier.deliver_all()).map_err(|(code, why)| EmbeddedError::Upload { code, why })
+        self.runtime.block_on(self.uploader.deliver_all()).map_err(|(code, why)| EmbeddedError::Upload { code, why })
     }
 
     /// Calls `take`, which writes a snapshot to the spool, and uploads meanwhile. Returns when the snapshot is delivered.
@@ -62,9 +62,9 @@ impl EmbeddedUpload {
         progress: &Arc<Progress>,
         take: impl FnOnce() -> Result<BackupOutcome, JobError>,
     ) -> Result<BackupOutcome, EmbeddedError> {
-        let Self { spool, courier, runtime } = self;
+        let Self { spool, uploader, runtime } = self;
         spool.set_run(Some(ActiveRun { run: Some(run) }));
-        let uploading = runtime.spawn(upload(courier, spool.clone(), Arc::clone(progress)));
+        let uploading = runtime.spawn(upload(uploader, spool.clone(), Arc::clone(progress)));
         let taken = take();
         // A failed upload stops the capture, and is then the cause to report.
         let was_stopped = progress.stop.load(Ordering::Relaxed);
@@ -86,7 +86,7 @@ impl EmbeddedUpload {
 
 /// Uploads until the spool is empty, and stops the capture if that fails.
 async fn upload(
-    courier: Uploader<SourceClient>,
+    uploader: Uploader<SourceClient>,
     spool: SourceSpool,
     progress: Arc<Progress>,
 ) -> Result<(), (Code, String)> {
@@ -96,7 +96,7 @@ async fn upload(
         }
     };
     let uploaded = tokio::select! {
-        uploaded = courier.deliver_all() => uploaded,
+        uploaded = uploader.deliver_all() => uploaded,
         () = interrupted => Err((Code::Interrupted, "the upload was interrupted".to_owned())),
     };
     if uploaded.is_err() {

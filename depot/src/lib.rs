@@ -2,6 +2,9 @@
 //!
 //! It stores its files through `strongroom-repository`, and can't decrypt them. Packs and manifests are written once, and
 //! only [`gc`] deletes them, on the coordinator's order.
+//!
+//! `server` handles uploads, reads and replication, and `integrity` checks the stored copies. `daemon` runs the server as
+//! a program, and `embedded` runs it inside a command.
 
 pub mod daemon;
 pub mod embedded;

@@ -1,6 +1,9 @@
 //! One host with any set of roles: `init`, `join`, `up`, host checks, recovery, and the layouts of its directory.
 //!
 //! [`installation::resolve`] finds the installation for a command. It hosts the roles of a stopped room in this process.
+//!
+//! `layout` and `room` describe the directory. `init`, `join` and `takeover` create it, `up` runs its roles, and
+//! `stores` adds further depots. `doctor` and `readiness` check a host; `recovery`, `readopt` and `import` repair it.
 
 pub mod room;
 pub mod recovery;

@@ -22,11 +22,17 @@ use strongroom_operations::Client;
 use strongroom_operations::installation::coordinator::{Coordinator, depots};
 
 use crate::layout::paths;
+use crate::room::daemons::STORE_CAPACITY;
 use crate::room::rebuild::remove_folder;
 use crate::room::settings::{DepotPlace, Settings};
 use crate::room::store::{TAKE_OVER, is_url};
 
 const FILE: &str = "store.toml";
+
+/// A depot's registered capacity, unless it is the placeholder of an object store or of a room that was never `up`.
+pub fn capacity_limit(capacity_bytes: u64) -> Option<u64> {
+    (capacity_bytes < STORE_CAPACITY).then_some(capacity_bytes)
+}
 
 /// The contents of `store.toml`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! The wire between agents, depots, coordinators and operators.
 //!
-//! This package owns the versioned message definitions and the code generated from them, and the one client that all who
-//! ask the group share, and the framing of uploads. There is no other logic in it:
-//! whoever takes a message checks it and turns it into types of its own, and the conversion can fail.
+//! Each gRPC service has a module with the code that is generated from its versioned messages. `client` finds the
+//! coordinator's leader, and `uploads` has the framing of uploads. There is no other logic: the receiver of a message
+//! validates it and converts it into its own types.
 
 pub mod agents;
 pub mod client;

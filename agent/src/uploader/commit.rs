@@ -19,9 +19,9 @@ impl<O: CoordinatorClient> Uploader<O> {
             let bytes = self.spool.read_manifest(sequence).map_err(SpoolError::from)?;
             let head = SignedHead::of_manifest(&bytes).unwrap_or_default();
             if let Some(report) = self.spool.read_comparison(sequence).map_err(SpoolError::from)? {
-                self.office.report_comparison(&report).await?;
+                self.coordinator.report_comparison(&report).await?;
             }
-            match self.office.commit(round.upload, head, cut_age_ms).await {
+            match self.coordinator.commit(round.upload, head, cut_age_ms).await {
                 Err(error) if error.is_refusal("exists") => round.known_committed = sequence,
                 Err(error) if error.is_refusal("chain-pruned") && sequence < round.newest => sequence += 1,
                 committed => return Ok(committed?),

@@ -100,7 +100,7 @@ impl Load {
             let one = RegisterClient {
                 id: ClientId(number),
                 client: cluster.client()?,
-                dice: SeededRng::new(seed, &format!("client {number}")),
+                rng: SeededRng::new(seed, &format!("client {number}")),
                 shared: Arc::clone(&shared),
             };
             tasks.push(tokio::spawn(one.run_until(finishing.clone())));
@@ -144,7 +144,7 @@ impl SharedHistory {
 struct RegisterClient {
     id: ClientId,
     client: Client<LinkDialer>,
-    dice: SeededRng,
+    rng: SeededRng,
     shared: Arc<SharedHistory>,
 }
 
@@ -152,16 +152,16 @@ impl RegisterClient {
     async fn run_until(mut self, finishing: watch::Receiver<bool>) -> Result<(), LoadError> {
         loop {
             let is_last = *finishing.borrow();
-            let object = self.dice.below(OBJECTS);
+            let object = self.rng.below(OBJECTS);
             if is_last {
                 return self.read(object, PATIENCE).await;
             }
-            if self.dice.in_a_thousand(600) {
+            if self.rng.in_a_thousand(600) {
                 self.write(object).await?;
             } else {
                 self.read(object, REQUEST_TIMEOUT).await?;
             }
-            pass(Duration::from_millis(self.dice.between(1, PAUSE_MS_MAX))).await;
+            pass(Duration::from_millis(self.rng.between(1, PAUSE_MS_MAX))).await;
         }
     }
 

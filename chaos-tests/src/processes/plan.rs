@@ -130,60 +130,60 @@ pub enum PlanError {
 
 /// Generates the plan for a category of faults and a seed.
 pub fn draw(theme: FaultCategory, seed: u64) -> Vec<Step> {
-    let mut dice = SeededRng::new(seed, "processes");
+    let mut rng = SeededRng::new(seed, "processes");
     let step = |fault, lasts_ms| Step { fault, lasts: Duration::from_millis(lasts_ms) };
     match theme {
         FaultCategory::Processes => (0..6)
             .map(|number| {
                 // Each kind of fault hits the leader at least once.
-                let whom = if number < 2 { FaultTarget::Leader } else { whom(&mut dice) };
+                let whom = if number < 2 { FaultTarget::Leader } else { whom(&mut rng) };
                 let fault = if number % 2 == 0 { Fault::Kill(whom) } else { Fault::Pause(whom) };
-                step(fault, dice.between(100, 2_500))
+                step(fault, rng.between(100, 2_500))
             })
             .collect(),
         FaultCategory::Links => (0..8)
             .map(|number| {
-                let whom = if number < 4 { FaultTarget::Leader } else { whom(&mut dice) };
+                let whom = if number < 4 { FaultTarget::Leader } else { whom(&mut rng) };
                 let fault = match number % 4 {
                     0 => Fault::Isolate(whom),
-                    1 => Fault::OneWay(whom, dice.in_a_thousand(500)),
-                    2 => Fault::Bridge(whom, FaultTarget::Number(dice.below(8))),
+                    1 => Fault::OneWay(whom, rng.in_a_thousand(500)),
+                    2 => Fault::Bridge(whom, FaultTarget::Number(rng.below(8))),
                     _ => Fault::Unreachable(whom),
                 };
-                step(fault, dice.between(500, 3_000))
+                step(fault, rng.between(500, 3_000))
             })
             .collect(),
         FaultCategory::KillsAndPartition => {
             let faults =
-                [Fault::Kill(FaultTarget::Leader), Fault::Isolate(FaultTarget::Leader), Fault::Kill(whom(&mut dice))];
-            faults.into_iter().map(|fault| step(fault, dice.between(1_500, 3_000))).collect()
+                [Fault::Kill(FaultTarget::Leader), Fault::Isolate(FaultTarget::Leader), Fault::Kill(whom(&mut rng))];
+            faults.into_iter().map(|fault| step(fault, rng.between(1_500, 3_000))).collect()
         }
         // A fixed sequence: the cluster grows to five members, then loses its leader and another member's disk.
         FaultCategory::Members => {
-            let replaced = Fault::Replace(whom(&mut dice));
+            let replaced = Fault::Replace(whom(&mut rng));
             let faults = [Fault::Add, Fault::Add, Fault::Remove(FaultTarget::Leader), replaced];
-            faults.into_iter().map(|fault| step(fault, dice.between(100, 1_000))).collect()
+            faults.into_iter().map(|fault| step(fault, rng.between(100, 1_000))).collect()
         }
         // Add a member first: with the first leader paused, losing two more of five would leave no quorum.
         FaultCategory::All => {
-            let mut left = all_kinds(&mut dice);
-            let mut steps = vec![step(Fault::Add, dice.between(100, 2_500))];
+            let mut left = all_kinds(&mut rng);
+            let mut steps = vec![step(Fault::Add, rng.between(100, 2_500))];
             while !left.is_empty() {
-                let at = usize::try_from(dice.below(left.len() as u64)).unwrap_or_default();
-                steps.push(step(left.remove(at), dice.between(100, 2_500)));
+                let at = usize::try_from(rng.below(left.len() as u64)).unwrap_or_default();
+                steps.push(step(left.remove(at), rng.between(100, 2_500)));
             }
             steps
         }
     }
 }
 
-fn whom(dice: &mut SeededRng) -> FaultTarget {
-    if dice.in_a_thousand(500) { FaultTarget::Leader } else { FaultTarget::Number(dice.below(8)) }
+fn whom(rng: &mut SeededRng) -> FaultTarget {
+    if rng.in_a_thousand(500) { FaultTarget::Leader } else { FaultTarget::Number(rng.below(8)) }
 }
 
 /// Returns every kind of fault except `Add`, most aimed at the leader and some at a random member.
-fn all_kinds(dice: &mut SeededRng) -> Vec<Fault> {
-    let mut other = || FaultTarget::Number(dice.below(8));
+fn all_kinds(rng: &mut SeededRng) -> Vec<Fault> {
+    let mut other = || FaultTarget::Number(rng.below(8));
     vec![
         Fault::Kill(FaultTarget::Leader),
         Fault::Kill(other()),

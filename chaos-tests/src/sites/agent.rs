@@ -113,12 +113,12 @@ impl AgentHost {
         };
         let shared = Arc::clone(&self.shared);
         let chance = |purpose| SeededRng::new(shared.seed ^ (state.lives << 40), purpose);
-        let client = AgentClient { coordinator: Arc::clone(&shared.coordinator), dice: chance("office") };
+        let client = AgentClient { coordinator: Arc::clone(&shared.coordinator), rng: chance("office") };
         let (reach, clock) = (Arc::clone(&self.links) as _, Arc::clone(&shared.log) as _);
         let uploader = Uploader::new(spool.clone(), shared.domain.keyring.clone(), client, (reach, clock));
-        let (mut tasks, dice) = (JoinSet::new(), chance("snapshots"));
+        let (mut tasks, rng) = (JoinSet::new(), chance("snapshots"));
         tasks.spawn(uploader.keep());
-        tasks.spawn(Arc::clone(&shared).keep_taking(spool.clone(), dice));
+        tasks.spawn(Arc::clone(&shared).keep_taking(spool.clone(), rng));
         state.process = Some((spool, tasks));
     }
 
@@ -132,12 +132,12 @@ impl AgentHost {
 
 impl Shared {
     /// Takes snapshots at random intervals.
-    async fn keep_taking(self: Arc<Self>, spool: SourceSpool, mut dice: SeededRng) {
+    async fn keep_taking(self: Arc<Self>, spool: SourceSpool, mut rng: SeededRng) {
         let most = u64::try_from(self.snapshot_gap.as_millis()).unwrap_or(u64::MAX);
         while !self.is_finishing.load(Ordering::Relaxed) {
-            pause(Duration::from_millis(dice.between(1, most))).await;
+            pause(Duration::from_millis(rng.between(1, most))).await;
             spool.set_run(Some(ActiveRun { run: None }));
-            let taken = self.take(&spool, &mut dice).await;
+            let taken = self.take(&spool, &mut rng).await;
             spool.set_run(None);
             match taken {
                 Ok(sequence) => self.log.note("snapshot", &sequence.to_le_bytes()),
@@ -150,11 +150,11 @@ impl Shared {
     }
 
     /// Takes one snapshot, with pauses between its packs.
-    async fn take(&self, spool: &SourceSpool, dice: &mut SeededRng) -> Result<u64, Failure> {
+    async fn take(&self, spool: &SourceSpool, rng: &mut SeededRng) -> Result<u64, Failure> {
         let mut packs = Vec::new();
-        for _ in 0..dice.between(0, 4) {
-            packs.extend(self.domain.put_packs(spool, dice)?);
-            pause(Duration::from_millis(dice.between(1, 5_000))).await;
+        for _ in 0..rng.between(0, 4) {
+            packs.extend(self.domain.put_packs(spool, rng)?);
+            pause(Duration::from_millis(rng.between(1, 5_000))).await;
         }
         let author = Author { signing: &self.domain.signing, base: None };
         let (sequence, head) = self.domain.put_manifest(spool, packs, author, self.log.as_ref())?;

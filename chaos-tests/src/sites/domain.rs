@@ -76,17 +76,17 @@ impl Domain {
     }
 
     /// Writes a few packs to a spool, as one step of a capture would.
-    pub(super) fn put_packs(&self, spool: &SourceSpool, dice: &mut SeededRng) -> Result<Vec<PackRef>, Failure> {
+    pub(super) fn put_packs(&self, spool: &SourceSpool, rng: &mut SeededRng) -> Result<Vec<PackRef>, Failure> {
         let sealing =
             Encryption { source: SOURCE, scope: Self::scope(), epoch: self.epoch.public(), entropy: &self.entropy };
         let mut shipment = PackUpload::new(spool, sealing, None);
         // One pack in eight is large, so that a depot may keep part of it after an interrupted upload.
-        let bodies = if dice.in_a_thousand(125) { dice.between(6, 12) } else { dice.between(1, 2) };
+        let bodies = if rng.in_a_thousand(125) { rng.between(6, 12) } else { rng.between(1, 2) };
         for _ in 0..bodies {
-            let mut body = vec![0; usize::try_from(dice.between(100, self.body_bytes))?];
+            let mut body = vec![0; usize::try_from(rng.between(100, self.body_bytes))?];
             self.entropy.fill(&mut body)?;
             let frame = frame(&body)?;
-            if dice.in_a_thousand(700) { shipment.put(&frame)? } else { shipment.put_chunks(&frame)? }
+            if rng.in_a_thousand(700) { shipment.put(&frame)? } else { shipment.put_chunks(&frame)? }
         }
         Ok(shipment.finish()?.packs)
     }

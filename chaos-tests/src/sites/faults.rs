@@ -19,14 +19,14 @@ const FULL_BYTES: u64 = 300_000;
 
 /// The fault injector.
 pub(super) struct Nemesis {
-    dice: SeededRng,
+    rng: SeededRng,
     plan: Plan,
     injected: BTreeMap<&'static str, u64>,
 }
 
 impl Nemesis {
     pub(super) fn new(plan: &Plan) -> Self {
-        Self { dice: SeededRng::new(plan.seed, "nemesis"), plan: plan.clone(), injected: BTreeMap::new() }
+        Self { rng: SeededRng::new(plan.seed, "nemesis"), plan: plan.clone(), injected: BTreeMap::new() }
     }
 
     pub(super) fn injected(self) -> BTreeMap<&'static str, u64> {
@@ -36,7 +36,7 @@ impl Nemesis {
     /// Returns the delay until the next fault.
     pub(super) fn gap(&mut self) -> Duration {
         let most = u64::try_from(self.plan.fault_gap.as_millis()).unwrap_or(u64::MAX);
-        if most == 0 { Duration::from_secs(10) } else { Duration::from_millis(self.dice.between(most / 10, most)) }
+        if most == 0 { Duration::from_secs(10) } else { Duration::from_millis(self.rng.between(most / 10, most)) }
     }
 
     fn count(&mut self, site: &Site, kind: &'static str, number: usize) {
@@ -46,21 +46,21 @@ impl Nemesis {
 
     /// Returns the duration of a fault: usually seconds, sometimes minutes.
     fn span(&mut self) -> Duration {
-        let most = if self.dice.in_a_thousand(200) { 900_000 } else { 20_000 };
-        Duration::from_millis(self.dice.between(1, most))
+        let most = if self.rng.in_a_thousand(200) { 900_000 } else { 20_000 };
+        Duration::from_millis(self.rng.between(1, most))
     }
 
     /// Chooses between a kill and a power cut. Returns the treatment of unsynced writes and the fault's name.
     fn crash_kind(&mut self) -> (Unsynced, &'static str) {
-        if self.dice.in_a_thousand(500) { (Unsynced::Kept, "kill") } else { (Unsynced::BySeed, "power cut") }
+        if self.rng.in_a_thousand(500) { (Unsynced::Kept, "kill") } else { (Unsynced::BySeed, "power cut") }
     }
 
     fn disk_fault(&mut self) -> Option<(usize, Fault)> {
-        if !self.plan.has_disk_faults || self.dice.in_a_thousand(600) {
+        if !self.plan.has_disk_faults || self.rng.in_a_thousand(600) {
             return None;
         }
         let faults = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails, Fault::Kill];
-        Some((usize::try_from(self.dice.below(FAILS_WITHIN)).ok()?, *self.dice.one_of(&faults)?))
+        Some((usize::try_from(self.rng.below(FAILS_WITHIN)).ok()?, *self.rng.one_of(&faults)?))
     }
 
     /// Starts the run's persistent fault, if it has one.
@@ -81,9 +81,9 @@ impl Nemesis {
         if self.plan.fault_gap.is_zero() {
             return Ok(());
         }
-        let number = usize::try_from(self.dice.below(site.depots.len() as u64)).unwrap_or_default();
+        let number = usize::try_from(self.rng.below(site.depots.len() as u64)).unwrap_or_default();
         let Some(depot) = site.depots.get(number) else { return Ok(()) };
-        match self.dice.below(8) {
+        match self.rng.below(8) {
             0 | 1 => self.crash_agent(site).await,
             2 | 3 => self.crash_depot(site, depot, number).await?,
             4 => {
@@ -105,7 +105,7 @@ impl Nemesis {
             7 if self.plan.has_losses => self.lose_disk(site, depot, number).await?,
             _ if self.plan.has_disk_faults => {
                 self.count(site, "full disk", number);
-                let disk = if self.dice.in_a_thousand(300) { site.agent.disk() } else { depot.disk() };
+                let disk = if self.rng.in_a_thousand(300) { site.agent.disk() } else { depot.disk() };
                 disk.set_capacity(FULL_BYTES);
                 pause(self.span()).await;
                 disk.set_capacity(u64::MAX);

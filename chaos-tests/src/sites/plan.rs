@@ -49,29 +49,29 @@ pub struct Plan {
 impl Plan {
     /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
-        let mut dice = SeededRng::new(seed, "plan");
-        let seconds = |dice: &mut SeededRng, low, high| Duration::from_secs(dice.between(low, high));
+        let mut rng = SeededRng::new(seed, "plan");
+        let seconds = |rng: &mut SeededRng, low, high| Duration::from_secs(rng.between(low, high));
         let plan = Self {
             seed,
             depots: 3,
-            copies: if dice.in_a_thousand(500) { 2 } else { 3 },
-            length: seconds(&mut dice, 600, 3_600),
+            copies: if rng.in_a_thousand(500) { 2 } else { 3 },
+            length: seconds(&mut rng, 600, 3_600),
             healing: Duration::from_hours(3),
-            fault_gap: seconds(&mut dice, 5, 240),
-            snapshot_gap: seconds(&mut dice, 20, 400),
-            piece_takes: Duration::from_millis(dice.between(1, 300)),
-            has_losses: dice.in_a_thousand(400),
-            has_disk_faults: dice.in_a_thousand(400),
-            has_silence: dice.in_a_thousand(600),
+            fault_gap: seconds(&mut rng, 5, 240),
+            snapshot_gap: seconds(&mut rng, 20, 400),
+            piece_takes: Duration::from_millis(rng.between(1, 300)),
+            has_losses: rng.in_a_thousand(400),
+            has_disk_faults: rng.in_a_thousand(400),
+            has_silence: rng.in_a_thousand(600),
             ordeal: None,
         };
         // With a higher latency, no connection to the slow depot would open in time, so it would just be unreachable.
         let slow = Self {
             ordeal: Some(PersistentFault::SlowDepot),
-            piece_takes: Duration::from_millis(dice.between(1, 9)),
+            piece_takes: Duration::from_millis(rng.between(1, 9)),
             ..plan
         };
-        if dice.in_a_thousand(100) { slow } else { plan }
+        if rng.in_a_thousand(100) { slow } else { plan }
     }
 
     /// Generates a plan without faults.

@@ -66,15 +66,15 @@ pub struct Plan {
 impl Plan {
     /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
-        let mut dice = SeededRng::new(seed, "regions");
+        let mut rng = SeededRng::new(seed, "regions");
         Self {
             seed,
-            copies: if dice.in_a_thousand(700) { 2 } else { 1 },
+            copies: if rng.in_a_thousand(700) { 2 } else { 1 },
             countries: &["DE", "FR"],
-            outages: dice.between(2, 4),
-            repair_delay_s: dice.one_of(&[0, 60, 600]).copied().unwrap_or_default(),
-            snapshot_gap_s: dice.between(60, 150),
-            loss: dice.one_of(&[0, 0, 10, 50]).copied().unwrap_or_default(),
+            outages: rng.between(2, 4),
+            repair_delay_s: rng.one_of(&[0, 60, 600]).copied().unwrap_or_default(),
+            snapshot_gap_s: rng.between(60, 150),
+            loss: rng.one_of(&[0, 0, 10, 50]).copied().unwrap_or_default(),
             has_retention: false,
         }
     }
@@ -99,7 +99,7 @@ pub struct Report {
 
 struct Installation {
     plan: Plan,
-    dice: SeededRng,
+    rng: SeededRng,
     log: Arc<EventLog>,
     domain: Arc<Domain>,
     network: Arc<Network>,
@@ -138,7 +138,7 @@ impl Installation {
         let agents = Region::OF_AGENTS.into_iter().map(|region| Agent::new(plan.seed, region, &depots));
         Ok(Self {
             plan,
-            dice: SeededRng::new(plan.seed, "faults"),
+            rng: SeededRng::new(plan.seed, "faults"),
             domain: Arc::new(domain),
             cluster: Arc::new(Cluster::new(plan.seed, &network, &log)),
             checker: Arc::new(Checker::new(&log)),
@@ -184,7 +184,7 @@ impl Installation {
     }
 
     fn seconds(&mut self, least: u64, most: u64) -> Duration {
-        Duration::from_millis(self.dice.between(least * 1_000, most * 1_000))
+        Duration::from_millis(self.rng.between(least * 1_000, most * 1_000))
     }
 
     async fn wait_between(&mut self, least_s: u64, most_s: u64) -> Result<(), InvariantViolation> {

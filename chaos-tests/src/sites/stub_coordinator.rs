@@ -59,7 +59,7 @@ pub(super) struct StubCoordinator {
 struct State {
     machine: Machine,
     index: u64,
-    dice: SeededRng,
+    rng: SeededRng,
     is_silent: bool,
     is_unreliable: bool,
     /// The depot for which the agent is given the wrong public key.
@@ -82,11 +82,11 @@ impl StubCoordinator {
         log: &Arc<EventLog>,
     ) -> Result<Self, InvariantViolation> {
         let machine = Machine::open(Arc::new(MemoryBase::default())).map_err(|error| simulator_error(&error))?;
-        let dice = SeededRng::new(plan.seed, "desk");
+        let rng = SeededRng::new(plan.seed, "desk");
         let state = Mutex::new(State {
             machine,
             index: 0,
-            dice,
+            rng,
             is_silent: false,
             is_unreliable: plan.has_silence,
             wrong_key_depot: None,
@@ -175,7 +175,7 @@ impl StubCoordinator {
             RequestError::Silent
         })?;
         let mut state = self.state();
-        if state.is_unreliable && state.dice.in_a_thousand(LOST_PER_THOUSAND) {
+        if state.is_unreliable && state.rng.in_a_thousand(LOST_PER_THOUSAND) {
             return Err(RequestError::Silent);
         }
         match outcome {
@@ -240,13 +240,13 @@ impl StubCoordinator {
 /// The agent's client of the stub coordinator.
 pub(super) struct AgentClient {
     pub(super) coordinator: Arc<StubCoordinator>,
-    pub(super) dice: SeededRng,
+    pub(super) rng: SeededRng,
 }
 
 impl AgentClient {
     /// Sends a command. If there is no response, fails after the request timeout.
     async fn change(&mut self, command: Command) -> Result<Answer, GroupError> {
-        pause(Duration::from_millis(self.dice.between(1, 200))).await;
+        pause(Duration::from_millis(self.rng.between(1, 200))).await;
         match self.coordinator.change(command) {
             Ok(answer) => Ok(answer),
             Err(RequestError::Silent) => {
@@ -280,7 +280,7 @@ impl CoordinatorClient for AgentClient {
     }
 
     async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {
-        let upload = UploadId(id(1, self.dice.below(u64::MAX)));
+        let upload = UploadId(id(1, self.rng.below(u64::MAX)));
         match self.change(OpenUpload { upload, source: SOURCE, agent: AGENT, run }.into()).await? {
             Answer::Epoch(epoch) => Ok(OpenedUpload { upload, epoch }),
             _ => Err(GroupError::Senseless("an epoch")),

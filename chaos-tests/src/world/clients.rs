@@ -60,7 +60,7 @@ pub(super) struct Clients {
     /// The register clients, followed by the actors.
     all: Vec<Client>,
     actors: Actors,
-    dice: SeededRng,
+    rng: SeededRng,
     recorder: Recorder<Keyed<RegisterAction>, RegisterAnswer>,
     objects: u64,
     answered: u64,
@@ -126,7 +126,7 @@ impl Clients {
         Self {
             all: (0..plan.clients + actors.len()).map(client).collect(),
             actors,
-            dice: SeededRng::new(plan.seed, "clients"),
+            rng: SeededRng::new(plan.seed, "clients"),
             recorder: Recorder::new(),
             objects: plan.objects.min(OBJECTS_MAX),
             answered: 0,
@@ -192,10 +192,10 @@ impl Clients {
         if !client.has_session {
             return Some(Task::Open);
         }
-        let object = self.dice.below(self.objects);
+        let object = self.rng.below(self.objects);
         let key: ObjectKey = object_key(object);
         let id = ClientId(u32::try_from(number).unwrap_or_default());
-        let is_write = !self.is_finishing && self.dice.in_a_thousand(500);
+        let is_write = !self.is_finishing && self.rng.in_a_thousand(500);
         let action = if is_write { RegisterAction::Write(Value(self.next_value)) } else { RegisterAction::Read };
         let operation = self.recorder.invoke(id, RunTime(now), Keyed { key, action }).ok()?;
         if is_write {
@@ -274,16 +274,16 @@ impl World {
 
     fn actor_pause(&mut self) -> u64 {
         let pause_max = (ACTOR_PAUSE_FACTOR * self.plan.pause_max).min(ACTOR_PAUSE_MAX);
-        self.clients.dice.between(1, pause_max / MS) * MS
+        self.clients.rng.between(1, pause_max / MS) * MS
     }
 
     /// Sends the current request, which the network may drop or duplicate.
     fn send_request(&mut self, number: usize) {
         let hosts = self.hosts.len() as u64;
-        let timeout = self.clients.dice.between(300, 1_500) * MS;
+        let timeout = self.clients.rng.between(300, 1_500) * MS;
         let copies = self.network.request_delays();
-        let switches_host = self.clients.dice.in_a_thousand(100);
-        let other = usize::try_from(self.clients.dice.below(hosts)).unwrap_or_default();
+        let switches_host = self.clients.rng.in_a_thousand(100);
+        let other = usize::try_from(self.clients.rng.below(hosts)).unwrap_or_default();
         let Some(client) = self.clients.all.get_mut(number) else { return };
         client.attempt += 1;
         client.attempts += 1;
@@ -397,7 +397,7 @@ impl World {
             let recorded = self.clients.recorder.answered(operation, RunTime(now), answer);
             recorded.map_err(|error| InvariantViolation::new("workload", error.to_string()))?;
         }
-        let pause = self.clients.dice.between(1, self.plan.pause_max / MS) * MS;
+        let pause = self.clients.rng.between(1, self.plan.pause_max / MS) * MS;
         self.schedule_in(pause, SimEvent::SendRequest { client: number });
         Ok(())
     }

@@ -16,7 +16,7 @@ const LATE_MAX: Nanos = 4_000 * MS;
 
 /// The simulated network.
 pub(super) struct Network {
-    dice: SeededRng,
+    rng: SeededRng,
     loss: u64,
     duplicates: u64,
     delay_max: Nanos,
@@ -30,7 +30,7 @@ impl Network {
     pub(super) fn new(plan: &Plan) -> Self {
         let Plan { seed, loss, duplicates, delay_max, stragglers, turn_max, .. } = *plan;
         Self {
-            dice: SeededRng::new(seed, "network"),
+            rng: SeededRng::new(seed, "network"),
             loss,
             duplicates,
             delay_max,
@@ -56,29 +56,29 @@ impl Network {
     }
 
     pub(super) fn loses(&mut self, from: HostNumber, to: HostNumber) -> bool {
-        self.dice.in_a_thousand(self.loss) || self.cut.contains(&(from, to))
+        self.rng.in_a_thousand(self.loss) || self.cut.contains(&(from, to))
     }
 
     pub(super) fn delay(&mut self) -> Nanos {
-        let most = if self.dice.in_a_thousand(self.stragglers) { 2_000 * MS } else { self.delay_max };
-        self.dice.between(MS / 10, most)
+        let most = if self.rng.in_a_thousand(self.stragglers) { 2_000 * MS } else { self.delay_max };
+        self.rng.between(MS / 10, most)
     }
 
     pub(super) fn work_delay(&mut self) -> Nanos {
-        self.dice.between(MS / 2, 30 * MS)
+        self.rng.between(MS / 2, 30 * MS)
     }
 
     pub(super) fn turn_delay(&mut self) -> Nanos {
-        self.dice.between(MS / 10, self.turn_max)
+        self.rng.between(MS / 10, self.turn_max)
     }
 
     pub(super) fn transfer_delay(&mut self) -> Nanos {
-        self.dice.between(MS, 300 * MS)
+        self.rng.between(MS, 300 * MS)
     }
 
     /// Decides whether a snapshot transfer is corrupted. Returns a random number that selects the location.
     pub(super) fn corrupts_transfer(&mut self) -> Option<u64> {
-        self.dice.in_a_thousand(self.loss).then(|| self.dice.below(u64::MAX))
+        self.rng.in_a_thousand(self.loss).then(|| self.rng.below(u64::MAX))
     }
 
     pub(super) fn reconnect(&mut self, one: HostNumber, other: HostNumber) {
@@ -92,18 +92,18 @@ impl Network {
 
     /// Returns the delay of each copy of a client's request, and whether that copy goes to a random host instead.
     pub(super) fn request_delays(&mut self) -> Vec<(Nanos, bool)> {
-        if self.dice.in_a_thousand(self.loss) {
+        if self.rng.in_a_thousand(self.loss) {
             return Vec::new();
         }
         let mut copies = vec![(self.delay(), false)];
-        if self.dice.in_a_thousand(self.duplicates) {
-            copies.push((self.dice.between(MS, LATE_MAX), self.dice.in_a_thousand(500)));
+        if self.rng.in_a_thousand(self.duplicates) {
+            copies.push((self.rng.between(MS, LATE_MAX), self.rng.in_a_thousand(500)));
         }
         copies
     }
 
     fn copies(&mut self, from: HostNumber, to: HostNumber) -> u64 {
-        if self.loses(from, to) { 0 } else { 1 + u64::from(self.dice.in_a_thousand(self.duplicates)) }
+        if self.loses(from, to) { 0 } else { 1 + u64::from(self.rng.in_a_thousand(self.duplicates)) }
     }
 }
 

@@ -122,38 +122,38 @@ impl FaultKinds {
 impl Plan {
     /// Generates the plan for a seed.
     pub fn from_seed(seed: u64) -> Self {
-        let mut dice = SeededRng::new(seed, "plan");
-        let hosts = if dice.in_a_thousand(300) { 5 } else { 3 };
-        let is_rough = dice.in_a_thousand(700);
-        let loss = if is_rough { dice.between(0, 150) } else { 0 };
+        let mut rng = SeededRng::new(seed, "plan");
+        let hosts = if rng.in_a_thousand(300) { 5 } else { 3 };
+        let is_rough = rng.in_a_thousand(700);
+        let loss = if is_rough { rng.between(0, 150) } else { 0 };
         let faults = FaultKinds {
-            crashes: dice.in_a_thousand(750),
-            pauses: dice.in_a_thousand(500),
-            partitions: dice.in_a_thousand(650),
-            disks: dice.in_a_thousand(400),
-            rot: dice.in_a_thousand(250),
-            losses: dice.in_a_thousand(250),
-            clocks: dice.in_a_thousand(500),
-            lies: dice.in_a_thousand(250),
-            flaps: dice.in_a_thousand(300),
-            slowness: dice.in_a_thousand(300),
-            transfers: dice.in_a_thousand(400),
-            removals: dice.in_a_thousand(250),
-            twins: dice.in_a_thousand(250),
+            crashes: rng.in_a_thousand(750),
+            pauses: rng.in_a_thousand(500),
+            partitions: rng.in_a_thousand(650),
+            disks: rng.in_a_thousand(400),
+            rot: rng.in_a_thousand(250),
+            losses: rng.in_a_thousand(250),
+            clocks: rng.in_a_thousand(500),
+            lies: rng.in_a_thousand(250),
+            flaps: rng.in_a_thousand(300),
+            slowness: rng.in_a_thousand(300),
+            transfers: rng.in_a_thousand(400),
+            removals: rng.in_a_thousand(250),
+            twins: rng.in_a_thousand(250),
             rules: false,
         };
-        let batch_max = match dice.below(3) {
+        let batch_max = match rng.below(3) {
             0 => 1,
-            1 => dice.between(2, 8),
+            1 => rng.between(2, 8),
             _ => ENGINE_BATCH_MAX,
         };
         let hosts = usize::try_from(hosts).unwrap_or(3);
-        let member = Self::member(&mut dice);
-        let regions = Self::regions(&mut dice, hosts);
-        let preferred = Self::preferred(&mut dice, &regions);
-        let faults = FaultKinds { rules: regions.iter().any(|it| *it > 0) && dice.in_a_thousand(500), ..faults };
+        let member = Self::member(&mut rng);
+        let regions = Self::regions(&mut rng, hosts);
+        let preferred = Self::preferred(&mut rng, &regions);
+        let faults = FaultKinds { rules: regions.iter().any(|it| *it > 0) && rng.in_a_thousand(500), ..faults };
         // Sometimes use a small limit, so that a leader that can't commit stops accepting proposals.
-        let uncommitted_bytes_max = if dice.in_a_thousand(250) { dice.between(1, 8) * 1024 } else { 64 * 1024 * 1024 };
+        let uncommitted_bytes_max = if rng.in_a_thousand(250) { rng.between(1, 8) * 1024 } else { 64 * 1024 * 1024 };
         let member = MemberConfig { uncommitted_bytes_max, ..member };
         let healing = Self::healing(&preferred);
         Self {
@@ -161,20 +161,20 @@ impl Plan {
             hosts,
             regions,
             preferred,
-            clients: usize::try_from(dice.between(2, 6)).unwrap_or(4),
+            clients: usize::try_from(rng.between(2, 6)).unwrap_or(4),
             has_staff: true,
-            objects: dice.between(1, 4),
+            objects: rng.between(1, 4),
             pause_max: 200 * MS,
             standstill_min: 100 * MS,
             safety: 20_000 * MS,
             healing,
-            fault_gap: dice.between(300, 3_000) * MS,
+            fault_gap: rng.between(300, 3_000) * MS,
             loss,
-            duplicates: if is_rough { dice.between(0, 100) } else { 0 },
-            delay_max: dice.between(1, 20) * MS,
-            stragglers: if is_rough { dice.between(0, 30) } else { 0 },
+            duplicates: if is_rough { rng.between(0, 100) } else { 0 },
+            delay_max: rng.between(1, 20) * MS,
+            stragglers: if is_rough { rng.between(0, 30) } else { 0 },
             batch_max: usize::try_from(batch_max).unwrap_or(1),
-            turn_max: dice.between(1, 20) * MS,
+            turn_max: rng.between(1, 20) * MS,
             down_max: 4_000 * MS,
             faults,
             member,
@@ -279,47 +279,47 @@ impl Plan {
     }
 
     /// Assigns regions: half of all clusters have one region, and the others up to three.
-    fn regions(dice: &mut SeededRng, hosts: usize) -> Vec<usize> {
-        if dice.in_a_thousand(500) {
+    fn regions(rng: &mut SeededRng, hosts: usize) -> Vec<usize> {
+        if rng.in_a_thousand(500) {
             return Vec::new();
         }
-        let count = dice.between(2, 3);
-        (0..hosts).map(|_| usize::try_from(dice.below(count)).unwrap_or_default()).collect()
+        let count = rng.between(2, 3);
+        (0..hosts).map(|_| usize::try_from(rng.below(count)).unwrap_or_default()).collect()
     }
 
     /// Chooses preferred regions: half of the multi-region clusters prefer one or more of their regions.
-    fn preferred(dice: &mut SeededRng, regions: &[usize]) -> Vec<usize> {
+    fn preferred(rng: &mut SeededRng, regions: &[usize]) -> Vec<usize> {
         let mut preferred = regions.to_vec();
         preferred.sort_unstable();
         preferred.dedup();
-        if preferred.len() < 2 || dice.in_a_thousand(500) {
+        if preferred.len() < 2 || rng.in_a_thousand(500) {
             return Vec::new();
         }
-        if dice.in_a_thousand(500) {
+        if rng.in_a_thousand(500) {
             preferred.reverse();
         }
-        if dice.in_a_thousand(500) {
+        if rng.in_a_thousand(500) {
             preferred.truncate(1);
         }
         preferred
     }
 
-    fn member(dice: &mut SeededRng) -> MemberConfig {
+    fn member(rng: &mut SeededRng) -> MemberConfig {
         MemberConfig {
             timing: Timing::LAN,
-            segment_bytes: dice.between(16, 128) * 1024,
-            flush_rows_max: usize::try_from(dice.between(20, 400)).unwrap_or(100),
-            flush_entries_max: dice.between(20, 400),
-            flush_ticks_max: u32::try_from(dice.between(2, 60)).unwrap_or(20),
-            log_entries_kept: dice.between(5, 200),
+            segment_bytes: rng.between(16, 128) * 1024,
+            flush_rows_max: usize::try_from(rng.between(20, 400)).unwrap_or(100),
+            flush_entries_max: rng.between(20, 400),
+            flush_ticks_max: u32::try_from(rng.between(2, 60)).unwrap_or(20),
+            log_entries_kept: rng.between(5, 200),
             log_bytes_max: 1024 * 1024,
             uncommitted_bytes_max: 64 * 1024 * 1024,
-            digest_entries: dice.between(5, 50),
-            digest_ms: dice.between(500, 5_000),
-            count_ticks: u32::try_from(dice.between(1, 40)).unwrap_or(20),
+            digest_entries: rng.between(5, 50),
+            digest_ms: rng.between(500, 5_000),
+            count_ticks: u32::try_from(rng.between(1, 40)).unwrap_or(20),
             rows_counted_at_start: usize::MAX,
             joint_ticks_max: 40,
-            preference_ticks: u32::try_from(dice.between(40, 80)).unwrap_or(60),
+            preference_ticks: u32::try_from(rng.between(40, 80)).unwrap_or(60),
             copy_ticks_max: 200,
         }
     }

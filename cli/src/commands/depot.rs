@@ -92,7 +92,8 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     let rows = depots::depots(&mut Coordinator::look(&app.at(cluster))?)?;
     let mut table = Table::new(&["depot", "site", "state", "#capacity", "address"]);
     for row in &rows {
-        table.row([row.name.as_str(), &row.site, &row.state, &text::size(row.capacity_bytes), &row.address]);
+        let capacity = stores::capacity_limit(row.capacity_bytes).map_or_else(|| "not set".to_owned(), text::size);
+        table.row([row.name.as_str(), &row.site, &row.state, &capacity, &row.address]);
     }
     if table.is_empty() {
         app.output.say("No depots yet. Create a join token: strongroom token --site SITE --roles depot");

@@ -120,7 +120,7 @@ pub struct Engine {
     envelope_bytes: Arc<Semaphore>,
     standing: watch::Receiver<RaftStatus>,
     applied: watch::Receiver<LogIndex>,
-    tally: Arc<EngineCounters>,
+    counters: Arc<EngineCounters>,
 }
 
 impl Engine {
@@ -153,7 +153,7 @@ impl Engine {
         let (announce, standing) = watch::channel(member.standing());
         let (changed, applied) = watch::channel(member.machine().position().index);
         let now = clock.monotonic();
-        let tally = Arc::new(EngineCounters::new(now));
+        let counters = Arc::new(EngineCounters::new(now));
         let event_loop = EventLoop {
             clock,
             links,
@@ -165,10 +165,10 @@ impl Engine {
             next: 0,
             beat: Ticker::new(tick, now),
             is_worker_gone: false,
-            tally: Arc::clone(&tally),
+            counters: Arc::clone(&counters),
         };
         let envelope_bytes = Arc::new(Semaphore::new(ENVELOPE_BYTES_MAX));
-        (Self { inputs, envelope_bytes, standing, applied, tally }, event_loop)
+        (Self { inputs, envelope_bytes, standing, applied, counters }, event_loop)
     }
 
     /// The member's most recently published Raft status.
@@ -193,7 +193,7 @@ impl Engine {
 
     /// The counters since this process opened the member.
     pub fn tally(&self) -> &EngineCounters {
-        &self.tally
+        &self.counters
     }
 
     /// Queues an event for the member. Under overload the event is dropped, which the protocol tolerates.
@@ -328,7 +328,7 @@ struct EventLoop {
     beat: Ticker,
     /// Set when a job could not be queued because its worker has exited.
     is_worker_gone: bool,
-    tally: Arc<EngineCounters>,
+    counters: Arc<EngineCounters>,
 }
 
 /// Runs `act`, and converts a panic into an error. After a panic, the state that `act` touched must not be used.
@@ -388,8 +388,8 @@ impl EventLoop {
         match input {
             Input::Event(event) => {
                 match &event {
-                    Event::Flushed { result: Ok(()), .. } => self.tally.flushed(self.clock.monotonic()),
-                    Event::SnapshotSent { to, is_done } => self.tally.sent(*to, *is_done),
+                    Event::Flushed { result: Ok(()), .. } => self.counters.flushed(self.clock.monotonic()),
+                    Event::SnapshotSent { to, is_done } => self.counters.sent(*to, *is_done),
                     _ => {}
                 }
                 member.take(event, self)
@@ -434,11 +434,11 @@ impl EventLoop {
 
     /// Counts the outcome of a command.
     fn note(&self, asked: Proposal, answer: &Answer) {
-        self.tally.answered(asked.family, answer);
+        self.counters.answered(asked.family, answer);
         let Answer::Applied { outcome, .. } = answer else { return };
-        self.tally.committed(self.clock.monotonic().since(asked.since));
+        self.counters.committed(self.clock.monotonic().since(asked.since));
         if let (Outcome::Done(_), Some(backup)) = (outcome, asked.backup) {
-            self.tally.backed_up(backup);
+            self.counters.backed_up(backup);
         }
     }
 
@@ -497,7 +497,7 @@ impl Outbox for EventLoop {
     fn standing(&mut self, standing: RaftStatus) {
         let leader = standing.leader.map(|it| it.to_string());
         tracing::info!(role = ?standing.role, term = standing.term.0, leader, "Raft status changed");
-        self.tally.record_leader(standing.leader);
+        self.counters.record_leader(standing.leader);
         self.announce.send(standing).ok();
     }
 

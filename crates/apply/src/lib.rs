@@ -4,6 +4,9 @@
 //! On an agent's host it saves the connection details of that agent's sources, which never pass through the coordinator.
 //! A source on another host is registered once its agent has those details, from the ids and the public key that the
 //! agent reports.
+//!
+//! `file` parses the file, and `current` reads the installation. `plan`, `sources` and `notifications` compare the two,
+//! `execute` makes the changes, and `show` prints.
 
 mod execute;
 mod file;

@@ -1,8 +1,12 @@
 //! Strongroom's pure domain logic.
 //!
-//! It covers ids, limits, time and clocks, records, trees, blobs, encryption, packs, manifests, receipts, uploads,
-//! fetches, incidents, the reference graph, profiles, the audit log, backup policies and their schedules, and the
-//! header of coordinator state backups.
+//! | subject | modules |
+//! |---|---|
+//! | records and their Merkle trees | `record`, `tree`, `blob`, `digest` |
+//! | stored formats and encryption | `frame`, `pack`, `manifest`, `seal`, `audit` |
+//! | the protocols of depots | `upload`, `fetch`, `receipt` |
+//! | a product's rules, and references between records | `profile`, `graph` |
+//! | backup policies and time | `contract`, `schedule`, `clock` |
 //!
 //! Every function depends only on its arguments. The crate uses no sockets, files, system clock or system randomness,
 //! so that every rule can be tested exhaustively and replayed from one seed.

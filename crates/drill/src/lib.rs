@@ -6,6 +6,8 @@
 //! ```
 //!
 //! A drill is not a restore: it writes `drill.run` to the audit log, and never `snapshot.restore`.
+//!
+//! `playbook` says what to test, `run` executes it, and `schedule` repeats it. `query` uses the same sandboxes for SQL.
 
 mod access;
 mod checks;

@@ -14,6 +14,8 @@
 //!
 //! An interval is stored in *parts*, each a run of whole entries: first as [`segment`]s, then as blobs of the next
 //! snapshot. This crate is pure. `docs/spec/journal.md` specifies the bytes.
+//!
+//! `entry` has the types, `encoding` and `row` their bytes, and `id` the log positions.
 
 mod encoding;
 mod entry;

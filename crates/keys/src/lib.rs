@@ -2,6 +2,8 @@
 //!
 //! Each is a [`strongroom_core::seal::KeyService`] that is chosen by a URL. Nothing is contacted before the first wrap or
 //! unwrap. Credentials come from files or from the provider's usual variables, never from the URL itself.
+//!
+//! `urls` selects the provider, and `vault`, `aws`, `azure` and `pkcs11` implement one each.
 
 mod aws;
 pub mod aws_settings;

@@ -7,6 +7,9 @@
 //! ```
 //!
 //! A repository holds packs, manifests, journal segments, keyrings, tombstones and its `format` file. The reader supplies the keys.
+//!
+//! `backend` and `depot` store the files. `manifests` lists snapshots without a key, and `decryptor`, `index` and
+//! `reader` read them with one. `verify`, `bundle` and `rescue` build on these.
 
 pub mod backend;
 pub mod depot;

@@ -10,6 +10,9 @@
 //! ```
 //!
 //! The coordinator persists several of these types by position, so their fields and variants may only be appended.
+//!
+//! `rules` and `lock` are the inputs of the decision in `residency`. `inventory`, `events` and `history` are the
+//! evidence.
 
 pub mod events;
 pub mod history;

@@ -8,6 +8,9 @@
 //!
 //! A snapshot is named by its sequence number. A *chain* is a full snapshot and the increments that follow it. The
 //! coordinator persists several of these types by position, so their fields and variants may only be appended.
+//!
+//! `rules`, `tags` and `holds` decide what is kept, and `guard` and `suspects` when deletion pauses. `deletions` is the
+//! trash. `state` combines them into changes, and `order` tells a depot what to delete.
 
 pub mod change;
 pub mod deletions;

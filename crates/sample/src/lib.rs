@@ -13,6 +13,8 @@
 //! ```
 //!
 //! Backup and restore code must not depend on this crate.
+//!
+//! `rows` generates the data, `sqlite` and `postgres` write it, and `day` and `damage` change it.
 
 mod damage;
 mod day;

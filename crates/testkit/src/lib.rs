@@ -5,6 +5,9 @@
     clippy::print_stdout,
     reason = "a helper fails its test by panicking, and prints into the test's output"
 )]
+//!
+//! Each server has a module of its name, such as `postgres`. `engine` and `installation` run backups in memory, `sweep`
+//! injects faults, `wait` polls for a condition, and `not_run` reports a missing prerequisite.
 
 pub mod certificates;
 pub mod copy_dir;

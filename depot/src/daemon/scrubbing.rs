@@ -90,7 +90,7 @@ pub(super) struct Progress {
 pub(super) struct Scrubber<'a> {
     home: &'a Home,
     sources: Arc<Repositories>,
-    upkeep: &'a Maintenance,
+    maintenance: &'a Maintenance,
     round: Round,
     /// The files that need repair, by source.
     damaged: BTreeMap<SourceId, Damage>,
@@ -107,14 +107,14 @@ pub(super) struct Scrubber<'a> {
 }
 
 impl<'a> Scrubber<'a> {
-    pub(super) fn new(home: &'a Home, sources: Arc<Repositories>, upkeep: &'a Maintenance, now: WallTime) -> Self {
+    pub(super) fn new(home: &'a Home, sources: Arc<Repositories>, maintenance: &'a Maintenance, now: WallTime) -> Self {
         let round = Round::read(home.read_if_there(ROUND_FILE).ok().flatten().as_deref(), now);
         let status = watch::Sender::new(Progress { round: round.clone(), bytes: 0, unrecorded: 0 });
         let (incomplete_slices, rescan) = (BTreeSet::new(), round.suspects.clone());
         Self {
             home,
             sources,
-            upkeep,
+            maintenance,
             round,
             damaged: BTreeMap::new(),
             unrecorded: BTreeSet::new(),
@@ -153,7 +153,7 @@ impl<'a> Scrubber<'a> {
                 let was_hurried = self.round.is_hurried;
                 self.round.advance(clock.wall());
                 if was_hurried && !self.round.is_hurried {
-                    self.upkeep.server.recheck_damage();
+                    self.maintenance.server.recheck_damage();
                 }
                 if self.damaged_files() > known {
                     self.repair().await;
@@ -212,16 +212,16 @@ impl<'a> Scrubber<'a> {
     }
 
     async fn scrub_journals(&mut self) {
-        let repaired = self.journal.run(self.upkeep).await;
+        let repaired = self.journal.run(self.maintenance).await;
         self.round.mended = self.round.mended.saturating_add(repaired);
     }
 
     /// Reports the damage, so that the affected copies stop counting before their repair begins.
     async fn record(&mut self) {
         self.unrecorded = self.damaged.keys().copied().collect();
-        for order in self.upkeep.group.checks().await.unwrap_or_default() {
+        for order in self.maintenance.group.checks().await.unwrap_or_default() {
             if let Some(damage) = self.damaged.get(&order.source)
-                && self.upkeep.server.check(&order, damage).await.is_ok()
+                && self.maintenance.server.check(&order, damage).await.is_ok()
             {
                 self.unrecorded.remove(&order.source);
             }
@@ -241,7 +241,7 @@ impl<'a> Scrubber<'a> {
             self.open().await;
         }
         self.record().await;
-        let Maintenance { group, neighbours, server, .. } = self.upkeep;
+        let Maintenance { group, neighbours, server, .. } = self.maintenance;
         for charge in group.charges().await.unwrap_or_default() {
             let source = charge.source;
             let Some(damage) = self.damaged.get_mut(&source) else { continue };

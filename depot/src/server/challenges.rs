@@ -62,11 +62,11 @@ impl Server {
     /// Challenges peer depots for bytes of a source. A peer is challenged only for packs for which it has a receipt.
     pub async fn challenge(
         &self,
-        charge: &Assignment,
+        assignment: &Assignment,
         others: Vec<(DepotId, Depot)>,
         entropy: Arc<dyn Entropy>,
     ) -> Result<(), Refusal> {
-        let (stores, source, welcome) = (Arc::clone(&self.site.stores), charge.source, charge.welcome.clone());
+        let (stores, source, welcome) = (Arc::clone(&self.site.stores), assignment.source, assignment.welcome.clone());
         let drawn = beside(move || match stores.find(source, welcome.domain, welcome.signer.profile())? {
             Some(here) => Challenge::draw(&here, source, &welcome.signers(), entropy.as_ref()),
             None => Ok(Vec::new()),

@@ -164,7 +164,7 @@ impl Maintenance {
             all.clone()
         };
         orders.sort_by_key(|it| (it.state.request.is_none(), latest.get(&it.source).map(|it| it.ended)));
-        let (mut spent, mut charges) = (Duration::ZERO, None);
+        let (mut spent, mut assignments) = (Duration::ZERO, None);
         for order in orders {
             let (source, began) = (order.source, clock.monotonic());
             let mut retry = latest.get(&source).and_then(|it| it.retry);
@@ -186,7 +186,7 @@ impl Maintenance {
                 spent += clock.monotonic().since(began);
             } else {
                 if result.is_ok() {
-                    result = self.check_and_repair(order, &mut charges).await;
+                    result = self.check_and_repair(order, &mut assignments).await;
                 }
                 let delay = retry.filter(|_| is_due).map_or(RETRY_MIN, |(delay, _)| (delay * 2).min(RETRY_MAX));
                 let share =
@@ -207,7 +207,7 @@ impl Maintenance {
     async fn check_and_repair(
         &self,
         order: SourceCheck,
-        charges: &mut Option<Vec<Assignment>>,
+        assignments: &mut Option<Vec<Assignment>>,
     ) -> Result<bool, Refusal> {
         let (server, source) = (&self.server, order.source);
         let Checked { snapshots, files } = server.check(&order, &Damage::default()).await?;
@@ -219,13 +219,13 @@ impl Maintenance {
             server.collections.repeat(source);
             server.gaps.notify_one();
         }
-        if charges.is_none() {
-            *charges = Some(self.group.charges().await?);
+        if assignments.is_none() {
+            *assignments = Some(self.group.charges().await?);
         }
-        let Some(charge) = charges.iter().flatten().find(|it| it.source == source && !it.holders.is_empty()) else {
+        let Some(assignment) = assignments.iter().flatten().find(|it| it.source == source && !it.holders.is_empty()) else {
             return Ok(true);
         };
-        match server.mend(charge.clone(), self.neighbours.holders(charge), files.clone()).await {
+        match server.mend(assignment.clone(), self.neighbours.holders(assignment), files.clone()).await {
             Ok(left) if left != files => {
                 let order = SourceCheck { state: CopyState { damaged: snapshots, request: None }, ..order };
                 return Ok(!server.check(&order, &Damage::default()).await?.snapshots.is_empty());

@@ -25,12 +25,12 @@ impl ErasureRecovery {
         &mut self,
         server: &Server,
         orders: &[ExtendedSourceOrder],
-        charges: &[Assignment],
+        assignments: &[Assignment],
     ) -> bool {
         // A source without an order has no erasures in the cluster.
         let (empty, mut sources, mut is_done) = (ErasureList::default(), BTreeMap::new(), true);
-        for charge in charges {
-            sources.insert(charge.source, (&charge.welcome, &empty));
+        for assignment in assignments {
+            sources.insert(assignment.source, (&assignment.welcome, &empty));
         }
         for ExtendedSourceOrder { source, welcome, order } in orders {
             if order.role != Role::Erased {

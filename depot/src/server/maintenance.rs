@@ -29,7 +29,7 @@ const RETRY: Duration = Duration::from_secs(10);
 /// Access to peer depots.
 pub trait Neighbours: Send + Sync {
     /// Opens the other depots that hold a source, for reading.
-    fn holders(&self, charge: &Assignment) -> Vec<(DepotId, Depot)>;
+    fn holders(&self, assignment: &Assignment) -> Vec<(DepotId, Depot)>;
 }
 
 /// The dependencies of the background maintenance.
@@ -54,20 +54,20 @@ impl Maintenance {
             let has_orders = orders.as_ref().map(|_| ()).map_err(Refusal::clone);
             let next_collection = self.collect_all(orders.clone()).await;
             let begun = clock.monotonic();
-            let charges = self.group.charges().await;
+            let assignments = self.group.charges().await;
             // The policies are read second, so that they are at least as new as the assignments.
             let policies = self.group.policies().await;
             let took = clock.monotonic().since(begun);
             // Erasures are restored to a recovered cluster before the snapshots to which they apply.
             let has_erasures = match &orders {
-                Ok(orders) => erasures.run(&self.server, orders, charges.as_deref().unwrap_or_default()).await,
+                Ok(orders) => erasures.run(&self.server, orders, assignments.as_deref().unwrap_or_default()).await,
                 Err(_) => false,
             };
             // Nothing is copied without the current orders and policies.
-            let charges = policies.as_ref().map_err(Refusal::clone).and(has_orders).and(charges);
+            let assignments = policies.as_ref().map_err(Refusal::clone).and(has_orders).and(assignments);
             let has_keys = self.server.update_keys(policies.as_deref().unwrap_or_default()).await;
             let is_compliant = self.apply_policies(policies).await && has_keys && has_erasures;
-            let is_full = self.replicate_all(charges, unabsorbed).await;
+            let is_full = self.replicate_all(assignments, unabsorbed).await;
             let wait = if is_full && is_compliant { PASS_INTERVAL.max(took.saturating_mul(TIME_SHARE)) } else { RETRY };
             tokio::select! {
                 biased;
@@ -102,40 +102,40 @@ impl Maintenance {
     }
 
     /// Copies the segments that follow the snapshots in `bases`. Returns the peers that may have more segments.
-    async fn replicate_segments(&self, charge: &Assignment, bases: Sequences) -> BTreeSet<DepotId> {
-        if bases.is_empty() || charge.holders.is_empty() {
+    async fn replicate_segments(&self, assignment: &Assignment, bases: Sequences) -> BTreeSet<DepotId> {
+        if bases.is_empty() || assignment.holders.is_empty() {
             return BTreeSet::new();
         }
-        let copied = self.server.replicate_segments(charge, self.neighbours.holders(charge), bases, BTreeSet::new());
+        let copied = self.server.replicate_segments(assignment, self.neighbours.holders(assignment), bases, BTreeSet::new());
         copied.await.unwrap_or_else(|refusal| {
-            tracing::warn!(source = %charge.source, %refusal, "replication is postponed: journal segments can't be stored");
-            charge.holders.iter().map(|it| it.depot).collect()
+            tracing::warn!(source = %assignment.source, %refusal, "replication is postponed: journal segments can't be stored");
+            assignment.holders.iter().map(|it| it.depot).collect()
         })
     }
 
     /// Replicates all assigned sources. Returns `false` if something should be retried soon.
     async fn replicate_all(
         &self,
-        charges: Result<Vec<Assignment>, Refusal>,
+        assignments: Result<Vec<Assignment>, Refusal>,
         mut unabsorbed: BTreeMap<SourceId, Sequences>,
     ) -> bool {
-        let mut charges = match charges {
-            Ok(charges) => charges,
+        let mut assignments = match assignments {
+            Ok(assignments) => assignments,
             Err(refusal) => {
                 tracing::info!(%refusal, "failed to get this depot's assignments");
                 return false;
             }
         };
-        charges.sort_by_key(|charge| Reverse(charge.urgency));
+        assignments.sort_by_key(|assignment| Reverse(assignment.urgency));
         let mut is_full = true;
         // Only one source is challenged per pass, so the cost to peers does not grow with the number of sources.
         let challenged_source =
-            choose_random(&charges, self.entropy.as_ref()).ok().flatten().map(|charge| charge.source);
-        for mut charge in charges {
-            let source = charge.source;
-            match self.server.remind(&charge).await {
+            choose_random(&assignments, self.entropy.as_ref()).ok().flatten().map(|assignment| assignment.source);
+        for mut assignment in assignments {
+            let source = assignment.source;
+            match self.server.remind(&assignment).await {
                 Ok(reminded) => {
-                    charge.newest = reminded.newest;
+                    assignment.newest = reminded.newest;
                     // The coordinator will soon request receipts for the registered snapshots.
                     is_full &= !reminded.has_regained;
                 }
@@ -144,20 +144,20 @@ impl Maintenance {
                     is_full = false;
                 }
             }
-            if charge.newest == 0 || charge.is_elsewhere {
+            if assignment.newest == 0 || assignment.is_elsewhere {
                 continue;
             }
-            let unread = self.replicate_segments(&charge, unabsorbed.remove(&source).unwrap_or_default()).await;
+            let unread = self.replicate_segments(&assignment, unabsorbed.remove(&source).unwrap_or_default()).await;
             // Skip the peers whose segments could not be read. Once its snapshots are copied, such a peer could be
             // removed, and its segments would be lost.
-            charge.holders.retain(|it| !unread.contains(&it.depot));
-            let others = self.neighbours.holders(&charge);
+            assignment.holders.retain(|it| !unread.contains(&it.depot));
+            let others = self.neighbours.holders(&assignment);
             if challenged_source == Some(source)
-                && let Err(refusal) = self.server.challenge(&charge, others.clone(), Arc::clone(&self.entropy)).await
+                && let Err(refusal) = self.server.challenge(&assignment, others.clone(), Arc::clone(&self.entropy)).await
             {
                 tracing::info!(%source, %refusal, "failed to query peer depots");
             }
-            match self.server.fill(charge, others).await {
+            match self.server.fill(assignment, others).await {
                 Ok(filled) if filled.snapshots == 0 => {}
                 Ok(filled) => {
                     let (snapshots, bytes) = (filled.snapshots, filled.bytes);

@@ -75,33 +75,33 @@ impl Server {
 
     /// Replicates a source's missing snapshots from `others`. Fails with `Busy` if another writer is active or preempts
     /// it.
-    pub async fn fill(&self, charge: Assignment, others: Vec<(DepotId, Depot)>) -> Result<Replicated, Refusal> {
-        let keeps_manifests = self.collections.keeps_manifests(charge.source);
-        self.copy(charge, others, move |replicator| replicator.replicate(keeps_manifests)).await
+    pub async fn fill(&self, assignment: Assignment, others: Vec<(DepotId, Depot)>) -> Result<Replicated, Refusal> {
+        let keeps_manifests = self.collections.keeps_manifests(assignment.source);
+        self.copy(assignment, others, move |replicator| replicator.replicate(keeps_manifests)).await
     }
 
     /// Replaces corrupt or missing files with copies from `others`. Returns the damage that no peer could repair.
     pub async fn mend(
         &self,
-        charge: Assignment,
+        assignment: Assignment,
         others: Vec<(DepotId, Depot)>,
         damage: Damage,
     ) -> Result<Damage, Refusal> {
-        self.copy(charge, others, move |replicator| replicator.repair(damage)).await
+        self.copy(assignment, others, move |replicator| replicator.repair(damage)).await
     }
 
     async fn copy<T: Send + 'static>(
         &self,
-        charge: Assignment,
+        assignment: Assignment,
         others: Vec<(DepotId, Depot)>,
         copy: impl FnOnce(Replicator) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
-        self.check_storage(charge.source, None)?;
+        self.check_storage(assignment.source, None)?;
         let (site, runtime, Assignment { source, epoch, .. }) =
-            (Arc::clone(&self.site), Handle::current(), charge.clone());
+            (Arc::clone(&self.site), Handle::current(), assignment.clone());
         let collected = Sequences::default();
         let work = move |cancelled| {
-            copy(Replicator { site, runtime, charge, others, cancelled, last_copied: None, collected })
+            copy(Replicator { site, runtime, assignment, others, cancelled, last_copied: None, collected })
         };
         self.as_writer(source, epoch, work).await
     }
@@ -110,7 +110,7 @@ impl Server {
 struct Replicator {
     site: Arc<ServerContext>,
     runtime: Handle,
-    charge: Assignment,
+    assignment: Assignment,
     others: Vec<(DepotId, Depot)>,
     cancelled: oneshot::Receiver<()>,
     /// The sequence number of the manifest that this run stored last.
@@ -121,16 +121,16 @@ struct Replicator {
 
 impl Replicator {
     fn depot(&self) -> Result<Depot, Refusal> {
-        let Assignment { source, welcome, .. } = &self.charge;
+        let Assignment { source, welcome, .. } = &self.assignment;
         Ok(self.site.stores.of(*source, welcome.domain, welcome.signer.profile())?)
     }
 
     fn replicate(mut self, keeps_manifests: bool) -> Result<Replicated, Refusal> {
-        let (depot, source) = (self.depot()?, self.charge.source);
+        let (depot, source) = (self.depot()?, self.assignment.source);
         let here = depot.sequences(source)?;
-        let lacking = Sequences::range(1, self.charge.newest).without(&here.iter().copied().collect());
+        let lacking = Sequences::range(1, self.assignment.newest).without(&here.iter().copied().collect());
         let mut filled = Replicated::default();
-        if lacking.is_empty() && !self.charge.is_uncounted && self.charge.unconfirmed.is_empty() {
+        if lacking.is_empty() && !self.assignment.is_uncounted && self.assignment.unconfirmed.is_empty() {
             return Ok(filled);
         }
         let tombstones = depot.tombstones(source)?;
@@ -141,10 +141,10 @@ impl Replicator {
         // for ever.
         lacking.retain(|sequence| !self.others.is_empty() || !self.collected.contains(*sequence));
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
-        if self.charge.is_uncounted {
+        if self.assignment.is_uncounted {
             self.verify_and_sign_stored(&depot, &mut arrivals, &here)?;
         }
-        self.confirm(&depot, &requested(&here, &self.charge.unconfirmed));
+        self.confirm(&depot, &requested(&here, &self.assignment.unconfirmed));
         if !lacking.is_empty() {
             self.copy_keyring(&depot)?;
         }
@@ -166,7 +166,7 @@ impl Replicator {
     fn verify_and_sign_stored(&mut self, depot: &Depot, arrivals: &mut Arrivals, here: &[u64]) -> Result<(), Refusal> {
         let uncollected: Vec<&u64> = here.iter().filter(|it| !self.collected.contains(**it)).collect();
         for sequence in uncollected {
-            let (source, signers) = (self.charge.source, self.charge.welcome.signers());
+            let (source, signers) = (self.assignment.source, self.assignment.welcome.signers());
             let stored = depot.backend().read_manifest(source, *sequence)?;
             let sound = match verify_manifest(&signers, (source, *sequence), &stored) {
                 Ok(manifest) => Some(manifest),
@@ -188,7 +188,7 @@ impl Replicator {
     }
 
     fn repair(mut self, damage: Damage) -> Result<Damage, Refusal> {
-        let (depot, source) = (self.depot()?, self.charge.source);
+        let (depot, source) = (self.depot()?, self.assignment.source);
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         let mut left = Damage::default();
         if damage.keyring
@@ -214,12 +214,12 @@ impl Replicator {
 
     /// Leaves out the packs that were collected after the scrub had listed them.
     fn still_needed(&self, depot: &Depot, mut packs: Vec<PackRef>) -> Result<Vec<PackRef>, Refusal> {
-        let (source, signers) = (self.charge.source, self.charge.welcome.signers());
+        let (source, signers) = (self.assignment.source, self.assignment.welcome.signers());
         let collected = depot.tombstones(source)?.collected;
         if !collected.is_empty() {
             let stored: Vec<_> = packs.iter().map(|it| StoredPack { pack: it.pack, bytes: it.bytes }).collect();
             let garbage =
-                Collector { depot, source, signers: &signers }.survey(&stored, &collected, self.charge.newest)?;
+                Collector { depot, source, signers: &signers }.survey(&stored, &collected, self.assignment.newest)?;
             // No manifest lists the packs of a pruned manifest, so they appear as orphans.
             packs.retain(|pack| garbage.collected.iter().chain(&garbage.orphans).all(|it| it.pack != pack.pack));
         }
@@ -239,13 +239,13 @@ impl Replicator {
     /// Replaces a corrupt manifest with the committed one, if a peer can supply it.
     fn repair_manifest(&mut self, depot: &Depot, sequence: u64) -> Result<Option<VerifiedManifest>, Refusal> {
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
-        depot.backend().repair_manifest(self.charge.source, sequence, &bytes)?;
+        depot.backend().repair_manifest(self.assignment.source, sequence, &bytes)?;
         Ok(Some(manifest))
     }
 
     /// Reports that a peer returned data that differs from what the cluster committed.
     fn report(&self, peer: DepotId) {
-        let incident = Incident::of_depot(IncidentKind::FalseCopy, peer, self.charge.source);
+        let incident = Incident::of_depot(IncidentKind::FalseCopy, peer, self.assignment.source);
         threads::wait_for(&self.runtime, self.site.group.report(incident));
     }
 
@@ -258,7 +258,7 @@ impl Replicator {
     /// Copies a snapshot with its packs, and returns the bytes copied. Returns `None` if no peer has the complete
     /// snapshot or an earlier one that it needs. A later snapshot may still be independent of it.
     fn copy_snapshot(&mut self, depot: &Depot, arrivals: &mut Arrivals, sequence: u64) -> Result<Option<u64>, Refusal> {
-        let source = self.charge.source;
+        let source = self.assignment.source;
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
         let head = manifest.head();
         if self.collected.contains(sequence) {
@@ -278,7 +278,7 @@ impl Replicator {
             };
         }
         self.sign(depot, head.packs_added.iter().map(|pack| (pack.pack, pack.root)).collect())?;
-        if sequence < self.charge.newest && self.last_copied == sequence.checked_sub(1) {
+        if sequence < self.assignment.newest && self.last_copied == sequence.checked_sub(1) {
             // The locks of older packs were just extended for the previous manifest, and will be again for the newest.
             depot.backend().extend_retention(&head.packs_added.iter().map(|pack| pack.pack).collect::<Vec<_>>())?;
         } else {
@@ -292,7 +292,7 @@ impl Replicator {
 
     /// Fetches the manifest committed at `sequence` from the first peer that has it.
     fn find_manifest(&mut self, sequence: u64) -> Result<Option<(VerifiedManifest, Vec<u8>)>, Refusal> {
-        let Assignment { source, welcome, .. } = &self.charge;
+        let Assignment { source, welcome, .. } = &self.assignment;
         for (id, other) in &self.others {
             let bytes = match other.backend().read_manifest(*source, sequence) {
                 Ok(bytes) => bytes,
@@ -337,7 +337,7 @@ impl Replicator {
         let mut known: Option<Keyring> = None;
         for (id, other) in &self.others {
             let Ok(Some(json)) = other.backend().read_keyring(depot.domain()) else { continue };
-            let Ok(keyring) = read_keyring(depot, &self.charge.welcome.signers(), self.charge.source, &json) else {
+            let Ok(keyring) = read_keyring(depot, &self.assignment.welcome.signers(), self.assignment.source, &json) else {
                 self.report(*id);
                 continue;
             };
@@ -372,12 +372,12 @@ impl Replicator {
                 Ok(()) => return Ok(pack.bytes),
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
                 Err(refusal) if refusal.code == Code::DepotRefused => {
-                    tracing::error!(source = %self.charge.source, pack = %pack.pack, %refusal, "this depot's object store refused a pack");
+                    tracing::error!(source = %self.assignment.source, pack = %pack.pack, %refusal, "this depot's object store refused a pack");
                     return Err(refusal);
                 }
                 Err(refusal) => {
                     tracing::warn!(
-                        source = %self.charge.source,
+                        source = %self.assignment.source,
                         pack = %pack.pack,
                         %refusal,
                         "failed to fetch a pack from another depot"
@@ -408,7 +408,7 @@ impl Replicator {
         arrivals.begin(intake, Object::Pack(pack.pack), pack.bytes, 0)?;
         let (mut at, began) = (0, self.site.clock.monotonic());
         // At a low rate, shorter reads let an agent's upload preempt replication sooner.
-        let rate = NonZeroU64::new(self.charge.bytes_per_s_max);
+        let rate = NonZeroU64::new(self.assignment.bytes_per_s_max);
         let step = rate.map_or(u64::MAX, |rate| rate.get().max(DATA_BYTES_MAX as u64));
         while at < pack.bytes {
             self.require_writer_slot()?;
@@ -426,18 +426,18 @@ impl Replicator {
             }
         }
         match arrivals.take(intake) {
-            Some(Arrival::Pack(arrived)) => arrived.replace(depot, self.charge.source, pack.root),
+            Some(Arrival::Pack(arrived)) => arrived.replace(depot, self.assignment.source, pack.root),
             _ => Err(Refusal::new(Code::Internal, "a pack was lost in transit")),
         }
     }
 
     fn confirm(&self, depot: &Depot, sequences: &[u64]) {
-        let Assignment { source, epoch, .. } = self.charge;
+        let Assignment { source, epoch, .. } = self.assignment;
         threads::wait_for(&self.runtime, self.site.confirm_manifests(depot, source, epoch, sequences));
     }
 
     fn sign(&self, depot: &Depot, packs: Vec<(PackId, MerkleRoot)>) -> Result<(), Refusal> {
-        self.site.sign_and_register(&self.runtime, depot, (self.charge.source, self.charge.epoch), packs)
+        self.site.sign_and_register(&self.runtime, depot, (self.assignment.source, self.assignment.epoch), packs)
     }
 }
 

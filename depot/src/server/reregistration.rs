@@ -59,10 +59,10 @@ pub struct Reregistered {
 
 impl Server {
     /// Registers stored snapshots that the cluster lacks, and signs the receipts that it is missing from this depot.
-    pub async fn remind(&self, charge: &Assignment) -> Result<Reregistered, Refusal> {
+    pub async fn remind(&self, assignment: &Assignment) -> Result<Reregistered, Refusal> {
         let (site, receipt_throttle) = (Arc::clone(&self.site), Arc::clone(&self.receipt_throttle));
-        let (charge, runtime) = (charge.clone(), Handle::current());
-        let reregistration = Reregistration { site, receipt_throttle, charge, runtime };
+        let (assignment, runtime) = (assignment.clone(), Handle::current());
+        let reregistration = Reregistration { site, receipt_throttle, assignment, runtime };
         let looked = threads::beside(move || reregistration.remind()).await;
         looked.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "an internal error prevented checking a source")))
     }
@@ -71,13 +71,13 @@ impl Server {
 struct Reregistration {
     site: Arc<ServerContext>,
     receipt_throttle: Arc<ReceiptThrottle>,
-    charge: Assignment,
+    assignment: Assignment,
     runtime: Handle,
 }
 
 impl Reregistration {
     fn remind(self) -> Result<Reregistered, Refusal> {
-        let Assignment { source, ref welcome, newest, ref unsigned, .. } = self.charge;
+        let Assignment { source, ref welcome, newest, ref unsigned, .. } = self.assignment;
         let mut reminded = Reregistered { newest, has_regained: false };
         let Some(depot) = self.site.stores.find(source, welcome.domain, welcome.signer.profile())? else {
             return Ok(reminded);
@@ -110,14 +110,14 @@ impl Reregistration {
             }
             reminded.newest = *sequence;
         }
-        if reminded.has_regained && !self.charge.is_uncounted {
+        if reminded.has_regained && !self.assignment.is_uncounted {
             // Confirm without being asked: the cluster requests confirmations only from assigned depots, and it assigns
             // the depots that have confirmed the most snapshots.
             let known: Vec<u64> = here.into_iter().filter(|sequence| *sequence <= reminded.newest).collect();
             let sequences = requested(&known, &[CONFIRMS_MANIFESTS]);
             threads::wait_for(
                 &self.runtime,
-                self.site.confirm_manifests(&depot, source, self.charge.epoch, &sequences),
+                self.site.confirm_manifests(&depot, source, self.assignment.epoch, &sequences),
             );
         }
         Ok(reminded)
@@ -125,7 +125,7 @@ impl Reregistration {
 
     /// Registers one snapshot with the cluster again.
     fn register_again(&self, depot: &Depot, sequence: u64) -> Result<Registration, Refusal> {
-        let Assignment { source, ref welcome, .. } = self.charge;
+        let Assignment { source, ref welcome, .. } = self.assignment;
         let bytes = depot.backend().read_manifest(source, sequence)?;
         let manifest = verify_manifest(&welcome.signers(), (source, sequence), &bytes)?;
         let group = &self.site.group;
@@ -137,7 +137,7 @@ impl Reregistration {
         }
         // The receipt comes first: once the head is registered, the agent can commit, and unassigned depots are no
         // longer queried. A depot that was marked as lost signs during replication, after it has verified its packs.
-        if !self.charge.is_uncounted {
+        if !self.assignment.is_uncounted {
             match self.sign(depot, sequence) {
                 Ok(()) => {}
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
@@ -162,7 +162,7 @@ impl Reregistration {
 
     /// Signs a receipt for the packs of a snapshot that are stored here.
     fn sign(&self, depot: &Depot, sequence: u64) -> Result<(), Refusal> {
-        let Assignment { source, epoch, .. } = self.charge;
+        let Assignment { source, epoch, .. } = self.assignment;
         let manifest = depot.read_manifest_alone(source, sequence)?;
         let mut held = Vec::new();
         for pack in &manifest.claimed_head().packs_added {

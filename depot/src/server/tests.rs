@@ -664,20 +664,20 @@ async fn a_missing_snapshot_is_replicated_from_a_peer_with_a_receipt() {
     let disk = SimDisk::from_seed(4);
     let empty = world.domain.depot(Arc::new(disk)).unwrap();
     let other = world.serve_at(empty.clone());
-    let charge = world.charge();
+    let assignment = world.charge();
     world.cluster.receipts.lock().unwrap().clear();
     // A peer that refuses the read is skipped.
     let others = || vec![(OTHER, remote(&server, "depot", 4)), (OTHER, remote(&server, "depot", 3))];
-    let filled = other.fill(charge.clone(), others()).await.unwrap();
+    let filled = other.fill(assignment.clone(), others()).await.unwrap();
     assert_eq!(filled, Replicated { snapshots: 1, bytes: world.bytes() });
     world.assert_intact_at(&empty);
     let signed: Vec<PackId> =
         world.cluster.receipts.lock().unwrap().iter().flat_map(|it| it.packs.clone()).map(|it| it.0).collect();
     assert_eq!(signed.len(), world.packs.len());
-    assert_eq!(other.fill(charge.clone(), others()).await.unwrap(), Replicated::default());
+    assert_eq!(other.fill(assignment.clone(), others()).await.unwrap(), Replicated::default());
     assert_eq!(world.cluster.receipts.lock().unwrap().len(), 1);
     // The depot was marked as lost, so its earlier receipts no longer count.
-    other.fill(Assignment { is_uncounted: true, ..charge }, others()).await.unwrap();
+    other.fill(Assignment { is_uncounted: true, ..assignment }, others()).await.unwrap();
     assert_eq!(world.cluster.receipts.lock().unwrap().len(), 2);
 }
 
@@ -727,8 +727,8 @@ async fn a_corrupt_pack_is_replaced_by_another_depots_copy() {
     let disk = SimDisk::from_seed(4);
     let corrupt = world.domain.depot(Arc::new(disk.clone())).unwrap();
     let other = world.serve_at(corrupt.clone());
-    let charge = world.charge();
-    other.fill(charge.clone(), vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap();
+    let assignment = world.charge();
+    other.fill(assignment.clone(), vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap();
     let path = pack_path(pack);
     let mut bytes = disk.read(&path, u64::MAX).unwrap();
     bytes[1_000] ^= 1;
@@ -738,10 +738,10 @@ async fn a_corrupt_pack_is_replaced_by_another_depots_copy() {
     // No peer has an intact copy, so the pack stays: most of it can still be read.
     let sealed = &world.packs[1];
     let damaged = Damage { packs: vec![PackRef { pack, bytes: sealed.bytes, root: sealed.root }], ..Damage::default() };
-    assert_eq!(other.mend(charge.clone(), Vec::new(), damaged.clone()).await.unwrap(), damaged);
+    assert_eq!(other.mend(assignment.clone(), Vec::new(), damaged.clone()).await.unwrap(), damaged);
     assert_eq!(disk.read(&path, u64::MAX).unwrap(), bytes);
 
-    assert_eq!(other.mend(charge, vec![(OTHER, remote(&server, "depot", 3))], damaged).await.unwrap().files(), 0);
+    assert_eq!(other.mend(assignment, vec![(OTHER, remote(&server, "depot", 3))], damaged).await.unwrap().files(), 0);
     world.assert_intact_at(&corrupt);
     assert_eq!(disk.read(&format!("damaged/{pack}.pack"), u64::MAX).unwrap(), bytes);
 }

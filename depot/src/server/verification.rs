@@ -13,21 +13,21 @@ use crate::depot::Depot;
 
 impl Server {
     /// Checks a source's files. `confirmed` lists manifests that must be among them.
-    pub async fn verify_stored(&self, charge: Assignment, confirmed: Vec<u64>) -> Result<(), Refusal> {
+    pub async fn verify_stored(&self, assignment: Assignment, confirmed: Vec<u64>) -> Result<(), Refusal> {
         let stores = Arc::clone(&self.site.stores);
-        beside(move || verify(stores.as_ref(), &charge, &confirmed)).await?
+        beside(move || verify(stores.as_ref(), &assignment, &confirmed)).await?
     }
 
     /// Checks only that the confirmed manifests exist, which is cheap enough for every start.
-    pub async fn find_confirmed(&self, charge: Assignment, confirmed: Vec<u64>) -> Result<(), Refusal> {
+    pub async fn find_confirmed(&self, assignment: Assignment, confirmed: Vec<u64>) -> Result<(), Refusal> {
         let stores = Arc::clone(&self.site.stores);
-        beside(move || list(stores.as_ref(), &charge, &confirmed).map(drop)).await?
+        beside(move || list(stores.as_ref(), &assignment, &confirmed).map(drop)).await?
     }
 }
 
 /// The source's repository and its manifests, which must include the confirmed ones.
-fn list(stores: &dyn Stores, charge: &Assignment, confirmed: &[u64]) -> Result<Option<(Depot, Vec<u64>)>, Refusal> {
-    let Assignment { source, ref welcome, .. } = *charge;
+fn list(stores: &dyn Stores, assignment: &Assignment, confirmed: &[u64]) -> Result<Option<(Depot, Vec<u64>)>, Refusal> {
+    let Assignment { source, ref welcome, .. } = *assignment;
     let depot = stores.find(source, welcome.domain, welcome.signer.profile())?;
     let sequences = depot.as_ref().map(|depot| depot.sequences(source)).transpose()?.unwrap_or_default();
     // Tombstones are written before a deletion, so they are read after the listing.
@@ -39,9 +39,9 @@ fn list(stores: &dyn Stores, charge: &Assignment, confirmed: &[u64]) -> Result<O
     Ok(depot.map(|depot| (depot, sequences)))
 }
 
-fn verify(stores: &dyn Stores, charge: &Assignment, confirmed: &[u64]) -> Result<(), Refusal> {
-    let Some((depot, sequences)) = list(stores, charge, confirmed)? else { return Ok(()) };
-    let (source, signers) = (charge.source, charge.welcome.signers());
+fn verify(stores: &dyn Stores, assignment: &Assignment, confirmed: &[u64]) -> Result<(), Refusal> {
+    let Some((depot, sequences)) = list(stores, assignment, confirmed)? else { return Ok(()) };
+    let (source, signers) = (assignment.source, assignment.welcome.signers());
     for (sequence, read) in depot.read_manifests(source, sequences) {
         match read.map_err(Refusal::from).and_then(|bytes| check_manifest(&depot, &signers, (source, sequence), &bytes))
         {

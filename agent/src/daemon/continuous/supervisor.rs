@@ -31,7 +31,7 @@ const TICK: Duration = Duration::from_secs(1);
 /// The interval between requests for the policies, while any source is continuous.
 const POLICY_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval between attempts to drop a slot.
-const UPKEEP_INTERVAL: Duration = Duration::from_secs(30);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a command or a shutdown waits for the coordinator, a follower or a server.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
@@ -49,7 +49,7 @@ struct Supervised {
     /// The recovery point that was saved last.
     saved: Option<WallTime>,
     uploader: Option<(SegmentSpool, JoinHandle<()>)>,
-    upkeep: Option<(MonotonicTime, std::thread::JoinHandle<()>)>,
+    maintenance: Option<(MonotonicTime, std::thread::JoinHandle<()>)>,
 }
 
 /// Supervises the followers until the future is dropped or the agent stops.
@@ -137,7 +137,7 @@ impl Supervised {
             self.save_if_due(agent, source, policy.rpo_s);
         } else {
             if self.policy.take().is_some() {
-                (self.upkeep, self.control.lock().recovery) = (None, Recovery::default());
+                (self.maintenance, self.control.lock().recovery) = (None, Recovery::default());
             }
             let is_gone = || agent.policy_cache().contract(source).is_none();
             if let Some((_, task)) =
@@ -149,11 +149,11 @@ impl Supervised {
         self.control.lock().has_undropped_slot &= has_slot;
         let now = agent.machine().clock.monotonic();
         if has_slot
-            && self.upkeep.as_ref().is_none_or(|(at, thread)| thread.is_finished() && now.since(*at) >= UPKEEP_INTERVAL)
+            && self.maintenance.as_ref().is_none_or(|(at, thread)| thread.is_finished() && now.since(*at) >= MAINTENANCE_INTERVAL)
         {
             let (agent, control) = (Arc::clone(agent), Arc::clone(&self.control));
-            self.upkeep =
-                std::thread::Builder::new().spawn(move || upkeep(&agent, source, &control)).ok().map(|it| (now, it));
+            self.maintenance =
+                std::thread::Builder::new().spawn(move || maintain(&agent, source, &control)).ok().map(|it| (now, it));
         }
     }
 
@@ -252,7 +252,7 @@ fn save_recovery(context: &JobContext, source: SourceId, control: &Control) {
     }
 }
 
-fn upkeep(agent: &AgentState, source: SourceId, control: &Control) {
+fn maintain(agent: &AgentState, source: SourceId, control: &Control) {
     let _slots = control.lock_slots();
     let is_followed = agent.policy_cache().followed(source).is_some();
     let is_masked = agent.context().registered(source).is_ok_and(|it| is_masking(&it.facts.profile));

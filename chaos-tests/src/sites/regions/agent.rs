@@ -53,7 +53,7 @@ pub(super) struct Agent {
 }
 
 struct State {
-    dice: SeededRng,
+    rng: SeededRng,
     ownership: Option<Ownership>,
     tasks: Option<JoinSet<()>>,
 }
@@ -82,12 +82,12 @@ fn keyring(domain: &Domain, moves: u8) -> Result<Vec<u8>, InvariantViolation> {
 
 impl Agent {
     pub(super) fn new(seed: u64, region: Region, depots: &[Arc<DepotHost>]) -> Result<Self, InvariantViolation> {
-        let (id, mut dice) = (AgentId(id(3, region as u64)), SeededRng::new(seed, region.name()));
-        let piece_takes = Duration::from_millis(dice.between(1, 400));
+        let (id, mut rng) = (AgentId(id(3, region as u64)), SeededRng::new(seed, region.name()));
+        let piece_takes = Duration::from_millis(rng.between(1, 400));
         let links = Arc::new(Links::new(region.identity("agent", id.0)?, piece_takes, depots.to_vec()));
         let ownership = (region == Region::Berlin).then_some(Ownership { moves: 0, base: None });
-        let disk = SimDisk::from_seed(dice.below(u64::MAX));
-        Ok(Self { region, id, links, disk, state: Mutex::new(State { dice, ownership, tasks: None }) })
+        let disk = SimDisk::from_seed(rng.below(u64::MAX));
+        Ok(Self { region, id, links, disk, state: Mutex::new(State { rng, ownership, tasks: None }) })
     }
 
     pub(super) fn is_up(&self) -> bool {
@@ -113,7 +113,7 @@ impl Agent {
 
     pub(super) fn start(&self, installation: &Installation) -> Result<(), InvariantViolation> {
         let Installation { plan, domain, network, cluster, checker, depots, .. } = installation;
-        let State { dice, ownership, tasks } = &mut *lock(&self.state);
+        let State { rng, ownership, tasks } = &mut *lock(&self.state);
         let Some((tasks, ownership)) = tasks.is_none().then(|| tasks.insert(JoinSet::new())).zip(*ownership) else {
             return Ok(());
         };
@@ -126,7 +126,7 @@ impl Agent {
             cluster: Arc::clone(cluster),
             checker: Arc::clone(checker),
             depots: depots.iter().map(|host| host.destination()).collect(),
-            dice: SeededRng::new(dice.below(u64::MAX), "client"),
+            rng: SeededRng::new(rng.below(u64::MAX), "client"),
             session: None,
         };
         let clock = network.clock(self.region);
@@ -164,7 +164,7 @@ struct Backups {
 impl Backups {
     async fn keep_taking(mut self, gap_s: u64) {
         loop {
-            pause(Duration::from_millis(self.client.dice.between(1, gap_s * 1_000))).await;
+            pause(Duration::from_millis(self.client.rng.between(1, gap_s * 1_000))).await;
             let route = self.client.route(self.spool.delivered()).await;
             if route.as_ref().is_err_and(|error| error.is_refusal("not-yours")) && self.spool.manifests().len() > 2 {
                 self.client.checker.count("fenced agent with unsent snapshots");
@@ -188,10 +188,10 @@ impl Backups {
     /// Starts a run as the scheduler would, and sometimes requests a full snapshot. Returns `None` if no leader is
     /// reachable; the snapshot is then taken without a run.
     fn start_run(&mut self) -> Option<RunId> {
-        if self.client.dice.in_a_thousand(400) {
+        if self.client.rng.in_a_thousand(400) {
             self.spool.set_needs_full_snapshot(true);
         }
-        let run = RunId(id(5, self.client.dice.below(u64::MAX)));
+        let run = RunId(id(5, self.client.rng.below(u64::MAX)));
         let seen = self
             .client
             .cluster
@@ -220,11 +220,11 @@ impl Backups {
     /// Takes a snapshot and returns its sequence number.
     async fn take(&mut self) -> Result<u64, Failure> {
         let mut packs = Vec::new();
-        for _ in 0..self.client.dice.between(0, 2) {
-            packs.extend(self.domain.put_packs(&self.spool, &mut self.client.dice)?);
+        for _ in 0..self.client.rng.between(0, 2) {
+            packs.extend(self.domain.put_packs(&self.spool, &mut self.client.rng)?);
             // Some captures outlast the trash period, while their first packs are in the depots already.
-            let is_slow = self.has_retention && self.client.dice.in_a_thousand(100);
-            pause(Duration::from_millis(self.client.dice.between(1, if is_slow { 150_000 } else { 3_000 }))).await;
+            let is_slow = self.has_retention && self.client.rng.in_a_thousand(100);
+            pause(Duration::from_millis(self.client.rng.between(1, if is_slow { 150_000 } else { 3_000 }))).await;
         }
         let author = Author { signing: &self.signing, base: self.base };
         self.domain.put_manifest(&self.spool, packs, author, self.clock.as_ref()).map(|(sequence, _)| sequence)
@@ -238,7 +238,7 @@ struct Client {
     cluster: Arc<Cluster>,
     checker: Arc<Checker>,
     depots: Vec<Destination>,
-    dice: SeededRng,
+    rng: SeededRng,
     session: Option<Session>,
 }
 
@@ -283,7 +283,7 @@ impl Client {
         let last = if let Some(last) = self.session.take() {
             last
         } else {
-            let open = OpenSessionRequest { id: id(4, self.dice.below(u64::MAX)).to_vec() };
+            let open = OpenSessionRequest { id: id(4, self.rng.below(u64::MAX)).to_vec() };
             retried(|| rpc!(self, Agents::open_session, agents, open.clone(), change_reply::Done)).await?;
             Session { id: open.id, ..Session::default() }
         };
@@ -305,7 +305,7 @@ impl CoordinatorClient for Client {
     }
 
     async fn open_upload(&mut self, _: Option<RunId>) -> Result<OpenedUpload, GroupError> {
-        let upload = UploadId(id(1, self.dice.below(u64::MAX)));
+        let upload = UploadId(id(1, self.rng.below(u64::MAX)));
         let opened = self.change(|client, session| {
             let (upload, source) = (upload.0.to_vec(), SOURCE.0.to_vec());
             let asked = OpenUploadRequest { session, upload, source, run: Vec::new() };

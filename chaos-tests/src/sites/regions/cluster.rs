@@ -52,7 +52,7 @@ pub(super) struct Cluster {
 }
 
 struct State {
-    dice: SeededRng,
+    rng: SeededRng,
     loss: u64,
     group: Option<GroupIdentity>,
     disks: BTreeMap<Region, SimDisk>,
@@ -118,9 +118,9 @@ pub(super) use rpc;
 
 impl Cluster {
     pub(super) fn new(seed: u64, network: &Arc<Network>, log: &Arc<EventLog>) -> Self {
-        let mut dice = SeededRng::new(seed, "cluster");
-        let disks = Region::OF_MEMBERS.map(|region| (region, SimDisk::from_seed(dice.below(u64::MAX)))).into();
-        let state = State { dice, loss: 0, group: None, disks, running: BTreeMap::new() };
+        let mut rng = SeededRng::new(seed, "cluster");
+        let disks = Region::OF_MEMBERS.map(|region| (region, SimDisk::from_seed(rng.below(u64::MAX)))).into();
+        let state = State { rng, loss: 0, group: None, disks, running: BTreeMap::new() };
         Self { network: Arc::clone(network), log: Arc::clone(log), state: Mutex::new(state) }
     }
 
@@ -135,7 +135,7 @@ impl Cluster {
             return Ok(());
         };
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
-        let entropy = SimEntropy::from_seed(state.dice.below(u64::MAX));
+        let entropy = SimEntropy::from_seed(state.rng.below(u64::MAX));
         if !Member::exists(disk.as_ref()).map_err(|error| simulator_error(&error))? {
             let founding = state.group.map_or(MemberOrigin::Group, MemberOrigin::Joining);
             Member::create(&disk, founding, &CONFIG, &entropy).map_err(|error| simulator_error(&error))?;
@@ -186,7 +186,7 @@ impl Cluster {
 
     /// Runs the members and delivers their messages until nothing is left. Returns whether anything happened.
     fn settle(&self) -> bool {
-        let State { dice, loss, running, .. } = &mut *lock(&self.state);
+        let State { rng, loss, running, .. } = &mut *lock(&self.state);
         let mut has_worked = false;
         loop {
             let (mut messages, mut is_idle) = (Vec::new(), true);
@@ -205,11 +205,11 @@ impl Cluster {
             has_worked = true;
             for (from, (envelope, copy)) in messages {
                 let to = running.iter().find(|(_, it)| it.stepped.member().identity().member.number() == envelope.to);
-                let to = to.filter(|(to, _)| self.network.connects(from, **to) && !dice.in_a_thousand(*loss));
+                let to = to.filter(|(to, _)| self.network.connects(from, **to) && !rng.in_a_thousand(*loss));
                 let (receiver, id) = (to.map(|(_, process)| process), MemberId::from_number(envelope.to));
                 if let Some(((path, sender), to)) = copy.zip(running.get(&from)).zip(id) {
                     let sent = receiver.zip(sender.disk.read(&path, u64::MAX).ok());
-                    let staged = sent.and_then(|(it, bytes)| it.stage(envelope, &bytes, dice.below(u64::MAX)));
+                    let staged = sent.and_then(|(it, bytes)| it.stage(envelope, &bytes, rng.below(u64::MAX)));
                     sender.take(Event::SnapshotSent { to, is_done: staged.is_some() });
                 } else if let Some(receiver) = receiver {
                     receiver.take(Event::Envelope(envelope));

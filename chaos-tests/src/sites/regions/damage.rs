@@ -41,12 +41,12 @@ impl Installation {
     pub(super) async fn damage_copies(&mut self) -> Result<(), InvariantViolation> {
         let protected: Vec<u64> =
             self.catalogue()?.into_iter().filter(|(_, it)| it.1).map(|(sequence, _)| sequence).collect();
-        let Some(sequence) = self.dice.one_of(&protected).copied() else { return Ok(()) };
+        let Some(sequence) = self.rng.one_of(&protected).copied() else { return Ok(()) };
         let mut regions: Vec<Region> = self.holders(sequence).collect();
-        if self.dice.in_a_thousand(500) {
-            regions = self.dice.one_of(&regions).copied().into_iter().collect();
+        if self.rng.in_a_thousand(500) {
+            regions = self.rng.one_of(&regions).copied().into_iter().collect();
         }
-        let (reports, kind) = (self.checker.events().get(REPORTED).copied(), self.dice.below(3));
+        let (reports, kind) = (self.checker.events().get(REPORTED).copied(), self.rng.below(3));
         let mut is_corrupt = false;
         for region in regions {
             is_corrupt |= self.damage_file(region, sequence, kind)?;

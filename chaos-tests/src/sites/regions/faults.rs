@@ -20,13 +20,13 @@ const FAILOVER_TIME: Duration = Duration::from_mins(10);
 impl Installation {
     /// Injects one or two faults, may move the source while they last, and then ends them.
     pub(super) async fn outage(&mut self) -> Result<(), InvariantViolation> {
-        if self.dice.in_a_thousand(400) {
+        if self.rng.in_a_thousand(400) {
             let errors = if self.plan.has_retention { &LARGE_SKEWS_S[..] } else { &SKEWS_S };
-            let (region, skew_s) = (self.region(), self.dice.one_of(errors).copied().unwrap_or_default());
-            self.network.set_clock(region, skew_s, self.dice.one_of(&[50, 100, 200]).copied().unwrap_or(100));
+            let (region, skew_s) = (self.region(), self.rng.one_of(errors).copied().unwrap_or_default());
+            self.network.set_clock(region, skew_s, self.rng.one_of(&[50, 100, 200]).copied().unwrap_or(100));
             self.checker.count("wrong clock");
         }
-        let (region, is_single) = (self.region(), self.dice.in_a_thousand(600));
+        let (region, is_single) = (self.region(), self.rng.in_a_thousand(600));
         let is_lost = self.inject(region);
         if !is_single {
             self.wait_between(0, 60).await?;
@@ -34,7 +34,7 @@ impl Installation {
             self.inject(second);
         }
         self.wait_between(0, 90).await?;
-        if self.dice.in_a_thousand(400) {
+        if self.rng.in_a_thousand(400) {
             self.begin_move();
             self.wait_between(0, 20).await?;
         }
@@ -44,7 +44,7 @@ impl Installation {
             self.require_failover(region).await?;
         }
         self.wait_between(0, 90).await?;
-        if is_lost && self.dice.in_a_thousand(250) {
+        if is_lost && self.rng.in_a_thousand(250) {
             self.lose_disk(region)?;
         }
         self.network.reconnect_all();
@@ -53,12 +53,12 @@ impl Installation {
     }
 
     pub(super) fn region(&mut self) -> Region {
-        self.dice.one_of(&Region::ALL).copied().unwrap_or(Region::Berlin)
+        self.rng.one_of(&Region::ALL).copied().unwrap_or(Region::Berlin)
     }
 
     /// Injects a random fault into a region. Returns whether the region's depot has stopped.
     fn inject(&mut self, region: Region) -> bool {
-        let kind = self.dice.below(10);
+        let kind = self.rng.below(10);
         match kind {
             0..=3 => {
                 self.checker.count("lost region");

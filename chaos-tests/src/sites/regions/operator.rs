@@ -181,7 +181,7 @@ impl Installation {
 
     /// Completes or cancels the move of a fenced source, if the new agent's host can reach a leader.
     pub(super) fn continue_move(&mut self) -> Option<()> {
-        let is_cancelled = self.dice.in_a_thousand(150);
+        let is_cancelled = self.rng.in_a_thousand(150);
         let (agent, assignment) = self.agents.iter().find_map(|agent| {
             let waits = |it: &Assignment| it.agent == agent.id && it.moves.current.is_some_and(|it| !it.is_adopted);
             Some((agent, self.assignment(agent).filter(waits)?))

@@ -96,7 +96,7 @@ impl Installation {
         let Some(oldest) = retained.numbers().find(|it| !self.operations.held.values().any(|held| held == it)) else {
             return Ok(());
         };
-        match self.dice.below(30) {
+        match self.rng.below(30) {
             0 => self.hold(from, oldest),
             1 => self.release(from),
             2 => {
@@ -157,7 +157,7 @@ impl Installation {
         self.stop_depot(region, Unsynced::BySeed);
         self.operations.armed_depots.insert(region);
         self.checker.count("killed depot");
-        let at = usize::try_from(self.dice.between(10, 150)).unwrap_or_default();
+        let at = usize::try_from(self.rng.between(10, 150)).unwrap_or_default();
         self.start_depot_with(region, Some((at, Fault::Kill)))
     }
 

@@ -77,7 +77,7 @@ fn a_store_that_cannot_be_used_is_refused() {
     assert_prints(&add("nas", "nas").done(), &["same volume"]);
     place.run(&["source", "set", "cmdb", "--copies", "2"]).done();
     assert_prints(&place.run(&["status"]), &["Start `strongroom up`"]);
-    assert_prints(&place.run(&["depot", "ls"]).done(), &["starts with `strongroom up`"]);
+    assert_prints(&place.run(&["depot", "ls"]).done(), &["starts with `strongroom up`", "not set"]);
     place.run(&["depot", "rm", "nas"]).done();
     assert!(!place.run(&["depot", "ls"]).done().out.contains("nas"));
 }
@@ -102,4 +102,17 @@ fn a_bucket_is_a_further_store_if_it_has_the_lock_that_is_asked_for() {
     let key = place.room().join("keys/room.key");
     new.run(&["init", "--depot", &format!("s3://locked/cmdb?{options}"), "--key", key.to_str().unwrap()]).done();
     assert_eq!(new.json(&["restore", "cmdb@latest", "--to", &new.url("back.db")])["root_equal"], true);
+}
+
+#[test]
+fn doctor_claims_no_right_to_write_that_it_has_not_checked() {
+    let other_volume = tempfile::tempdir_in("/dev/shm").unwrap();
+    let (depot, key) = (other_volume.path().join("depot"), other_volume.path().join("copy.key"));
+    let (place, webhook) = (Place::with_sample_in(&["--depot", depot.to_str().unwrap()]), Webhook::start());
+    place.run(&["notify", "set", "--webhook", &webhook.url()]).done();
+    place.run(&["backup", "cmdb"]).done();
+    place.run(&["drill", "run", "cmdb"]).done();
+    std::fs::copy(place.room().join("keys/room.key"), &key).unwrap();
+    let doctor = place.run(&["doctor", "--key", key.to_str().unwrap()]).done();
+    assert_prints(&doctor, &["the right to write into it was not checked"]);
 }

@@ -226,7 +226,7 @@ fn refused(run: RunId, is_over: bool, code: &str, message: &str) -> Message {
 fn ignore_rejection(asked: Result<(), Failure>) -> Result<(), Failure> {
     match asked {
         Err(failure) if failure.class() == Class::Rejected => {
-            tracing::info!(code = failure.code, "what an agent said of a run was not taken");
+            tracing::info!(code = failure.code, "an agent's report on a run was rejected");
             Ok(())
         }
         asked => asked,

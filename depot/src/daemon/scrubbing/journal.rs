@@ -31,11 +31,11 @@ impl JournalScrub {
 
     /// Scrubs all chains if a full pass is due, and otherwise only the damaged ones. Returns the number of repaired
     /// segments.
-    pub(super) async fn run(&mut self, upkeep: &Maintenance) -> u64 {
+    pub(super) async fn run(&mut self, maintenance: &Maintenance) -> u64 {
         if !self.is_pending() {
             return 0;
         }
-        let Ok(orders) = upkeep.group.extended_orders().await else { return 0 };
+        let Ok(orders) = maintenance.group.extended_orders().await else { return 0 };
         let (is_due, mut repaired) = (std::mem::take(&mut self.is_due), 0);
         let mut known = std::mem::take(&mut self.damaged);
         for ordered in orders {
@@ -45,7 +45,7 @@ impl JournalScrub {
             if bases.is_empty() {
                 continue;
             }
-            match scrub(upkeep, &ordered, bases, &mut damaged).await {
+            match scrub(maintenance, &ordered, bases, &mut damaged).await {
                 Ok(count) => repaired += count as u64,
                 Err(refusal) => {
                     tracing::warn!(%source, %refusal, "failed to scrub or repair journal segments");

@@ -33,12 +33,12 @@ impl Server {
     /// Returns the peers that could not be read.
     pub(crate) async fn replicate_segments(
         &self,
-        charge: &Assignment,
+        assignment: &Assignment,
         peers: Vec<(DepotId, Depot)>,
         bases: Sequences,
         corrupt: BTreeSet<SegmentName>,
     ) -> Result<BTreeSet<DepotId>, Refusal> {
-        let (source, welcome, rate) = (charge.source, charge.welcome.clone(), NonZeroU64::new(charge.bytes_per_s_max));
+        let (source, welcome, rate) = (assignment.source, assignment.welcome.clone(), NonZeroU64::new(assignment.bytes_per_s_max));
         self.check_storage(source, None)?;
         let (site, counters, runtime) = (Arc::clone(&self.site), Arc::clone(&self.counters), Handle::current());
         let state = self.collections.journals.state(source);

@@ -73,17 +73,17 @@ async fn only_needed_and_authentic_segments_are_replicated_and_damaged_ones_are_
     }
     world.depot().backend().put_segment(SOURCE, SegmentName { number: 4, ..chain[0].0 }, &chain[0].1).unwrap();
     let depot = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
-    let (server, charge, bases) =
+    let (server, assignment, bases) =
         (world.serve_at(depot.clone()), world.charge(), Sequences::from(vec![(1, 1), (3, 3)]));
     let replicate =
-        |corrupt| server.replicate_segments(&charge, vec![(OTHER, remote(&peer, "depot", 3))], bases.clone(), corrupt);
+        |corrupt| server.replicate_segments(&assignment, vec![(OTHER, remote(&peer, "depot", 3))], bases.clone(), corrupt);
     assert!(replicate([].into()).await.unwrap().is_empty());
     let stored = depot.backend().list_segments(SOURCE, 0).unwrap();
     assert!(stored.iter().map(|it| it.name).eq(chain.iter().map(|it| it.0)), "{stored:?}");
 
     depot.backend().delete_segment(SOURCE, chain[0].0).unwrap();
     depot.backend().repair_segment(SOURCE, chain[2].0, &chain[1].1).unwrap();
-    let ordered = SourceOrder { source: SOURCE, welcome: charge.welcome.clone(), order: ExtendedOrder::default() };
+    let ordered = SourceOrder { source: SOURCE, welcome: assignment.welcome.clone(), order: ExtendedOrder::default() };
     let damaged = server.scrub_segments(&ordered, bases.clone()).await.unwrap();
     assert_eq!(damaged, [chain[0].0, chain[2].0].into());
     replicate(damaged).await.unwrap();
@@ -93,7 +93,7 @@ async fn only_needed_and_authentic_segments_are_replicated_and_damaged_ones_are_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_surplus_copy_stays_until_the_replica_has_all_its_unabsorbed_segments() {
     let world = World::new(1, 100);
-    let (leaving, charge) = (world.serve(), world.charge());
+    let (leaving, assignment) = (world.serve(), world.charge());
     let depot = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
     let replica = world.serve_at(depot.clone());
     let order = ExtendedOrder {
@@ -104,7 +104,7 @@ async fn a_surplus_copy_stays_until_the_replica_has_all_its_unabsorbed_segments(
     let left_after_removal = async || {
         leaving.collections.repeat(SOURCE);
         // The pass is interrupted for as long as the replica's connection is open.
-        let ordered = SourceOrder { source: SOURCE, welcome: charge.welcome.clone(), order: order.clone() };
+        let ordered = SourceOrder { source: SOURCE, welcome: assignment.welcome.clone(), order: order.clone() };
         let pass = async {
             while !leaving.execute_order(ordered.clone()).await {
                 strongroom_platform::clock::pause(Duration::from_millis(20)).await;
@@ -117,7 +117,7 @@ async fn a_surplus_copy_stays_until_the_replica_has_all_its_unabsorbed_segments(
         world.depot().backend().put_segment(SOURCE, name, &bytes).unwrap();
         assert_eq!(left_after_removal().await, stored);
         let peers = vec![(DEPOT, remote(&leaving, "depot", 3))];
-        assert!(replica.replicate_segments(&charge, peers, order.unabsorbed(), [].into()).await.unwrap().is_empty());
+        assert!(replica.replicate_segments(&assignment, peers, order.unabsorbed(), [].into()).await.unwrap().is_empty());
     }
     assert_eq!(left_after_removal().await, 0);
     assert_eq!(depot.backend().list_segments(SOURCE, 0).unwrap().len(), 2);

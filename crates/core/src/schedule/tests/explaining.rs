@@ -48,16 +48,16 @@ proptest! {
 
     #[test]
     fn a_source_starts_at_the_explained_time(seed: u64) {
-        let mut dice = SeededRng::new(seed);
-        let mut view = dice.view(1);
-        let now = later(noon(), dice.below(14 * 24 * HOUR_MS));
-        if dice.below(4) > 0 {
-            let ago_ms = dice.below(80 * HOUR_MS);
+        let mut rng = SeededRng::new(seed);
+        let mut view = rng.view(1);
+        let now = later(noon(), rng.below(14 * 24 * HOUR_MS));
+        if rng.below(4) > 0 {
+            let ago_ms = rng.below(80 * HOUR_MS);
             let started = ClusterTimeMs(now.accrued.0 - ago_ms);
-            let ended = started.after(dice.below(ago_ms + 1));
-            let state = if dice.below(2) == 0 { RunState::Succeeded } else { RunState::Failed { ended } };
+            let ended = started.after(rng.below(ago_ms + 1));
+            let state = if rng.below(2) == 0 { RunState::Succeeded } else { RunState::Failed { ended } };
             let minute = (now.wall.0 / 1000 - i64::try_from(ago_ms).unwrap()).div_euclid(60_000);
-            let attempt = 1 + u32::try_from(dice.below(4)).unwrap();
+            let attempt = 1 + u32::try_from(rng.below(4)).unwrap();
             let period = Period(u64::try_from(minute).unwrap());
             view.last_run = Some(LastRun { period, attempt, started, state });
         }

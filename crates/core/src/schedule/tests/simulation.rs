@@ -12,32 +12,32 @@ const STEP_MS: u64 = 3 * 60_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 fn world(seed: u64) -> World {
-    let mut dice = SeededRng::new(seed);
-    let count = 2 + u8::try_from(dice.below(5)).unwrap();
-    let views = (1..=count).map(|id| dice.view(id)).collect();
-    let runs_max = 1 + u32::try_from(dice.below(3)).unwrap();
-    World::new(dice.below(u64::MAX), views, caps(runs_max, 1 + u32::try_from(dice.below(2)).unwrap()))
+    let mut rng = SeededRng::new(seed);
+    let count = 2 + u8::try_from(rng.below(5)).unwrap();
+    let views = (1..=count).map(|id| rng.view(id)).collect();
+    let runs_max = 1 + u32::try_from(rng.below(3)).unwrap();
+    World::new(rng.below(u64::MAX), views, caps(runs_max, 1 + u32::try_from(rng.below(2)).unwrap()))
 }
 
 /// Injects a random fault or operator action.
 fn disturb(world: &mut World) {
-    let dice = &mut world.dice;
-    match dice.below(400) {
-        0 => world.now = jumped(world.now, dice.below(7_200_000).cast_signed() - 3_600_000),
-        1 => world.now = jumped(world.now, dice.below(4 * DAY_MS).cast_signed() - 2 * DAY_MS.cast_signed()),
-        2 if dice.is_one_in(8) => world.now = jumped(world.now, 700 * DAY_MS.cast_signed()),
-        3 if dice.is_one_in(8) => world.now = jumped(world.now, -700 * DAY_MS.cast_signed()),
+    let rng = &mut world.rng;
+    match rng.below(400) {
+        0 => world.now = jumped(world.now, rng.below(7_200_000).cast_signed() - 3_600_000),
+        1 => world.now = jumped(world.now, rng.below(4 * DAY_MS).cast_signed() - 2 * DAY_MS.cast_signed()),
+        2 if rng.is_one_in(8) => world.now = jumped(world.now, 700 * DAY_MS.cast_signed()),
+        3 if rng.is_one_in(8) => world.now = jumped(world.now, -700 * DAY_MS.cast_signed()),
         4 => {
-            let outage = dice.below(20 * HOUR_MS);
+            let outage = rng.below(20 * HOUR_MS);
             world.pass(outage);
         }
-        5 => world.now = jumped(world.now, dice.below(6 * HOUR_MS).cast_signed()),
+        5 => world.now = jumped(world.now, rng.below(6 * HOUR_MS).cast_signed()),
         6..14 => {
-            let (at, is_forced) = (dice.below(world.views.len() as u64), dice.is_one_in(3));
+            let (at, is_forced) = (rng.below(world.views.len() as u64), rng.is_one_in(3));
             world.views[usize::try_from(at).unwrap()].request = Some(RunRequest { is_forced });
         }
         14 => {
-            let at = usize::try_from(dice.below(world.views.len() as u64)).unwrap();
+            let at = usize::try_from(rng.below(world.views.len() as u64)).unwrap();
             let is_active = world.views[at].standing == SourceStatus::Active;
             world.views[at].standing = if is_active { SourceStatus::Paused } else { SourceStatus::Active };
         }
@@ -78,13 +78,13 @@ proptest! {
 
     #[test]
     fn slow_no_source_starves_however_overdue_the_others_are(seed: u64) {
-        let greedy = |dice: &mut SeededRng| contract_with(&json!({
-            "rpo_s": 60, "cadence": {"every": {"minutes": 1}}, "priority": dice.below(101),
+        let greedy = |rng: &mut SeededRng| contract_with(&json!({
+            "rpo_s": 60, "cadence": {"every": {"minutes": 1}}, "priority": rng.below(101),
             "retries": {"attempts_max": 20, "backoff_base_s": 10, "backoff_max_s": 10}
         }));
         let modest = contract_with(&json!({"rpo_s": 90_000, "cadence": {"every": {"minutes": 1440}}, "priority": 0}));
-        let mut dice = SeededRng::new(seed);
-        let mut views: Vec<SourceView> = (1..=6).map(|id| fresh(id, &greedy(&mut dice))).collect();
+        let mut rng = SeededRng::new(seed);
+        let mut views: Vec<SourceView> = (1..=6).map(|id| fresh(id, &greedy(&mut rng))).collect();
         views.extend((7..=9).map(|id| fresh(id, &modest)));
         for view in &mut views {
             view.registered = noon().accrued;

@@ -80,7 +80,7 @@ pub(super) struct RunModel {
 
 /// Sources, runs and clocks.
 pub(super) struct World {
-    pub(super) dice: SeededRng,
+    pub(super) rng: SeededRng,
     pub(super) now: Now,
     pub(super) views: Vec<SourceView>,
     pub(super) caps: Caps,
@@ -96,7 +96,7 @@ impl World {
     pub(super) fn new(seed: u64, views: Vec<SourceView>, caps: Caps) -> Self {
         let run_model = RunModel { failure_one_in: 0, run_minutes_max: 20 };
         let (ends, attempts, starts) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        Self { dice: SeededRng::new(seed), now: noon(), views, caps, run_model, ends, attempts, starts }
+        Self { rng: SeededRng::new(seed), now: noon(), views, caps, run_model, ends, attempts, starts }
     }
 
     /// Advances time, and ends the runs that finish.
@@ -123,8 +123,8 @@ impl World {
             self.check(start);
             let at = self.views.iter().position(|view| view.source == start.source).unwrap();
             begin(&mut self.views[at], *start, self.now);
-            let minutes = 1 + self.dice.below(self.run_model.run_minutes_max);
-            let is_failure = self.run_model.failure_one_in > 0 && self.dice.is_one_in(self.run_model.failure_one_in);
+            let minutes = 1 + self.rng.below(self.run_model.run_minutes_max);
+            let is_failure = self.run_model.failure_one_in > 0 && self.rng.is_one_in(self.run_model.failure_one_in);
             self.ends.insert(start.source, (self.now.accrued.after(minutes * 60_000), !is_failure));
             self.starts.entry(start.source).or_default().push(self.now.accrued);
         }

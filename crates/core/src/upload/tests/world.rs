@@ -45,7 +45,7 @@ pub(super) struct Stats {
 
 pub(super) struct World {
     seed: u64,
-    dice: SeededRng,
+    rng: SeededRng,
     contents: BTreeMap<Object, Vec<u8>>,
     to_come: VecDeque<Object>,
     sender: Sender,
@@ -64,20 +64,20 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(seed: u64) -> Self {
-        let mut dice = SeededRng::new(seed);
+        let mut rng = SeededRng::new(seed);
         let mut contents = BTreeMap::new();
         let mut to_come = VecDeque::new();
-        for number in 1..=1 + dice.below(8) {
-            let object = if dice.is_one_in(12) {
+        for number in 1..=1 + rng.below(8) {
+            let object = if rng.is_one_in(12) {
                 Object::Keyring
-            } else if dice.is_one_in(4) {
+            } else if rng.is_one_in(4) {
                 Object::Manifest(number)
             } else {
-                Object::Pack(PackId([u8::try_from(dice.below(30) * 8 + number % 8).unwrap(); 16]))
+                Object::Pack(PackId([u8::try_from(rng.below(30) * 8 + number % 8).unwrap(); 16]))
             };
-            let longest = if dice.is_one_in(2) { 1_000 } else { 3 * DATA_BYTES_MAX as u64 };
-            let len = 1 + dice.below(longest);
-            let first = u8::try_from(dice.below(256)).unwrap();
+            let longest = if rng.is_one_in(2) { 1_000 } else { 3 * DATA_BYTES_MAX as u64 };
+            let len = 1 + rng.below(longest);
+            let first = u8::try_from(rng.below(256)).unwrap();
             let bytes = (0..len).map(|at| first.wrapping_add(at.to_le_bytes()[0])).collect();
             if contents.insert(object, bytes).is_none() {
                 to_come.push_back(object);
@@ -86,7 +86,7 @@ impl World {
         let (sender, receiver) = (Sender::new(OPENING), Receiver::new(OPENING, true));
         Self {
             seed,
-            dice,
+            rng,
             contents,
             to_come,
             sender,
@@ -107,7 +107,7 @@ impl World {
             if self.to_come.is_empty() && self.sender.is_done() {
                 return self.check_result();
             }
-            if step < FAULT_STEPS && self.dice.is_one_in(40) {
+            if step < FAULT_STEPS && self.rng.is_one_in(40) {
                 self.inject_fault();
             }
             self.step();
@@ -137,7 +137,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        match self.dice.below(8) {
+        match self.rng.below(8) {
             0 => self.add_object(),
             1 if self.lanes.values().filter(|lane| !lane.is_left).count() < 2 => self.open_lane(),
             1 | 2 => self.commit_one(),
@@ -149,7 +149,7 @@ impl World {
 
     fn add_object(&mut self) {
         if let Some(object) = self.to_come.pop_front() {
-            let is_in_doubt = self.dice.is_one_in(5);
+            let is_in_doubt = self.rng.is_one_in(5);
             let load = match object {
                 Object::Pack(pack) => UploadItem::Pack { pack, root: ROOT, is_in_doubt },
                 Object::Manifest(sequence) => UploadItem::Manifest(sequence),
@@ -157,7 +157,7 @@ impl World {
             };
             self.sender.add(load, self.contents[&object].len() as u64);
         }
-        if self.to_come.is_empty() || self.dice.is_one_in(3) {
+        if self.to_come.is_empty() || self.rng.is_one_in(3) {
             self.sender.settle();
         }
     }
@@ -171,7 +171,7 @@ impl World {
 
     fn some_lane(&mut self) -> Option<LaneId> {
         let lanes: Vec<LaneId> = self.lanes.keys().copied().collect();
-        (!lanes.is_empty()).then(|| self.dice.pick(&lanes))
+        (!lanes.is_empty()).then(|| self.rng.pick(&lanes))
     }
 
     fn agent_sends(&mut self) {
@@ -298,7 +298,7 @@ impl World {
     }
 
     fn inject_fault(&mut self) {
-        if self.dice.is_one_in(4) {
+        if self.rng.is_one_in(4) {
             self.stats.deaths += 1;
             let lanes: Vec<LaneId> = self.lanes.keys().copied().collect();
             for lane in lanes {
@@ -311,7 +311,7 @@ impl World {
             }
         } else if let Some(lane) = self.some_lane() {
             self.stats.breaks += 1;
-            let depot_knows = self.dice.is_one_in(2);
+            let depot_knows = self.rng.is_one_in(2);
             self.break_lane(lane, depot_knows);
         }
     }
